@@ -13,7 +13,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Plan, Update
 from k8sfromscratch.core.quota.amounts import parse
-from k8sfromscratch.core.quota.usage import find_kind, is_limited, recount
+from k8sfromscratch.core.quota.usage import Measure, find_kind, is_limited, measure_usage, recount
 
 RESYNC_S = 300.0
 """The default of upstream's --resource-quota-sync-period."""
@@ -27,14 +27,21 @@ def limited_kinds(quota: Object) -> frozenset[str]:
     return frozenset(kind.group_resource if isinstance(kind, Resource) else kind for kind in kinds if kind is not None)
 
 
-def plan(quota: Object, present: Mapping[Resource, Sequence[Object]], now: datetime, *, resync_s: float) -> Plan:
+def plan(
+    quota: Object,
+    present: Mapping[Resource, Sequence[Object]],
+    now: datetime,
+    *,
+    resync_s: float,
+    measure: Measure = measure_usage,
+) -> Plan:
     """Returns the status update.
 
     `present` contains the objects in the quota's namespace for each kind that it limits.
     """
     if is_deleting(quota):
         return Plan()
-    status, wanted = status_of(quota), recount(quota, present, now)
+    status, wanted = status_of(quota), recount(quota, present, now, measure)
     if all(parse(status.get(part)) == parse(wanted[part]) for part in ("hard", "used")):
         return Plan(requeue_after_s=resync_s)
     return Plan(

@@ -8,7 +8,7 @@
 Source: pkg/quota/v1/evaluator/core.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.objects import Object, spec_of, status_of
@@ -169,7 +169,31 @@ def _build_amount(value: int) -> Amount:
     return Amount(ONE.value * value)
 
 
-def recount(quota: Object, objects: Mapping[Resource, Sequence[Object]], now: datetime) -> Object:
+Measure = Callable[[Resource, Object, datetime], Amounts]
+
+
+class PodUsages:
+    """Keeps the usage of the pods of one count for the next one. Each deleted pod causes a count of all others."""
+
+    def __init__(self, earlier: "PodUsages | None" = None) -> None:
+        self._usages: dict[tuple[str, str], Amounts] = {}
+        self._earlier: Mapping[tuple[str, str], Amounts] = earlier._usages if earlier else {}
+
+    def measure(self, resource: Resource, obj: Object, now: datetime) -> Amounts:
+        metadata = obj["metadata"]
+        if resource is not PODS or "deletionTimestamp" in metadata:  # the usage of such a pod depends on the time
+            return measure_usage(resource, obj, now)
+        version = metadata["uid"], metadata["resourceVersion"]
+        usage = self._usages[version] = self._earlier.get(version) or measure_usage(resource, obj, now)
+        return usage
+
+    def finish(self) -> None:
+        self._earlier = {}
+
+
+def recount(
+    quota: Object, objects: Mapping[Resource, Sequence[Object]], now: datetime, measure: Measure = measure_usage
+) -> Object:
     """Returns the status of a quota after counting all objects of its namespace.
 
     `objects` contains them by resource.
@@ -180,6 +204,6 @@ def recount(quota: Object, objects: Mapping[Resource, Sequence[Object]], now: da
         for obj in resource_objects:
             if matches(quota, resource, obj):
                 used = add_amounts(
-                    used, {name: amount for name, amount in measure_usage(resource, obj, now).items() if name in hard}
+                    used, {name: amount for name, amount in measure(resource, obj, now).items() if name in hard}
                 )
     return {"hard": format_amounts(hard), "used": format_amounts(used)}

@@ -7,7 +7,7 @@ import pytest
 from k8sfromscratch.api.registry import DEPLOYMENTS, PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS, SERVICES
 from k8sfromscratch.core.quota.amounts import format_amounts
 from k8sfromscratch.core.quota.scopes import matches
-from k8sfromscratch.core.quota.usage import measure_usage, recount
+from k8sfromscratch.core.quota.usage import PodUsages, measure_usage, recount
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 
@@ -121,3 +121,10 @@ def test_recount_returns_exactly_the_limited_resources() -> None:
         "hard": {"pods": "10", "requests.cpu": "2", "services": "1"},
         "used": {"pods": "1", "requests.cpu": "250m", "services": "0"},
     }
+
+
+def test_the_next_count_measures_only_changed_pods() -> None:
+    old, new = ({**pod(container({"cpu": cpu})), "metadata": {"uid": "a", "resourceVersion": cpu}} for cpu in "12")
+    usage = (first := PodUsages()).measure(PODS, old, NOW)
+    assert PodUsages(first).measure(PODS, old, NOW) is usage
+    assert PodUsages(first).measure(PODS, new, NOW) == measure_usage(PODS, new, NOW) != usage

@@ -27,7 +27,7 @@ from k8sfromscratch.api.registry import (
     SERVICE_ACCOUNTS,
 )
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.component_base.long_work import collect
+from k8sfromscratch.component_base.long_work import collect, run_sized
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog, Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
@@ -238,12 +238,12 @@ class Changes:
             return b"".join([event.line for event in self._select(events)])
         return self._cache.join_lines(self._cursor, len(events), self._scope._namespace or None)
 
-    def encode_once(self, entry: Entry, form: Hashable, encode: Callable[[], bytes]) -> bytes:
+    async def encode_once(self, entry: Entry, form: Hashable, encode: Callable[[], bytes]) -> bytes:
         """Returns the result of `encode`, or that of another watch for the same entry and form."""
         key, shared = (entry.key, entry.revision, form), self._cache.encoded_events
         line = shared.get(key)
         if line is None:
-            line = encode()
+            line = await run_sized(len(entry.raw), encode)
             shared.put(key, line, len(line))
         return line
 

@@ -16,8 +16,9 @@ A stream ends at its timeout, at shutdown, or if the client is too slow and the 
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Hashable, Iterable, Iterator, Sequence
 from functools import partial
+from weakref import WeakValueDictionary
 
 import orjson
 
@@ -27,7 +28,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.validation.field import not_supported
 from k8sfromscratch.component_base.http.budget import SMALL_BYTES
 from k8sfromscratch.component_base.http.messages import Response
-from k8sfromscratch.component_base.long_work import Pace, collect, map_sized
+from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX, Pace, collect, map_sized
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.inflight import Streams
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTOBUF, check_streamed
@@ -70,6 +71,10 @@ class Watches:
         self._rng = rng
         self.stopping = False
         self.open = 0
+        self._encoding = WeakValueDictionary[Hashable, asyncio.Lock]()
+        """The watches of a user wait while one of them encodes a large event. Otherwise, each would use a thread. Other
+        users do not wait, because they have their own turns in the threads.
+        """
 
     async def watch(self, call: Call) -> Response:
         request = call.request
@@ -194,7 +199,7 @@ class _Stream:
         self._plain = call.is_stored_form and call.served.conversion is None
         self.is_unchanged = self._plain and chosen.is_unfiltered
         """Whether the client receives all events of its namespace as they are in the log."""
-        self._transformer = watches._transformer
+        self._transformer, self._encoding = watches._transformer, watches._encoding
         self._has_sent_columns = False
 
     async def convert(self, events: Sequence[CacheEvent]) -> Sequence[CacheEvent]:
@@ -214,7 +219,10 @@ class _Stream:
 
     async def encode_initial(self, entries: Sequence[Entry]) -> bytes:
         selected = entries if self.chosen.is_unfiltered else await self.chosen.select(entries)
-        return await self._encode_all([("ADDED", entry) for entry in selected], self._convert_event)
+        if self._plain:
+            return b"".join([encode_event_line("ADDED", entry.raw) for entry in selected])
+        events: list[_Selected] = [("ADDED", entry) for entry in selected]
+        return b"".join(await map_sized(self._convert_event, events, lambda event: len(event[1].raw)))
 
     async def encode_next(self, changes: Changes) -> bytes | None:
         """Encodes the selected ones of the next events. Returns None at the end of the log. Raises WindowPassed."""
@@ -222,12 +230,14 @@ class _Stream:
         if events is None:
             return None
         selected = await collect(_select_event(event, self.chosen) for event in await self.convert(events))
-        return await self._encode_all(selected, partial(self._convert_event_once, changes)) if selected else b""
-
-    async def _encode_all(self, events: Sequence[_Selected], convert: Callable[[_Selected], bytes]) -> bytes:
-        if self._plain:
-            return b"".join([encode_event_line(type, entry.raw) for type, entry in events])
-        return b"".join(await map_sized(convert, events, lambda event: len(event[1].raw)))
+        if self._plain or not selected:
+            return b"".join([encode_event_line(type, entry.raw) for type, entry in selected])
+        pace, lines = Pace(), []
+        for event in selected:
+            lines.append(await self._convert_event_once(changes, event))
+            if pace.is_due():
+                await pace.pause()
+        return b"".join(lines)
 
     def encode_bookmark(self, revision: int, annotations: dict[str, str] | None = None) -> bytes:
         metadata: dict[str, object] = {"resourceVersion": str(revision), "creationTimestamp": None}
@@ -242,12 +252,17 @@ class _Stream:
     def encode_error(self, error: errors.ApiError) -> bytes:
         return self._encode_object("ERROR", error.status())
 
-    def _convert_event_once(self, changes: Changes, event: _Selected) -> bytes:
+    async def _convert_event_once(self, changes: Changes, event: _Selected) -> bytes:
         """Converts an event, or returns the result of another watch with the same format."""
         (type, entry), call = event, self.call
         form = self._transformer.describe_form(call) if call.output.transform else call.output
         key = (type, call.served.resource.api_version, form, self._has_sent_columns)
-        line = changes.encode_once(entry, key, partial(self._convert_event, event))
+        convert = partial(self._convert_event, event)
+        if len(entry.raw) <= INLINE_BYTES_MAX:
+            line = await changes.encode_once(entry, key, convert)
+        else:
+            async with self._encoding.setdefault((call.user.name, entry.revision, key), asyncio.Lock()):
+                line = await changes.encode_once(entry, key, convert)
         self._has_sent_columns = True
         return line
 

@@ -25,6 +25,7 @@ from k8sfromscratch.components.controller_manager.discovery import discover
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers import resource_quota
 from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.quota.usage import PodUsages
 
 _WATCHED = (PODS, SERVICES, PERSISTENT_VOLUME_CLAIMS)
 _BUILT_IN = {resource.group_resource: resource for resource in RESOURCES}
@@ -34,10 +35,13 @@ def resourcequota_controller(context: Context) -> Controller:
     """Uses caches for the most common kinds. For all others, it lists the metadata for each count."""
     quotas = context.informer(RESOURCE_QUOTAS)
     watched = {resource: context.informer(resource) for resource in _WATCHED}
+    last_usages = PodUsages()
 
     async def plan(key: str, now: datetime) -> Plan:
+        nonlocal last_usages
         quota = quotas.store.get(key)
         if quota is None:
+            last_usages = PodUsages()
             return Plan()
         namespace = objects.namespace(quota)
         present: dict[Resource, Sequence[Object]] = {}
@@ -47,7 +51,12 @@ def resourcequota_controller(context: Context) -> Controller:
             else:
                 present[resource] = await _list_metadata(context, resource, namespace)
         resync_s = resource_quota.RESYNC_S if present.keys() <= watched.keys() else resource_quota.UNWATCHED_RESYNC_S
-        return await offload(resource_quota.plan, quota, present, now, resync_s=resync_s)
+        usages = PodUsages(last_usages)
+        planned = await offload(resource_quota.plan, quota, present, now, resync_s=resync_s, measure=usages.measure)
+        if PODS in present:
+            usages.finish()
+            last_usages = usages
+        return planned
 
     return Controller(
         "resourcequota-controller",
