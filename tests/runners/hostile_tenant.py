@@ -34,6 +34,8 @@ from tests.support.tenant.subresources import generate_body_cases
 TURN_S_MAX = 0.1
 COST_S_MIN = 0.15
 """Shorter processor times vary too much to be compared: the smaller request may need no thread, and fit into caches."""
+PERIODIC_SHARE = 0.05
+"""During a request that takes the apiserver many seconds, other components need up to this share for periodic work."""
 KEPT_BLOCKS_MAX = {"apiserver": 1_000_000, "": 300_000}
 """The objects that Python may have added at the end, in the apiserver and in each other process. Compiled schemas and
 the caches with a limit need a part of them.
@@ -69,7 +71,10 @@ def judge(small: Steps, large: Steps, turn_s_max: float) -> Faults:
             for steps in (small, large)
         )
         for step, fault in find_faults(before, after, COST_S_MIN).items():
-            faults[step, "apiserver" if fault.startswith("status") else name] = fault
+            if fault.startswith("status"):
+                faults[step, "apiserver"] = fault
+            elif after[step].cost > PERIODIC_SHARE * large[step][1]["apiserver"].processor_s:
+                faults[step, name] = fault
         for step, (answer, work) in large.items():
             total_s, turn_s, place, error, kept_bytes = work[name]
             if error:

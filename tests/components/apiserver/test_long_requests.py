@@ -15,6 +15,7 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.encoding.protobuf_encode import encode
 from k8sfromscratch.api.encoding.yaml_text import to_yaml
 from k8sfromscratch.api.openapi import documents
+from k8sfromscratch.component_base import long_work
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX, SLICE_STEPS
@@ -108,6 +109,21 @@ def test_table_watches_share_the_conversion_of_an_event(with_api: RunWithApi, mo
             assert {table["columnDefinitions"] is None for table in tables} == {name == "second"}
             assert ["object" in table["rows"][0] for table in tables] == [True] * 20 + [False]
         assert len(conversions) == 4
+        for body in bodies:
+            await body.aclose()
+
+    with_api(main)
+
+
+def test_watches_need_one_thread_for_a_large_event(with_api: RunWithApi, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def main(api: Api) -> None:
+        bodies: Any = [
+            (await api.request("GET", CONFIG_MAPS, headers={"accept": TABLE}, watch="true")).body for _ in range(20)
+        ]
+        await api.json("POST", CONFIG_MAPS, api.config_map("large", text="x" * INLINE_BYTES_MAX), status=201)
+        threads = record_calls(monkeypatch, long_work, "offload", lambda: None)
+        await asyncio.gather(*(Events(body).next() for body in bodies))
+        assert len(threads) == 1
         for body in bodies:
             await body.aclose()
 
