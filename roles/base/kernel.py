@@ -36,7 +36,8 @@ class WritableSysctls(FactBase[dict[str, str]]):
     default = dict
 
     def command(self, items: Sequence[str]) -> str:
-        return "; ".join(f"[ ! -w {_locate(key)} ] || {{ read -r v <{_locate(key)}; echo {key} $v; }}" for key in items)
+        # dash's `read` would return only the first digit: it reads single bytes, and these files end after one read.
+        return "; ".join(f"[ ! -w {_locate(key)} ] || echo {key} $(cat {_locate(key)})" for key in items)
 
     def process(self, output: list[str]) -> dict[str, str]:
         return {key: value for key, _, value in (line.partition(" ") for line in output)}
