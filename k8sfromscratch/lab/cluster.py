@@ -1,7 +1,6 @@
 """A cluster whose machines a provider creates on this host. `kfs cluster` and `make lab` both use this code."""
 
 import os
-import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -125,6 +124,8 @@ class LabCluster(ManagedCluster):
         if not data.get("prune"):
             outcome.removals += [each for name in surplus if (each := f"machine {name}") not in outcome.removals]
             return outcome
+        if data.get("skip_unreachable"):
+            self.provider.forget_unreachable()
         for name in surplus:
             console.print(f"Deleting {name}: no longer in the configuration")
             self.provider.remove(name)
@@ -144,8 +145,8 @@ class LabCluster(ManagedCluster):
             try:
                 if not self.provider.has_state():
                     self.provider.recover()
-                for host in self.provider.forget_unreachable() if skips_unreachable else ():
-                    print(f"{host} does not respond: remove the objects {self.name}-* there by hand", file=sys.stderr)
+                if skips_unreachable:
+                    self.provider.forget_unreachable()
                 self.provider.tear_down()
             except BaseException:
                 if not self.provider.has_state() and [file.name for file in self.home.path.iterdir()] == ["up.lock"]:

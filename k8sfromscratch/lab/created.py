@@ -42,9 +42,9 @@ def list_sizes(machine: Machine) -> dict[str, int]:
 
 def describe_resize(old: Machine, new: Machine) -> str:
     """Returns a text such as `memory_mb from 2048 to 4096`. It is empty if the sizes are equal."""
-    before = list_sizes(old)
-    changed = {field: size for field, size in list_sizes(new).items() if size != before.get(field)}
-    return ", ".join(f"{field} from {before.get(field, 0)} to {size}" for field, size in changed.items())
+    before, after = list_sizes(old), list_sizes(new)
+    changed = [field for field in before | after if before.get(field) != after.get(field)]
+    return ", ".join(f"{field} from {before.get(field, 0)} to {after.get(field, 0)}" for field in changed)
 
 
 def check(existing: Mapping[str, Machine], wanted: Sequence[Machine], traits: Traits) -> None:

@@ -38,11 +38,10 @@ def load_spec_for_removal(home: ClusterHome) -> ClusterSpec:
         return load_existing_spec(home)
     except SpecError:
         if made_with := LabRecord.load(home).made_with:
-            # The record lacks the pools, and their default addresses need a /24. The removal uses no address.
-            needed = {field: value for field, value in made_with.items() if "_cidr" not in field}
-            return parse_spec(
-                ClusterFile(home.applied_file), {}, needed if made_with.get("libvirt_bridge") else made_with
-            )
+            # The removal needs neither ports nor addresses on a bridge, which are valid only with the file's pools.
+            unused = ("ports", "_cidr") if made_with.get("libvirt_bridge") else ("ports",)
+            needed = {field: value for field, value in made_with.items() if not field.endswith(unused)}
+            return parse_spec(ClusterFile(home.applied_file), {}, needed)
         raise
 
 

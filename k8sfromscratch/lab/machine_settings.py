@@ -167,7 +167,12 @@ class MachineSettings(ClusterSettings):
     def _check_images(self) -> None:
         if self.image_checksum and not self.image:
             raise ValueError("image_checksum needs image")
+        architectures: dict[str, str] = {}
         for machine in self.machines:
+            if machine.image and architectures.setdefault(machine.image, machine.architecture) != machine.architecture:
+                raise ValueError(
+                    f"{machine.name} needs an image for {machine.architecture} in pools.{machine.pool}.image"
+                )
             if is_url(machine.image) and not machine.image_checksum:
                 raise ValueError(f"the image of {machine.name} is a URL, so it needs image_checksum")
             if not machine.image and machine.firmware == "uefi":

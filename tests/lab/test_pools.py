@@ -6,10 +6,13 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch.lab import created
+from k8sfromscratch.lab import created, fixed_fields
 from k8sfromscratch.lab.machine_settings import HOST_LABEL
+from k8sfromscratch.lab.providers.table import provider_for
+from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.spec import ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.load import load_settings
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
@@ -79,6 +82,7 @@ def test_the_user_chooses_the_addresses_on_a_bridge() -> None:
         ("pools: {a: {architecture: arm64}}", "a-1 needs a cloud image"),
         ("pools: {a: {libvirt_uri: qemu+ssh://b/system}}", "set libvirt_bridge"),
         (HOSTS + ", pools: {a: {libvirt_uri: qemu+tls://a/system}}", "only one URI for each host"),
+        ("image: /a, pools: {a: {architecture: arm64}}", "a-1 needs an image for arm64"),
         ("image: https://example.test/a.img", "needs image_checksum"),
         ("machine_network: {gateway: 192.0.2.1}", "not an address of machine_cidr"),
         ("provider: nspawn, pools: {a: {cpus: 2}}", "pools.a.cpus is not supported for nspawn .* libvirt, vagrant"),
@@ -114,3 +118,11 @@ def test_impossible_changes_are_refused(provider: str, old: str, new: str, messa
 def test_the_files_of_the_guide_are_valid() -> None:
     files = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/howto/clusters/vm.md").read_text(), re.DOTALL)
     assert [len(ClusterSpec.model_validate(yaml.safe_load(text)).machines) for text in files] == [3, 7, 4]
+
+
+def test_a_lab_whose_ports_name_a_pool_is_found_without_its_file(home: ClusterHome) -> None:
+    spec = read("provider: docker, pools: {web: {}}, ports: '8080:web-1:80'")
+    with LabRecord.locked(home) as record:
+        fixed_fields.save(spec, record)
+    assert fixed_fields.load_spec_for_removal(home).provider == "docker"
+    assert provider_for(spec, home).find_machine("worker-1") == spec.machine("worker-1")

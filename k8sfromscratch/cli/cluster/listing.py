@@ -42,7 +42,7 @@ def _describe(name: str) -> dict[str, Any]:
         else:
             masters, workers = (file.values.get(key, ClusterSpec.model_fields[key].default) for key in COLUMNS[2:4])
             if "pools" in file.values:
-                workers = len(parse_spec(file, {}).machines) - masters
+                workers = sum(machine.role == "worker" for machine in parse_spec(file, {}).machines)
             kubeconfigs = [*home.glob("admin.kubeconfig"), *home.glob("*/cluster/admin.kubeconfig")]
         return {
             "name": name,

@@ -74,6 +74,7 @@ def _write_applied_file(snapshot: Snapshot, spec: ClusterSpec, source: ClusterFi
     """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
     values = move_counts(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
     values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
+    values |= spec.model_dump(mode="json", include={"pools"}, exclude_defaults=True)
     original = source.original if source is not None else Path(selection.FILE_NAME).absolute()
     ClusterFile(original).save(home / selection.FILE_NAME, values)
 

@@ -11,8 +11,8 @@ from typing import Any
 from pydantic import ValidationError
 
 from k8sfromscratch.cli.cluster import processes
-from k8sfromscratch.lab.pools import move_counts
-from k8sfromscratch.lab.spec import ClusterSpec
+from k8sfromscratch.lab.pools import ROLES, move_counts
+from k8sfromscratch.lab.spec import ClusterSpec, parse_spec
 from k8sfromscratch.lab.traits import DEFAULT_PROVIDER, PROVIDERS
 from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
 from k8sfromscratch.provisioning.cluster.home import FILE_NAME, ClusterHome
@@ -142,6 +142,21 @@ def build_applied(file: ClusterFile, name: str) -> ClusterFile:
     return ClusterFile.read(directory / FILE_NAME)
 
 
+def _merge_pools(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
+    """Returns the field `pools` with the further machines of the user's file, if it has any."""
+    try:
+        old, new = (parse_spec(each, {}).pools for each in (copy, file)) if "pools" in file.values else ({}, {})
+    except SpecError:
+        return {}
+    larger = {
+        name: old.get(name, pool).model_copy(update={"count": pool.count})
+        for name, pool in new.items()
+        if name not in ROLES and (name not in old or pool.count > old[name].count)
+    }
+    pools = {name: pool.model_dump(mode="json", exclude_unset=True) for name, pool in (old | larger).items()}
+    return {"pools": pools} if larger else {}
+
+
 def _merge_machines(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
     """Returns the fields for the machines of both files. The user's file has the current way to reach them."""
     if not copy.lists_own_machines:
@@ -151,7 +166,8 @@ def _merge_machines(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
             ]
             for group in ("masters", "workers")
         }
-        return {group: max(both) for group, both in counts.items() if all(isinstance(each, int) for each in both)}
+        merged = {group: max(both) for group, both in counts.items() if all(isinstance(each, int) for each in both)}
+        return merged | _merge_pools(copy, file)
     if file.original.resolve() != copy.original.resolve() or _find_invalid_fields(file, dict(file.values)) & {
         "masters",
         "workers",

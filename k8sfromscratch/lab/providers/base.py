@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from k8sfromscratch.lab import created, fixed_fields, keys
+from k8sfromscratch.lab.machine_settings import MachineSettings
 from k8sfromscratch.lab.pools import Machine, Role
 from k8sfromscratch.lab.private import protect_lab
 from k8sfromscratch.lab.record import LabRecord
@@ -201,10 +202,14 @@ class Provider(ABC):
     def _guess_machine(self, name: str) -> Machine:
         """Describes a machine of a release without pools."""
         machine = self.spec.build_machine(name)
-        if machine.pool != machine.role or not (made_with := LabRecord.load(self.home).made_with):
+        made_with = LabRecord.load(self.home).made_with
+        if machine.pool != machine.role or "memory_mb" not in made_with:
             return machine
-        values = {field: value for field, value in made_with.items() if field in ClusterSpec.model_fields}
-        return ClusterSpec.model_validate(values).build_machine(name) if "memory_mb" in values else machine
+        fields = {*created.SIZES, "machine_cidr", "libvirt_uri"}
+        # Such a release gave each virtual machine the default size, also if the file had a smaller one.
+        values = {"disk_gb": min(machine.disk_gb, ClusterSpec.model_fields["disk_gb"].default)}
+        values |= {field: value for field, value in made_with.items() if field in fields}
+        return MachineSettings.model_validate(values).build_machine(name)
 
     def check_changes(self) -> None:
         """Raises SpecError if the existing lab cannot become the configured one."""
@@ -293,6 +298,10 @@ class Provider(ABC):
     def check_host(self) -> None:  # noqa: B027
         """Raises LabError if the machines conflict with something on this host. Changes nothing."""
 
+    def check_restore(self) -> None:
+        """Raises LabError if a snapshot's machines cannot replace those of the lab. Changes nothing."""
+        self.check_host()
+
     def prepare(self) -> None:
         """Creates what all machines share: keys, node image and network. Raises LabError before any change if this host
         does not support the configuration. The first thread does the work, and the others wait for it.
@@ -342,9 +351,8 @@ class Provider(ABC):
     def tear_down(self) -> None:
         """Removes all machines and then what they share on this host."""
 
-    def forget_unreachable(self) -> list[str]:
-        """Lets `tear_down` leave out the hosts that do not respond. Returns them."""
-        return []
+    def forget_unreachable(self) -> None:  # noqa: B027
+        """Lets `remove` and `tear_down` give up the machines of hosts that do not respond."""
 
 
 def answers_ssh(address: str, port: int = 22) -> bool:

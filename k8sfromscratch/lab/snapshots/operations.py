@@ -147,6 +147,11 @@ def build_target(description: Description, name: str, file_values: Mapping[str, 
                 f"the snapshot's machines contain other settings than the cluster file, and cannot change them. Set"
                 f" these in the file: {values}"
             )
+        if "pools" in saved:
+            pools = json.loads(_format_field(build_spec(saved), "pools"))
+            for pool in pools.keys() & wanted.pools.keys():
+                pools[pool]["libvirt_uri"] = wanted.pools[pool].libvirt_uri
+            settings["pools"] = json.dumps(pools)
     provider = provider_for(build_spec(settings), ClusterHome.find(name))
     if LabRecord.load(provider.home).provider not in ("", provider.spec.provider):
         raise LabError(
@@ -155,7 +160,7 @@ def build_target(description: Description, name: str, file_values: Mapping[str, 
         )
     if (architecture := provider.get_store().get_architecture()) != description.architecture:
         raise LabError(f"the snapshot's machines need {description.architecture}, but this host has {architecture}")
-    provider.check_host()
+    provider.check_restore()
     return provider
 
 

@@ -50,8 +50,7 @@ def _resize_all(deployment: Deployment) -> None:
             _reboot(machine, master, has_update=False, restart=_resize)
         except StepFailed as error:
             raise StepFailed(
-                f"{error}\nRepair the cause, or restore the size of {machine.name} in the cluster file, and deploy again."
-                f" If it stays cordoned, run `kubectl uncordon {machine.name}`"
+                f"{error}\nRepair the cause, or restore the size of {machine.name} in the cluster file, and deploy again"
             ) from error
 
 

@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.lab import created, fixed_fields, network, seed
 from k8sfromscratch.lab.pools import Machine
-from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT, MachineStore, Provider
+from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT, MachineStore, Provider, answers_ssh
 from k8sfromscratch.lab.providers.libvirt import guests
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.domain import Domain
@@ -50,6 +50,7 @@ class LibvirtProvider(Provider):
         super().__init__(spec, home, variables)
         self._sites: dict[str, Site] = {}
         self._forgotten: list[str] = []
+        self._checked: set[str] = set()
 
     def _get_site(self, uri: str) -> Site:
         return self._sites.setdefault(uri, Site(self.spec, uri))
@@ -65,8 +66,6 @@ class LibvirtProvider(Provider):
         for uri in self.spec.hosts:
             if urlsplit(uri).path == "/session" and not self.spec.libvirt_bridge:
                 raise SpecError(f"libvirt_uri {uri} cannot create networks: set `libvirt_bridge` to an existing bridge")
-        for machine in self._list_new():
-            self._get_site(machine.libvirt_uri).check(machine)
         network.check_ranges(self.spec, self.leads_to_machines)
 
     def check_changes(self) -> None:
@@ -92,9 +91,36 @@ class LibvirtProvider(Provider):
         return warnings
 
     def _prepare(self) -> None:
-        for machine in self._list_new():
-            vm_image.ensure(machine.image, self.spec.debian, machine.image_checksum)
         self._ensure_keys()
+
+    def prepare_deployment(self) -> None:
+        self.prepare()
+        self._check_new_machines()
+
+    def _prepare_for(self, machine: Machine) -> None:
+        """An existing machine needs neither the images nor the hosts of new ones."""
+        self.prepare()
+        if machine.name not in self.list_existing():
+            self._check_new_machines()
+
+    def _check_new_machines(self) -> None:
+        with self._preparing:
+            for machine in self._list_new():
+                if machine.name not in self._checked:
+                    self._get_site(machine.libvirt_uri).check(machine)
+                    vm_image.ensure(machine.image, self.spec.debian, machine.image_checksum)
+                    self._checked.add(machine.name)
+
+    def check_restore(self) -> None:
+        self.check_host()
+        self._require_sites()
+        own_addresses = {self.find_machine(name).address for name in self.list_existing()}
+        for machine in self._list_new():
+            if (domain := self._get_site(machine.libvirt_uri).get_domain(machine.name)).read_state() != "absent":
+                raise SpecError(f"{domain.name} at {domain.host.uri} belongs to another lab: destroy that one first")
+        for address in (each.address for each in self.spec.machines if self.spec.libvirt_bridge):
+            if address not in own_addresses and answers_ssh(str(address)):
+                raise SpecError(f"the snapshot needs the address {address}: stop the machine that has it")
 
     def leads_to_machines(self, device: str | None) -> bool:
         """With an existing bridge or a remote host, this host already has a route to the machines."""
@@ -115,7 +141,7 @@ class LibvirtProvider(Provider):
         return site
 
     def ensure(self, machine: Machine) -> bool:
-        self.prepare()
+        self._prepare_for(machine)
         before = self.find_machine(machine.name)
         site = self._register(before)
         domain = site.get_domain(machine.name)
@@ -140,7 +166,7 @@ class LibvirtProvider(Provider):
 
     def define(self, machine: Machine) -> None:
         """Creates a machine without starting it, or gives one that is off its sizes and a new seed."""
-        self.prepare()
+        self._prepare_for(machine)
         created.check({machine.name: self.find_machine(machine.name)}, [machine], self.spec.traits)
         self._check_resize(machine)
         site = self._register(machine)
@@ -179,10 +205,20 @@ class LibvirtProvider(Provider):
 
     def remove(self, name: str) -> None:
         machine = self.find_machine(name)
-        if machine.libvirt_uri not in self._forgotten:
-            self._get_site(machine.libvirt_uri).remove_machine(machine)
+        site = self._get_site(uri := machine.libvirt_uri)
+        others = (self.find_machine(each).libvirt_uri for each in self.list_existing() if each != name)
+        is_retired = uri not in (*self.spec.hosts, *others)
+        if uri in self._forgotten:
+            log.warning("%s does not respond: remove %s there by hand, before it starts again", uri, self.qualify(name))
+        else:
+            site.remove_machine(machine)
+            if is_retired:
+                site.remove_shared()
         with LabRecord.locked(self.home) as record:
             record.machines.pop(name, None)
+            if is_retired and record.libvirt:
+                kept = [each for each in (record.libvirt.uri, *record.libvirt.more_uris) if each != uri] or [uri]
+                record.libvirt.uri, record.libvirt.more_uris = kept[0], kept[1:]
 
     def list_existing(self) -> list[str]:
         return list(LabRecord.load(self.home).machines)
@@ -202,16 +238,19 @@ class LibvirtProvider(Provider):
         uris = (recorded.uri, *recorded.more_uris) if recorded else ()
         return [self._get_site(uri) for uri in uris if uri not in self._forgotten]
 
-    def forget_unreachable(self) -> list[str]:
+    def forget_unreachable(self) -> None:
         self._forgotten += [site.host.uri for site in self._list_sites() if not site.host.is_reachable()]
-        return self._forgotten
+
+    def _require_sites(self) -> None:
+        """Lets a host that does not respond stop a removal before it begins."""
+        for site in self._list_sites():
+            site.pool.start()
 
     def tear_down(self) -> None:
-        for site in (sites := self._list_sites()):
-            site.pool.start()  # a host that does not respond stops the removal before it begins
+        self._require_sites()
         for name in self.list_existing():
             self.remove(name)
-        for site in sites:
+        for site in self._list_sites():
             site.remove_shared()
         with LabRecord.locked(self.home) as record:
             record.libvirt = None

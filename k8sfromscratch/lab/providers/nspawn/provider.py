@@ -28,7 +28,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from k8sfromscratch.lab import fixed_fields, network, node_image, seed
-from k8sfromscratch.lab.pools import Machine
+from k8sfromscratch.lab.pools import ROLES, Machine
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider
 from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
 from k8sfromscratch.lab.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
@@ -140,7 +140,7 @@ class NspawnProvider(Provider):
 
     def recover(self) -> None:
         _require_root()
-        groups = cgroups.find_names(rf"{self.spec.name}-(master|worker)-\d+")
+        groups = cgroups.find_names(rf"{self.spec.name}-({'|'.join((*ROLES, *self.spec.pools))})-\d+")
         for root in (root for group in groups for pid in cgroups.processes(group) if (root := _read_root(pid))):
             if (root.parents[2] / "record.json").exists():
                 raise LabError(f"the running lab {self.spec.name!r} belongs to {root.parents[2]}: remove it there")

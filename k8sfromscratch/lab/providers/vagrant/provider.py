@@ -7,6 +7,7 @@ lab's machines, such as the end-to-end tests, also works with Vagrant's machines
 import os
 import sys
 import time
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -14,10 +15,11 @@ from k8sfromscratch.lab import created
 from k8sfromscratch.lab.pools import Machine, Role
 from k8sfromscratch.lab.providers.base import Access, Provider, answers_ssh
 from k8sfromscratch.lab.providers.libvirt.guests import list_shortages
+from k8sfromscratch.lab.providers.libvirt.host import SYSTEM_URI
 from k8sfromscratch.lab.providers.libvirt.storage import read_local_free_bytes
 from k8sfromscratch.lab.providers.vagrant import hypervisor
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
-from k8sfromscratch.lab.spec import load_spec
+from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, PACKAGE, ROOT
@@ -31,6 +33,12 @@ POLL_S = 0.5
 class VagrantProvider(Provider):
     inventory = "inventories/vagrant.py"
     programs = {"vagrant": "vagrant vagrant-libvirt"}
+
+    def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
+        # vagrant-libvirt reads this variable. With another daemon, Vagrant would forget its machines.
+        if (uri := variables.get("LIBVIRT_DEFAULT_URI")) and spec.libvirt_uri == SYSTEM_URI:
+            spec = spec.model_copy(update={"libvirt_uri": uri})
+        super().__init__(spec, home, variables)
 
     @classmethod
     def load(cls) -> "VagrantProvider":

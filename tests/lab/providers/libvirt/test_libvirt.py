@@ -206,12 +206,30 @@ def test_an_unreachable_host_keeps_its_machines(lab: Lab, host: LibvirtHost, sec
         with pytest.raises(LabError, match=r"libvirt does not respond at .*b\.sock"):
             command()
     assert len(provider.list_existing()) == 4
-    assert provider.forget_unreachable() == [second.uri]
+    provider.forget_unreachable()
     provider.tear_down()
     second.boot()
     lab(**fields).recover()
     lab().tear_down()
     assert second.list_objects() == set()
+
+
+def test_a_host_is_released_with_its_last_machine(lab: Lab, second: LibvirtHost) -> None:
+    define(lab(libvirt_bridge=BRIDGE, pools={"far": {"libvirt_uri": second.uri}}))
+    lab(libvirt_bridge=BRIDGE).remove("far-1")
+    assert second.list_objects() == set()
+    assert second.uri not in LabRecord.load(lab().home).model_dump_json()
+
+
+def test_a_snapshot_does_not_replace_another_lab_of_the_same_name(lab: Lab, tmp_path: Path) -> None:
+    define(lab()).check_restore()
+    with pytest.raises(LabError, match="belongs to another lab"):
+        LibvirtProvider(lab().spec, ClusterHome(tmp_path / "elsewhere")).check_restore()
+
+
+def test_existing_machines_start_without_the_image_of_new_ones(lab: Lab) -> None:
+    define(lab())
+    start(lab(workers=1, image="/no/longer/there"))
 
 
 def test_a_host_that_is_too_small_causes_warnings(lab: Lab) -> None:

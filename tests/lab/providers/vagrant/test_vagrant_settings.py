@@ -64,6 +64,11 @@ def test_vagrant_still_knows_a_machine_that_has_left_the_file(tmp_path: Path) ->
     assert {each["name"]: each["is_wanted"] for each in machines} == {"master-1": True, "worker-1": False}
 
 
+def test_the_variable_of_vagrant_libvirt_selects_the_daemon() -> None:
+    settings = json.loads(run_settings(LIBVIRT_DEFAULT_URI="qemu:///session", LAB_DRIVER="qemu").stdout)
+    assert settings["libvirt_uri"] == "qemu:///session"
+
+
 def test_virtualbox_needs_an_allowed_range(tmp_path: Path) -> None:
     file = tmp_path / "networks.conf"
     with pytest.raises(SpecError, match=r"allows only 192.168.56.0/21: .* add the line `\* 10.89.0.0/24`"):

@@ -98,6 +98,8 @@ def test_machines_get_a_new_size_one_at_a_time(site: Site, names: tuple[str, ...
 
 
 def test_a_failed_resize_stops_before_the_next_machine(three: Site) -> None:
-    with pytest.raises(StepFailed, match=r"(?s)master-1 cannot be resized.*kubectl uncordon master-1"):
+    with pytest.raises(StepFailed, match=r"(?s)master-1 cannot be resized.*deploy again"):
         three.apply(machine_resize="cpus from 1 to 2", machine_resize_command=["false"])
     assert len(three.list_calls("drain")) == 1
+    three.apply()
+    assert len(three.list_calls("uncordon")) == 1
