@@ -82,6 +82,7 @@ remove_pods() {
 restore_limits() {
     [ -e "$RAISED_LIMITS" ] || return 0
     tac "$RAISED_LIMITS" | while read -r file earlier raised; do
+        [ "${#earlier}" -gt 1 ] || continue  # an earlier release recorded only the first digit
         if [ -w "$file" ] && [ "$(cat "$file")" = "$raised" ]; then echo "$earlier" >"$file"; fi
     done
     rm "$RAISED_LIMITS"

@@ -31,12 +31,15 @@ MACHINE = "machine"
 EMULATED = f"{MACHINE} and not workers"
 """Selects the lab's tests on emulated machines. Python runs 13 times slower there, so that labs have only one worker."""
 
-EMULATED_ADDONS = "{ingress: false, gateway_api: false, metrics: false, service_sla: false}"
-"""These tests do not use them. They would add minutes on an emulated processor."""
-
 _OWN = "tests/e2e/vm/test_vm_own_machines.py"
 _DAY_TWO = "tests/e2e/vm/test_vm_day_two.py"
 _VAGRANT = "tests/e2e/vm/test_vm_vagrant.py"
+_ALONE = {
+    "images": ("Cloud images with BIOS, UEFI and arm64", "tests/e2e/vm/test_vm_cloud_image.py"),
+    "pools": ("Pools, sizes and a snapshot on two hosts", "tests/e2e/vm/test_vm_pools.py"),
+    "fresh-host": ("README's line for Vagrant", "tests/e2e/vm/test_vm_fresh_host.py"),
+}
+"""The groups that are one file with its own cluster."""
 _BOX = (sys.executable, "-m", "k8sfromscratch.lab.providers.libvirt.box")
 
 
@@ -50,7 +53,7 @@ def plan(driver: str) -> tuple[Group, ...]:
         "the lab's network", 3600, "tests/e2e/lab/network/test_lab_network.py", "--timeout=1800", f"-m={EMULATED}"
     )
     # QEMU emulates one processor more efficiently than two, and a busy master then leaves a core to the worker.
-    size = {"LAB_WORKERS": "2"} if is_fast else {"LAB_WORKERS": "1", "LAB_CPUS": "1", "LAB_ADDONS": EMULATED_ADDONS}
+    size = {"LAB_WORKERS": "2"} if is_fast else {"LAB_WORKERS": "1", "LAB_CPUS": "1"}
     libvirt = {**build_lab_variables("libvirt", "kfsn", "10.83.0.0/24", DIRECTORY / "lab"), **size}
     vagrant = {
         **size,
@@ -64,7 +67,7 @@ def plan(driver: str) -> tuple[Group, ...]:
         "VAGRANT_DOTFILE_PATH": str(DIRECTORY / "vagrant"),
         "VAGRANT_CHECKPOINT_DISABLE": "1",
     }
-    elsewhere = [f"--ignore={file}" for file in (_OWN, _DAY_TWO, _VAGRANT)]
+    elsewhere = [f"--ignore={file}" for file in (_OWN, _DAY_TWO, _VAGRANT, *(file for _, file in _ALONE.values()))]
     # The two labs are far apart. Each needs a core even without work, so together they would make no progress.
     return (
         Group("day-two", "Upgrade, backup and restore on libvirt", (run_pytest("one master", 7200, _DAY_TWO),)),
@@ -76,7 +79,7 @@ def plan(driver: str) -> tuple[Group, ...]:
             "A lab on Vagrant",
             (
                 # In this group, because all users of Vagrant share one pool of libvirt.
-                run_pytest("bare machines", 1500, _VAGRANT),
+                run_pytest("bare machines", 2400, _VAGRANT),
                 Step("make box", _BOX, 1200),
                 Step("vagrant up", ("vagrant", "up", "--provider=libvirt"), 3600, deploys=True),
                 suite if is_fast else network,
@@ -84,6 +87,15 @@ def plan(driver: str) -> tuple[Group, ...]:
                 Step("remove the box", (*_BOX, "remove"), 300, cleans_up=True),
             ),
             vagrant,
+        ),
+        *(
+            Group(
+                key,
+                title,
+                (run_pytest("the tests", 7200, file),),
+                {"LAB_NAME": f"kfsa{n}", "LAB_MACHINE_CIDR": f"10.85.{10 * n}.0/24"},
+            )
+            for n, (key, (title, file)) in enumerate(_ALONE.items())
         ),
     )
 

@@ -12,13 +12,11 @@ from tests.e2e.clusters.versions import NEXT, using_version
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 TIMEOUT_S = 3600
 """Without KVM, the first deployment to a master takes 26 minutes of a free core."""
-ADDONS = {"ingress": False, "gateway_api": False, "local_path": False, "metrics": False, "service_sla": False}
-"""Each of them would add minutes on an emulated processor."""
 
 
 def test_upgrade_backup_and_restore(clusters: Clusters, needs: Callable[..., None], tmp_path: Path) -> None:
     needs("virsh", root=True)
-    cluster = clusters.lab(provider="libvirt", cpus=1, addons=ADDONS)
+    cluster = clusters.lab(provider="libvirt", cpus=1)
     cluster.apply(timeout_s=TIMEOUT_S)
     cluster.kubectl("create", "secret", "generic", "kept", "--from-literal=a=b")
     with using_version(cluster, tmp_path, NEXT):
