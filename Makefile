@@ -114,7 +114,8 @@ nightly: clients ## run the end-to-end tests on virtual machines, or continue an
 	@$(BIN)/python -m tests.runners.nightly
 
 soak: clients console ## run all other long tests, or continue an interrupted run; report in .soak
-	@tools/system-packages $(TEST_PACKAGES) patchelf qemu-user-static
+	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) patchelf qemu-user-static
+	@$(MAKE) --no-print-directory libvirt-python
 	@$(BIN)/python -m tests.runners.soak
 
 conformance: $(VENV)/ready ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test

@@ -7,7 +7,7 @@ on:
 jobs:
   nightly:
     runs-on: [self-hosted, linux, libvirt]
-    timeout-minutes: 540
+    timeout-minutes: 960
     steps:
       - uses: actions/checkout@v4
       - run: sudo make nightly

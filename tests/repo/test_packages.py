@@ -41,6 +41,9 @@ PACKAGES = {
     "openssl": "openssl",
     "patch": "patch",
     "qemu-aarch64-static": "qemu-user-static",
+    "mcopy": "mtools",
+    "sfdisk": "fdisk",
+    "qemu-system-aarch64": "qemu-system-arm",
     "qemu-img": "qemu-utils",
     "qemu-system-x86_64": "qemu-system-x86",
     "ssh": "openssh-client",
@@ -53,7 +56,7 @@ PACKAGES = {
     "virsh": "libvirt-clients",
 }
 """The Debian package of each program."""
-PRESENT = {"bash", "dpkg", "flock", "losetup", "make", "mount", "nsenter", "unshare"}
+PRESENT = {"apt-get", "bash", "dpkg", "flock", "losetup", "make", "mount", "nsenter", "unshare"}
 """These programs exist on all machines: `make` runs the tests, and the others are in Debian's essential packages."""
 DOWNLOADED = {"kubectl", "helm"}
 """If the machine does not have these programs, `k8sfromscratch.lab` downloads them."""

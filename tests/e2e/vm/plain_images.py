@@ -38,7 +38,7 @@ echo bookworm >etc/hostname
 echo '127.0.0.1 localhost bookworm' >etc/hosts
 chroot . useradd --create-home --shell /bin/bash vagrant
 install -D -m 600 "$(dpkg -L vagrant | grep 'keys/vagrant.pub$')" home/vagrant/.ssh/authorized_keys
-chroot . chown -R vagrant: /home/vagrant
+chroot . chown -R vagrant: home/vagrant
 """
 SETUP = r"""
 set -e
