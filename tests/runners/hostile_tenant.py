@@ -10,6 +10,7 @@ second tenant waits too long.
 """
 
 import argparse
+import math
 import re
 import sys
 import tempfile
@@ -19,13 +20,14 @@ from pathlib import Path
 
 import orjson
 
+from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX
 from tests.support.recorded.generated import path_of
 from tests.support.tenant import namespace
 from tests.support.tenant.cases import Answer, Case, find_faults, select_once
 from tests.support.tenant.combinations import generate_combinations
 from tests.support.tenant.components import COMPONENTS
 from tests.support.tenant.neighbor import PERIODS_S, Waits, compare_waits
-from tests.support.tenant.objects import generate_object_cases
+from tests.support.tenant.objects import ObjectCase, generate_object_cases
 from tests.support.tenant.parameters import SIZE_BYTES_MAX, ParameterCase, generate_parameter_cases
 from tests.support.tenant.processes import Cluster, ClusterFailed, Work, run_cluster
 from tests.support.tenant.repetitions import generate_repetitions
@@ -98,6 +100,12 @@ def run_case(cluster: Cluster, case: Case, options: argparse.Namespace) -> tuple
         faults = {key: fault for key, fault in found.items() if key in faults or not attempt}
         if not faults:
             break
+    if faults and isinstance(case, ObjectCase) and size_bytes // 4 <= INLINE_BYTES_MAX < size_bytes:
+        # Only the larger request needed threads. A cost that really grows too fast also does so at the next size.
+        larger = play(cluster, case, 4 * size_bytes)
+        if [answer.status for answer, _ in larger.values()] == [answer.status for answer, _ in large.values()]:
+            found = judge(large, larger, math.inf)
+            faults = {key: fault for key, fault in faults.items() if key in found or not fault.startswith("the cost")}
     return faults, large
 
 

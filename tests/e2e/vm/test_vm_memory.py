@@ -8,7 +8,7 @@ import pytest
 
 from tests.e2e.clusters.conftest import Clusters
 from tests.e2e.clusters.conftest import clusters as clusters
-from tests.e2e.vm.test_vm_day_two import ADDONS, TIMEOUT_S
+from tests.e2e.vm.test_vm_day_two import TIMEOUT_S
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 PROCESSES = "systemctl show --value --property=MainPID 'kube*.service' '*control-plane.service' etcd containerd"
@@ -35,7 +35,7 @@ HUNGRY = {
 
 def test_a_pod_without_a_limit_ends_before_any_service(clusters: Clusters, needs: Callable[..., None]) -> None:
     needs("virsh", root=True)
-    cluster = clusters.lab(provider="libvirt", cpus=1, memory_mb=1024, control_plane="compact", addons=ADDONS)
+    cluster = clusters.lab(provider="libvirt", cpus=1, memory_mb=1024, control_plane="compact")
     cluster.apply(timeout_s=TIMEOUT_S)
     files = "kubepods*/memory.max system.slice/memory.min system.slice/etcd.service/memory.min"
     pods_max, services_min, etcd_min = cluster.ssh("master-1", f"cd /sys/fs/cgroup && cat {files}").split()
