@@ -11,7 +11,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from k8sfromscratch.lab import node_image
-from k8sfromscratch.lab.providers.libvirt.box import EMULATED_OPTIONS
+from k8sfromscratch.lab.providers.libvirt import emulation
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run
@@ -70,7 +70,7 @@ def _ensure(architecture: str, more_packages: Sequence[str], files: Mapping[str,
     """Returns an image, which stays in the cache."""
     grub, target, loader, console = PLATFORMS[architecture]
     packages = (*PACKAGES, *more_packages, *grub, f"linux-image-cloud-{architecture}")
-    setup = SETUP.format(target=target, loader=loader, console=console, options=EMULATED_OPTIONS) + more_setup
+    setup = SETUP.format(target=target, loader=loader, console=console, options=emulation.KERNEL_OPTIONS) + more_setup
     recipe = hashlib.sha256(repr((packages, files, setup)).encode()).hexdigest()[:12]
     image = CACHE_DIR / "test-images" / f"{recipe}.qcow2"
     with cache_lock(recipe, image.parent):

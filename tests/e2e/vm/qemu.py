@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab.providers.libvirt import box
+from k8sfromscratch.lab.providers.libvirt import box, emulation
 from k8sfromscratch.lab.providers.libvirt.box import Box
 
 BOOT_TIMEOUT_S = 180
@@ -93,7 +93,7 @@ def running(made: Box, directory: Path) -> Iterator[VirtualMachine]:
             "-machine",
             "q35,accel=tcg",
             "-cpu",
-            "max",
+            ",-".join(("max", *emulation.SLOW_CPU_FEATURES)),
             "-smp",
             "2",
             "-m",

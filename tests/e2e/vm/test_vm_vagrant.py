@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.core.lifecycle.local_volumes import DIRECTORY as VOLUMES
-from k8sfromscratch.lab.providers.libvirt.box import POOL, Box
+from k8sfromscratch.lab.providers.libvirt.box import POOL, Box, add
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.support.programs import libvirtd
 from tests.support.programs.libvirtd import virsh
@@ -56,7 +56,7 @@ def environment(
             "LAB_MACHINE_CIDR": "10.88.77.0/24",
             "LAB_MANAGEMENT_CIDR": "10.88.78.0/24",
         }
-        vagrant(given, "box", "add", "--name", built_box.name, "--provider", "libvirt", str(built_box.vagrant_box))
+        add(given)
         try:
             yield given
         finally:

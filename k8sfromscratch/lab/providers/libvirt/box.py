@@ -5,6 +5,9 @@ in. The disk contains one ext4 file system without partitions or boot loader, cr
 kernel directly from separate files, so building needs neither mounts nor loop devices. A seed on the second disk
 configures the machine (`seed`). Without a seed it uses DHCP.
 
+The disk already contains our Python environment and the unpacked container images, because installing them takes an
+emulated machine minutes. The roles replace them if they deploy another version.
+
 The box works without network access, with any driver of vagrant-libvirt. Its SSH key is inside the box and readable for
 all users of the box, so use it only for machines on your own computer.
 """
@@ -14,21 +17,24 @@ import json
 import os
 import shutil
 import sys
-import tarfile
-from collections.abc import Sequence
+import tempfile
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.component_base.interrupts import raise_on_signals
-from k8sfromscratch.lab import node_image, seed
+from k8sfromscratch.lab import image_store, node_image, seed
 from k8sfromscratch.lab.command import run_command
+from k8sfromscratch.lab.providers.libvirt import emulation
 from k8sfromscratch.lab.providers.libvirt.host import Host
 from k8sfromscratch.lab.providers.libvirt.storage import Pool
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.artifacts import layers
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
+from k8sfromscratch.provisioning.artifacts.project import read_project
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run
 
-PACKAGES = ("linux-image-cloud-amd64", "initramfs-tools", "udev", "sudo")
+PACKAGES = ("linux-image-cloud-amd64", "initramfs-tools", "udev", "sudo", "zstd")
 DEBIAN = "bookworm"
 PREFIX = "kfs-node-"
 """The start of the name of every box that this module builds."""
@@ -42,18 +48,14 @@ KEY_OPTIONS = ("-t", "rsa", "-b", "3072", "-m", "PEM")
 DISK_GB = 10
 POOL = "default"
 """Storage pool that vagrant-libvirt uses by default."""
-KERNEL_OPTIONS = "root=/dev/vda rw console=ttyS0 net.ifnames=0"
-EMULATED_OPTIONS = "norandmaps highres=off tsc=reliable mitigations=off"
-"""Make an emulated machine faster. The figures are those of QEMU 7.2.
-
-`norandmaps` loads programs at fixed addresses, so that QEMU reuses their translated code: a small program starts four times
-as fast. `highres=off` rounds timers up to the kernel's tick. Programs in Go wake a thread every 20 µs while system calls are
-slow, which is always here: containerd then unpacks an image in 91 s instead of 152 s. `tsc=reliable` keeps the
-kernel from changing to a slower clock when the host is busy. `mitigations=off` omits the defenses against speculative execution.
-"""
+KERNEL_OPTIONS = "root=/dev/vda rw console=ttyS0 net.ifnames=0 quiet"
+CONTENT = ("box.img", "vmlinuz", "initrd.img", "ssh_key")
+BUILD_S = 600
 
 FILES = {
     "/etc/sudoers.d/lab": f"{USER} ALL=(ALL) NOPASSWD: ALL\n",
+    "/etc/initramfs-tools/conf.d/lab": "MODULES=list\n",
+    "/usr/share/initramfs-tools/modules.d/lab": "virtio_pci\nvirtio_blk\next4\n",
     "/etc/fstab": "/dev/vda / ext4 defaults 0 1\n",
     "/etc/systemd/network/80-dhcp.network": "[Match]\nName=eth*\n\n[Network]\nDHCP=yes\n",
     "/etc/ssh/sshd_config.d/box.conf": "HostKey /etc/ssh/ssh_host_ecdsa_key\n",
@@ -78,6 +80,10 @@ SETUP = (
     + rf"""
 chroot "$1" systemctl --quiet enable lab-seed.service lab-host-keys.service
 chroot "$1" useradd --create-home --shell /bin/bash {USER}
+chroot "$1" chown -R {USER}: /home/{USER}
+chmod 700 "$1/home/{USER}/.ssh"
+chmod 440 "$1/etc/sudoers.d/lab"
+chroot "$1" update-initramfs -u
 # An empty file: each machine creates its own ID, and the first boot does not enable all services again.
 : >"$1/etc/machine-id"
 echo localhost >"$1/etc/hostname"
@@ -102,95 +108,93 @@ end
 
 @dataclass(frozen=True)
 class Box:
-    """A built box. `kernel` and `initrd` start `disk` (qcow2), and `key` gives access to the user USER. `vagrant_box`
-    contains all of them.
-    """
+    """A built box. `kernel` and `initrd` start `disk` (qcow2), and `key` gives access to the user USER."""
 
     name: str
     disk: Path
     kernel: Path
     initrd: Path
     key: Path
-    vagrant_box: Path
 
 
 def get_kernel_options(driver: str) -> str:
-    """Returns the command line of the box's kernel for a domain of libvirt with the driver `kvm` or `qemu`.
+    """Returns the command line of the box's kernel for a domain of libvirt with the driver `kvm` or `qemu`."""
+    return KERNEL_OPTIONS if driver == "kvm" else f"{KERNEL_OPTIONS} {emulation.KERNEL_OPTIONS}"
 
-    Emulated machines get EMULATED_OPTIONS.
-    """
-    return KERNEL_OPTIONS if driver == "kvm" else f"{KERNEL_OPTIONS} {EMULATED_OPTIONS}"
+
+def _hash(*inputs: object) -> str:
+    return hashlib.sha256(json.dumps(inputs, sort_keys=True).encode()).hexdigest()[:12]
+
+
+def _hash_system(debian: str) -> str:
+    return _hash(debian, KEY_OPTIONS, node_image.PACKAGES, node_image.FILES, PACKAGES, FILES, SETUP)
 
 
 def name(debian: str = DEBIAN) -> str:
-    """Returns the name of the box, which need not exist. It contains a hash of the recipe, because libvirt stores a
+    """Returns the name of the box, which need not exist. It contains a hash of the content, because libvirt stores a
     box's disk under the box's name and never checks whether it has changed.
     """
-    recipe = json.dumps(
-        [debian, KEY_OPTIONS, node_image.PACKAGES, node_image.FILES, PACKAGES, FILES, SETUP, VAGRANTFILE, DISK_GB],
-        sort_keys=True,
-    )
-    return f"{PREFIX}{hashlib.sha256(recipe.encode()).hexdigest()[:12]}"
+    return PREFIX + _hash(_hash_system(debian), read_project().hash, VAGRANTFILE, DISK_GB)
 
 
 def ensure(debian: str = DEBIAN) -> Box:
-    """Builds the box if it does not exist. Removes boxes with older recipes."""
+    """Builds the box if it does not exist. Removes older ones of this release of Debian that no process uses."""
     box_name = name(debian)
-    digest = box_name.rpartition("-")[2]
-    directory = CACHE_DIR / "box" / digest
+    system, directory = (CACHE_DIR / "box" / f"{debian}-{part}" for part in (_hash_system(debian), box_name))
     with cache_lock("box"):
+        if not system.exists():
+            with new_directory(system) as fresh:
+                _build_system(debian, fresh)
         if not directory.exists():
-            building = directory.with_suffix(".building")
-            shutil.rmtree(building, ignore_errors=True)
-            building.mkdir(parents=True)
-            _build(debian, building)
-            building.rename(directory)
-            for other in directory.parent.iterdir():
-                if other != directory:
-                    shutil.rmtree(other)
-    return Box(
-        box_name,
-        directory / "box.img",
-        directory / "vmlinuz",
-        directory / "initrd.img",
-        directory / "ssh_key",
-        directory / "node.box",
-    )
+            with new_directory(directory) as fresh:
+                _build_disk(debian, system, fresh)
+        for pattern in (f"{debian}-*", "[0-9a-f]" * 12):  # earlier versions used only the hash
+            layers.prune(directory.parent, (system, directory), pattern)
+        layers.hold([directory])
+    return Box(box_name, *(directory / file for file in CONTENT))
 
 
-def _build(debian: str, directory: Path) -> None:
+def _build_system(debian: str, directory: Path) -> None:
+    """Creates the part that does not depend on our code: the SSH key, and the file system in `root`."""
     key = directory / "ssh_key"
     run(["ssh-keygen", "-q", *KEY_OPTIONS, "-N", "", "-C", "box", "-f", key])
-    authorized = f"/home/{USER}/.ssh/authorized_keys"
-    owner = (
-        f'chroot "$1" chown -R {USER}: /home/{USER} && chmod 700 "$1/home/{USER}/.ssh" && chmod 440'
-        ' "$1/etc/sudoers.d/lab"\n'
-    )
-    root = directory / "root"
-    files = {**node_image.FILES, **FILES, authorized: key.with_suffix(".pub").read_text()}
-    node_image.make_root(debian, root, (*node_image.PACKAGES, *PACKAGES), files, SETUP + owner)
-    for wanted, pattern in (("vmlinuz", "vmlinuz-*"), ("initrd.img", "initrd.img-*")):
-        (found,) = (root / "boot").glob(pattern)
-        shutil.copyfile(found, directory / wanted)
-    raw = directory / "disk.raw"
-    run(["mke2fs", "-q", "-t", "ext4", "-d", root, raw, f"{DISK_GB}G"], timeout_s=300)
+    files = {**node_image.FILES, **FILES, f"/home/{USER}/.ssh/authorized_keys": key.with_suffix(".pub").read_text()}
+    node_image.make_root(debian, directory / "root", (*node_image.PACKAGES, *PACKAGES), files, SETUP)
+
+
+def _build_disk(debian: str, system: Path, directory: Path) -> None:
+    # Imported here, because each command of Vagrant loads this module.
+    from k8sfromscratch.provisioning.artifacts import build
+
+    artifacts, root, raw = build.ensure(node_image.PYTHONS[debian]), directory / "root", directory / "disk.raw"
+    run(["cp", "--archive", "--link", system / "root", root], timeout_s=BUILD_S)
+    for tree in artifacts.environment.trees if artifacts.environment.compiled else ():
+        # A user without root may have built the tree.
+        run(["cp", "--archive", "--no-preserve=ownership", tree / "opt", root], timeout_s=BUILD_S)
+    image_store.build(root / "var/lib/containerd", system / "root", artifacts.images)
+    for file in ("vmlinuz", "initrd.img"):
+        (found,) = (root / "boot").glob(f"{file}-*")
+        shutil.copyfile(found, directory / file)
+    shutil.copy(system / "ssh_key", directory)
+    run(["mke2fs", "-q", "-t", "ext4", "-d", root, raw, f"{DISK_GB}G"], timeout_s=BUILD_S)
     shutil.rmtree(root)
-    run(["qemu-img", "convert", "-O", "qcow2", raw, directory / "box.img"], timeout_s=300)
+    run(["qemu-img", "convert", "-O", "qcow2", raw, directory / "box.img"], timeout_s=BUILD_S)
     raw.unlink()
     (directory / "metadata.json").write_text(
         json.dumps({"provider": "libvirt", "format": "qcow2", "virtual_size": DISK_GB}) + "\n"
     )
     (directory / "Vagrantfile").write_text(VAGRANTFILE)
-    with tarfile.open(directory / "node.box", "w") as tar:
-        for name in ("metadata.json", "Vagrantfile", "box.img", "vmlinuz", "initrd.img", "ssh_key"):
-            tar.add(directory / name, arcname=name)
 
 
-def add() -> str:
+def add(variables: Mapping[str, str] = os.environ) -> str:
     """Builds the box and registers it in Vagrant. Returns its name."""
     box = ensure()
-    if box.name not in run(["vagrant", "box", "list"]).split():
-        run(["vagrant", "box", "add", "--name", box.name, "--provider", "libvirt", box.vagrant_box], timeout_s=600)
+    if box.name not in run(["vagrant", "box", "list"], env=variables).split():
+        with tempfile.NamedTemporaryFile(suffix=".box", dir=box.disk.parent) as file:
+            packing = ["tar", "-cf", file.name, "metadata.json", "Vagrantfile", *CONTENT]
+            run(packing, cwd=box.disk.parent, timeout_s=BUILD_S)
+            adding = ["vagrant", "box", "add", "--name", box.name, "--provider", "libvirt", file.name]
+            run(adding, env=variables, timeout_s=BUILD_S)
     return box.name
 
 

@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.lab import network
 from k8sfromscratch.lab.pools import Machine
-from k8sfromscratch.lab.providers.libvirt import box, guests
+from k8sfromscratch.lab.providers.libvirt import box, emulation, guests
 from k8sfromscratch.lab.providers.libvirt.domain import Domain
 from k8sfromscratch.lab.providers.libvirt.host import Host, render
 from k8sfromscratch.lab.providers.libvirt.image import VmImage
@@ -144,6 +144,7 @@ class Site:
             platform=PLATFORMS[machine.architecture],
             image=self.find_image(machine.name),
             kernel_options=box.get_kernel_options(driver),
+            slow_features=emulation.SLOW_CPU_FEATURES,
             disks=zip(("", *machine.extra_disks), map(self.pool.get_path, list_disks(machine)), strict=True),
             seed=self.pool.get_path(f"{machine.name}.seed"),
             network=self.network,

@@ -27,10 +27,10 @@ import uuid
 from contextlib import suppress
 from pathlib import Path
 
-from k8sfromscratch.lab import fixed_fields, network, node_image, seed
+from k8sfromscratch.lab import fixed_fields, image_store, network, node_image, seed
 from k8sfromscratch.lab.pools import ROLES, Machine
 from k8sfromscratch.lab.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider
-from k8sfromscratch.lab.providers.nspawn import cgroups, disk, image_store
+from k8sfromscratch.lab.providers.nspawn import cgroups, disk
 from k8sfromscratch.lab.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
 from k8sfromscratch.linux.cgroups import limit_memory

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT
-from k8sfromscratch.lab.providers.libvirt import box
+from k8sfromscratch.lab.providers.libvirt import box, emulation
 from k8sfromscratch.lab.providers.libvirt.guests import build_start_script
 from k8sfromscratch.lab.providers.libvirt.kvm import is_kvm_working
 from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
@@ -24,6 +24,7 @@ def build_settings(provider: VagrantProvider, has_kvm: Callable[[], bool]) -> di
     surplus = map(provider.find_machine, spec.surplus(provider.list_existing()))
     return spec.model_dump(mode="json", include={"name", "box", "management_cidr", "libvirt_uri"}) | {
         "driver": driver,
+        "slow_cpu_features": emulation.SLOW_CPU_FEATURES if driver == "qemu" else (),
         # Other boxes have a boot loader.
         "kernel_options": f"{box.get_kernel_options(driver)} {NO_SEED}" if spec.box.startswith(box.PREFIX) else None,
         "netmask": str(spec.machine_cidr.netmask),

@@ -1,7 +1,7 @@
 """Imports the container images into a containerd data directory once on this host, instead of on each machine.
 
     node image ─► its containerd, in a chroot ─► import, unpack ─► .cache/containerd/HASH
-                                                                   ─► /var/lib/containerd of nspawn machines
+                                                                   ─► /var/lib/containerd of nspawn machines and the box
 
 Unpacking the images took the machines longer than any other step, and all machines did it at the same time. Unpacked
 files never change, because a container writes to its own layer. Therefore the machines get hard links, and only
@@ -62,11 +62,17 @@ def ensure(node_image: Path, images: Collection["Image"]) -> Path:
     store = CACHE_DIR / "containerd" / f"{node_image.name}-{digest}"
     with cache_lock("containerd"):
         if not store.exists():
-            _build(store, node_image, images)
+            build(store, node_image, images)
+            # A lab with another node image may be copying its store now.
+            other_images = {image.name for image in node_image.parent.iterdir()} - {node_image.name}
+            for other in store.parent.iterdir():
+                if other != store and other.name.rpartition("-")[0] not in other_images:
+                    shutil.rmtree(other, ignore_errors=True)
     return store
 
 
-def _build(store: Path, node_image: Path, images: Collection["Image"]) -> None:
+def build(store: Path, node_image: Path, images: Collection["Image"]) -> None:
+    """Creates the data directory `store` with the containerd of a root file system."""
     scratch = store.with_suffix(".scratch")
     shutil.rmtree(scratch, ignore_errors=True)
     for name in ("store", "upper", "work", "root"):
@@ -92,11 +98,7 @@ def _build(store: Path, node_image: Path, images: Collection["Image"]) -> None:
         if part.name not in KEPT:
             shutil.rmtree(part)
     (scratch / "store").rename(store)
-    # A lab with another node image may be copying its store now.
-    other_images = {image.name for image in node_image.parent.iterdir()} - {node_image.name}
-    for other in store.parent.iterdir():
-        if other != store and other.name.rpartition("-")[0] not in other_images:
-            shutil.rmtree(other, ignore_errors=True)
+    shutil.rmtree(scratch)
 
 
 def copy_to(store: Path, destination: Path) -> None:

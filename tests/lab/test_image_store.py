@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab.providers.nspawn import image_store
+from k8sfromscratch.lab import image_store
 from k8sfromscratch.provisioning.artifacts.images import Image
 
 
