@@ -94,7 +94,8 @@ Vagrant.configure("2") do |config|
   config.vm.provider :libvirt do |libvirt|
     libvirt.driver = spec["driver"]
     libvirt.cpu_mode = "maximum" if spec["driver"] == "qemu"
-    spec["slow_cpu_features"].each { |name| libvirt.cpu_feature name: name, policy: "disable" }
+    # The plugin refuses `cpu_feature` in this mode.
+    ["-cpu", spec["emulated_cpu"]].each { |word| libvirt.qemuargs value: word } if spec["driver"] == "qemu"
     libvirt.cmd_line = spec["kernel_options"] if spec["kernel_options"]
     libvirt.uri = spec["libvirt_uri"]
     libvirt.disk_driver cache: "writeback"

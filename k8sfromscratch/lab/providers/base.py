@@ -118,6 +118,14 @@ class MachineStore(ABC):
         """Deletes what the snapshot has outside its directory, also if it is incomplete."""
 
 
+class MemoryStore(MachineStore):
+    """Also copies paused machines with their memory. They continue at their next start, instead of booting."""
+
+    @abstractmethod
+    def pause(self, machine: str) -> None:
+        """Halts the processors of a running machine until `Provider.ensure`."""
+
+
 class Provider(ABC):
     """Creates machines of one type. The defaults of the class attributes are those of virtual machines."""
 

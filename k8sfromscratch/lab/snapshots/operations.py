@@ -23,7 +23,7 @@ from k8sfromscratch import __version__
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.lab import created, fixed_fields
 from k8sfromscratch.lab.private import protect_lab
-from k8sfromscratch.lab.providers.base import MachineStore, Provider
+from k8sfromscratch.lab.providers.base import MachineStore, MemoryStore, Provider
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.record import LabRecord
 from k8sfromscratch.lab.snapshots import archive, quiet
@@ -58,7 +58,7 @@ CHANGEABLE_FIELDS = ("masters", "workers", "debian", "shutdown_grace_s")
 
 
 def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
-    """Stops the machines, copies them, and starts those again that ran."""
+    """Stops or pauses the machines, copies them, and starts those again that ran."""
     provider.get_store()  # the provider may have none
     fixed_fields.check(provider.spec, provider.home)
     existing, saving = provider.names(), provider.home.path / SAVING
@@ -90,16 +90,19 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
     to_start = [machine for machine in machines if machine in running or machine.name in before["running"]]
     try:
         with _changing(catalog):
-            quiet.stop_cluster(provider, running)
+            if isinstance(store, MemoryStore):
+                quiet.pause_cluster(provider, store, running)
+            else:
+                quiet.stop_cluster(provider, running)
             snapshot = catalog.begin(description)
             _copy_keys(provider.home.path, snapshot.directory / STATE)
             for file in (KUBECONFIG, CLUSTER_FILE):
                 shutil.copy(provider.home.path / file, snapshot.directory / STATE)
             quiet.on_each(machines, lambda machine: store.save(machine.name, snapshot.directory))
             catalog.finish(snapshot, name)
-    except (LabError, OSError):
-        # For example, the disk is full. Machines that still run have no kubelet.
-        quiet.on_each(machines, provider.stop)
+    except (LabError, OSError):  # for example, the disk is full
+        if not isinstance(store, MemoryStore):
+            quiet.on_each(machines, provider.stop)  # those that still run have no kubelet
         quiet.start_cluster(provider, to_start, waits_for_dns=False)
         saving.unlink()
         raise

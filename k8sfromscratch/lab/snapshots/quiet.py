@@ -4,6 +4,8 @@
 2. pods become not ready         after the start, a ready pod is one that runs again, and no Service leads to an old address
 3. controllers and schedulers    they release their leases while etcd has a quorum; their successors would wait 15 s
 4. the machines
+
+Machines whose memory can be saved are only paused.
 """
 
 import asyncio
@@ -18,7 +20,7 @@ from pathlib import Path
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.lab.pools import Machine
-from k8sfromscratch.lab.providers.base import Access, Provider
+from k8sfromscratch.lab.providers.base import Access, MemoryStore, Provider
 from k8sfromscratch.provisioning.connections.shell import Result, Shell, SshCommand
 from k8sfromscratch.provisioning.errors import LabError, NotReady, StepFailed, Unreachable
 
@@ -76,6 +78,12 @@ def stop_cluster(provider: Provider, running: Sequence[Machine]) -> None:
         asyncio.run(_mark_pods_not_ready(provider.kubeconfig))
     on_each(masters, lambda machine: _run(provider, machine, STOP_LEADERS))
     on_each(running, provider.stop)
+
+
+def pause_cluster(provider: Provider, store: MemoryStore, running: Sequence[Machine]) -> None:
+    """No machine continues before all are paused, so none has received a message that another has not sent."""
+    on_each(running, lambda machine: _run(provider, machine, "sync"))  # for a restore without the memory
+    on_each(running, lambda machine: store.pause(machine.name))
 
 
 def start_cluster(provider: Provider, machines: Sequence[Machine], *, waits_for_dns: bool) -> None:

@@ -93,7 +93,7 @@ def running(made: Box, directory: Path) -> Iterator[VirtualMachine]:
             "-machine",
             "q35,accel=tcg",
             "-cpu",
-            ",-".join(("max", *emulation.SLOW_CPU_FEATURES)),
+            emulation.CPU,
             "-smp",
             "2",
             "-m",

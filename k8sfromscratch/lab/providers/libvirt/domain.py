@@ -6,13 +6,17 @@ from dataclasses import dataclass
 from typing import Literal
 from xml.etree import ElementTree
 
-from k8sfromscratch.lab.providers.libvirt.host import NAMESPACE, Handle, Host, import_bindings
+from k8sfromscratch.lab.providers.libvirt.host import NAMESPACE, Handle, Host, import_bindings, render
 from k8sfromscratch.provisioning.errors import CommandFailed
 
 log = logging.getLogger(__name__)
 
 State = Literal["absent", "off", "running", "suspended"]
 """A suspended domain is paused or saved. It continues with its earlier definition, and with a clock that is behind."""
+
+
+def hash_definition(xml: str) -> str:
+    return hashlib.sha256(xml.encode()).hexdigest()
 
 
 @dataclass(frozen=True)
@@ -39,19 +43,40 @@ class Domain:
 
     def define(self, xml: str) -> None:
         """Keeps what the user has changed with virsh, as long as `xml` is the same as in the last call."""
-        digest = hashlib.sha256(xml.encode()).hexdigest()
+        digest = hash_definition(xml)
         marked = xml.replace("</metadata>", f'<digest xmlns="{NAMESPACE}/definition">{digest}</digest></metadata>', 1)
         self.host.refuse_foreign("domain", self.name, self.lab)
         if domain := self._find():
-            if digest in domain.XMLDesc():
+            if digest == self.read_digest() and domain.isPersistent():
                 return
             marked = marked.replace("</name>", f"</name><uuid>{domain.UUIDString()}</uuid>", 1)
         self.host.connection.get(
             f"domain {self.name}", "defineXMLFlags", marked, import_bindings().VIR_DOMAIN_DEFINE_VALIDATE
         )
 
+    def read_digest(self) -> str:
+        """Returns the hash of the XML that `define` has got, or "" for a domain of an earlier release."""
+        return ElementTree.fromstring(self._get().XMLDesc()).findtext(f"metadata/{{{NAMESPACE}/definition}}digest", "")
+
+    def pause(self) -> None:
+        self._get().suspend()
+
+    def save_memory(self, path: str) -> None:
+        """Writes the state of a suspended domain to a new file of its host. The domain is paused afterwards."""
+        libvirt, domain = import_bindings(), self._get()
+        if not domain.isActive():
+            domain.createWithFlags(libvirt.VIR_DOMAIN_START_PAUSED)
+        disks = [each.get("dev") for each in ElementTree.fromstring(domain.XMLDesc()).findall("devices/disk/target")]
+        domain.snapshotCreateXML(
+            render("memory", path=path, disks=disks), libvirt.VIR_DOMAIN_SNAPSHOT_CREATE_NO_METADATA
+        )
+
+    def load_memory(self, path: str) -> None:
+        """Creates the domain, paused, from a file of `save_memory`. It lasts only if `define` follows."""
+        self.host.connection.restoreFlags(path, None, import_bindings().VIR_DOMAIN_SAVE_PAUSED)
+
     def start(self) -> None:
-        domain = self.host.connection.get(f"domain {self.name}", "lookupByName", self.name)
+        domain = self._get()
         if not domain.isActive():
             domain.create()
         if self.read_state() == "suspended":
@@ -93,8 +118,11 @@ class Domain:
             try:
                 getattr(domain, method)()
             except CommandFailed:
-                if domain.isActive():  # otherwise it was off, or has just ended
+                if self._find() and domain.isActive():  # otherwise it was off, or has just ended
                     raise
+
+    def _get(self) -> Handle:
+        return self.host.connection.get(f"domain {self.name}", "lookupByName", self.name)
 
     def _find(self) -> Handle | None:
         return self.host.find_own("domain", self.name, self.lab)

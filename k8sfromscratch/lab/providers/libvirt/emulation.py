@@ -7,6 +7,9 @@ SLOW_CPU_FEATURES = ("erms", "smap", "la57", "pku", "pks", "mpx")
 to each system call or page fault. Without them, a machine boots and unpacks an archive in 70 % of the time.
 """
 
+CPU = ",".join(("max", *(f"{feature}=off" for feature in SLOW_CPU_FEATURES)))
+"""The value of QEMU's option `-cpu`."""
+
 KERNEL_OPTIONS = "norandmaps highres=off tsc=reliable mitigations=off"
 """`norandmaps` loads programs at fixed addresses, so that QEMU reuses their translated code: a small program starts four times
 as fast. `highres=off` rounds timers up to the kernel's tick. Programs in Go wake a thread every 20 µs while system calls are

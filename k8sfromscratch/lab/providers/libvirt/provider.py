@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.lab import created, fixed_fields, network, seed
 from k8sfromscratch.lab.pools import Machine
-from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT, MachineStore, Provider, answers_ssh
+from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT, Provider, answers_ssh
 from k8sfromscratch.lab.providers.libvirt import guests
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.domain import Domain
@@ -126,7 +126,7 @@ class LibvirtProvider(Provider):
         """With an existing bridge or a remote host, this host already has a route to the machines."""
         return device == self.spec.libvirt_bridge or any(urlsplit(uri).hostname for uri in self.spec.hosts)
 
-    def get_store(self) -> MachineStore:
+    def get_store(self) -> LibvirtStore:
         return LibvirtStore(self.spec, self._get_site, self._register)
 
     def _register(self, machine: Machine) -> Site:

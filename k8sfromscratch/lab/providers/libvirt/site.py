@@ -5,6 +5,7 @@
                              MACHINE.qcow2                         a layer over disk-TAG
                              MACHINE.NAME.qcow2                    an extra disk
                              MACHINE.seed                          see `lab.seed`
+                             MACHINE.memory                        only while `store` copies it
     domain LAB-MACHINE
 
 A machine keeps the image with which it was created, because its layer contains the cluster's data.
@@ -91,6 +92,10 @@ class Site:
             self.host.ensure_network(self.network, self.spec.name, xml).setAutostart(int(self.spec.autostart))
         self.pool.ensure(self._directory).setAutostart(int(self.spec.autostart))
 
+    def locate(self, volume: str) -> str:
+        """Returns the path of a volume, which need not exist."""
+        return f"{self._directory}/{volume}"
+
     def has_disk(self, machine: Machine) -> bool:
         return self.pool.find_path(f"{machine.name}.qcow2") is not None
 
@@ -134,8 +139,12 @@ class Site:
             if self.pool.find_path(volume) is None:
                 self.pool.create_volume(volume, size_bytes, "qcow2")
             self.pool.grow_volume(volume, size_bytes)
+        self.get_domain(machine.name).define(self.build_definition(machine))
+
+    def build_definition(self, machine: Machine) -> str:
+        """Returns the XML of a machine whose volumes exist."""
         domain, driver = self.get_domain(machine.name), self._select_driver(machine)
-        xml = render(
+        return render(
             "domain",
             spec=self.spec,
             machine=machine,
@@ -150,7 +159,6 @@ class Site:
             network=self.network,
             mac_address=build_mac_address(self.spec.name, machine.name),
         )
-        domain.define(xml)
 
     def _select_driver(self, machine: Machine) -> str:
         if self.spec.driver != "auto":
@@ -164,7 +172,7 @@ class Site:
         domain = self.get_domain(machine.name)
         domain.remove()
         self.pool.start()
-        for volume in (*list_disks(machine), f"{machine.name}.seed"):
+        for volume in (*list_disks(machine), f"{machine.name}.seed", f"{machine.name}.memory"):
             self.pool.remove_volume(volume)
             self.pool.remove_volume(f"{volume}.incomplete")
 

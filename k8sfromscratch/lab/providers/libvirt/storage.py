@@ -76,6 +76,10 @@ class Pool:
                 return int(pool.info()[3])
         return None
 
+    def refresh(self) -> None:
+        """Lets libvirt find new files, and detect their formats."""
+        self._get().refresh(0)
+
     def list_volumes(self) -> list[str]:
         pool = self._find()
         if pool is None or not pool.isActive():
@@ -112,7 +116,7 @@ class Pool:
                 return
             self.create_volume(mark, 1)
         self.write_volume(name, file.stat().st_size, read_in_chunks(file))
-        self._get().refresh(0)  # detects the format now
+        self.refresh()
         self.remove_volume(mark)
 
     def download(self, name: str, file: Path) -> None:

@@ -2,27 +2,34 @@
 
     SNAPSHOT/volumes/MACHINE.qcow2, MACHINE.NAME.qcow2     the disks
                      disk-TAG, vmlinuz-TAG, initrd-TAG     their images, each once
+             memory/MACHINE.memory, MACHINE.seed           what a machine that ran needs to continue
+                    MACHINE.origin                         its host and the hash of its definition
 
+The memory fits only the same domain on the same host, so it is not exported. Without it, a machine boots from its disks.
 A saved layer names its image without a directory, so that it works in the pool of any lab.
 """
 
+import logging
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path, PurePosixPath
 
 from k8sfromscratch.lab.pools import Machine
-from k8sfromscratch.lab.providers.base import MachineStore, Part
+from k8sfromscratch.lab.providers.base import MemoryStore, Part
+from k8sfromscratch.lab.providers.libvirt.domain import hash_definition
 from k8sfromscratch.lab.providers.libvirt.image import inspect_disk
 from k8sfromscratch.lab.providers.libvirt.site import IMAGE_VOLUME, MACHINE_VOLUME, Site, list_disks
 from k8sfromscratch.lab.providers.libvirt.storage import read_in_chunks
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError
 from k8sfromscratch.provisioning.shell import run
 
-VOLUMES = "volumes"
+log = logging.getLogger(__name__)
+
+VOLUMES, MEMORY = "volumes", "memory"
 
 
-class LibvirtStore(MachineStore):
+class LibvirtStore(MemoryStore):
     def __init__(self, spec: ClusterSpec, get_site: Callable[[str], Site], register: Callable[[Machine], Site]) -> None:
         """`get_site` gets a URI. `register` adds a machine to the lab's record, and prepares its host."""
         self._spec, self._get_site, self._register = spec, get_site, register
@@ -33,14 +40,18 @@ class LibvirtStore(MachineStore):
             self._get_site(machine.libvirt_uri).check(machine)
         return ",".join(sorted({machine.architecture for machine in self._spec.machines}))
 
+    def pause(self, machine: str) -> None:
+        self._get_site(self._spec.machine(machine).libvirt_uri).get_domain(machine).pause()
+
     def save(self, machine: str, directory: Path) -> None:
         described = self._spec.machine(machine)
         site, folder = self._register(described), directory / VOLUMES
         if foreign := site.list_foreign_disks(described):
             raise LabError(f"a snapshot would lack the disk {foreign[0]} of {machine}: detach or merge it with virsh")
         if site.get_domain(machine).read_state() == "suspended":
-            raise LabError(f"{machine} is suspended, so its disks are incomplete: run `kfs cluster start` first")
-        with cache_lock(VOLUMES, directory):
+            with site.lock:
+                _save_memory(site, machine, directory / MEMORY)
+        with cache_lock(VOLUMES, directory), site.lock:
             image = [PurePosixPath(path).name for path in site.find_image(machine).values()]
             for volume in (*image, *list_disks(described)):
                 if not (folder / volume).exists():
@@ -68,6 +79,8 @@ class LibvirtStore(MachineStore):
                 if MACHINE_VOLUME.fullmatch(file.name):
                     site.pool.remove_volume(file.name)
                 site.pool.upload(file.name, file)
+            if (directory / MEMORY / f"{machine}.origin").exists():
+                _load_memory(site, described, directory / MEMORY)
 
     def export_parts(self, directory: Path) -> Iterator[Part]:
         return ((file.name, read_in_chunks(file)) for file in sorted((directory / VOLUMES).iterdir()))
@@ -80,3 +93,39 @@ class LibvirtStore(MachineStore):
 
     def delete(self, directory: Path) -> None:
         """Everything is in the directory."""
+
+
+def _save_memory(site: Site, machine: str, folder: Path) -> None:
+    domain, volume = site.get_domain(machine), f"{machine}.memory"
+    try:
+        _remove_unlisted(site, volume)  # of an interrupted command
+        domain.save_memory(site.locate(volume))
+        site.pool.refresh()
+        for each in (volume, f"{machine}.seed"):
+            with new_file(folder / each) as file:
+                site.pool.download(each, file)
+    finally:
+        _remove_unlisted(site, volume)
+    (folder / f"{machine}.origin").write_text(f"{site.host.uri} {domain.read_digest()}")
+
+
+def _remove_unlisted(site: Site, volume: str) -> None:
+    site.pool.refresh()
+    site.pool.remove_volume(volume)
+
+
+def _load_memory(site: Site, machine: Machine, folder: Path) -> None:
+    domain, volume, seed = site.get_domain(machine.name), f"{machine.name}.memory", f"{machine.name}.seed"
+    site.pool.upload(seed, folder / seed)
+    xml = site.build_definition(machine)
+    if (folder / f"{machine.name}.origin").read_text() != f"{site.host.uri} {hash_definition(xml)}":
+        log.warning("%s boots from its disks, because its name, host or hardware has changed", machine.name)
+        return
+    try:
+        site.pool.upload(volume, folder / volume)
+        domain.load_memory(site.locate(volume))
+    except CommandFailed as error:
+        log.warning("%s boots from its disks, because its memory cannot be loaded: %s", machine.name, error)
+    finally:
+        site.pool.remove_volume(volume)
+    domain.define(xml)

@@ -24,7 +24,7 @@ def build_settings(provider: VagrantProvider, has_kvm: Callable[[], bool]) -> di
     surplus = map(provider.find_machine, spec.surplus(provider.list_existing()))
     return spec.model_dump(mode="json", include={"name", "box", "management_cidr", "libvirt_uri"}) | {
         "driver": driver,
-        "slow_cpu_features": emulation.SLOW_CPU_FEATURES if driver == "qemu" else (),
+        "emulated_cpu": emulation.CPU,
         # Other boxes have a boot loader.
         "kernel_options": f"{box.get_kernel_options(driver)} {NO_SEED}" if spec.box.startswith(box.PREFIX) else None,
         "netmask": str(spec.machine_cidr.netmask),

@@ -267,6 +267,29 @@ def test_an_exported_snapshot_works_in_another_lab(lab: Lab, host: LibvirtHost, 
         store.check(tmp_path / "saved")
 
 
+@pytest.mark.parametrize("firmware", ["bios", "uefi"])
+def test_only_the_same_machine_continues_with_its_memory(
+    lab: Lab, host: LibvirtHost, tmp_path: Path, caplog: pytest.LogCaptureFixture, firmware: str
+) -> None:
+    def restore(memory_mb: int) -> list[str]:
+        (provider := lab(firmware=firmware, memory_mb=memory_mb)).tear_down()
+        created.save(provider.directory, provider.spec.machines[0])
+        provider.get_store().restore("master-1", tmp_path / "saved")
+        paused = host.virsh("list", "--name", "--persistent", "--state-paused").split()
+        assert start(provider).is_running("master-1") and not locate(host, "master-1.memory").exists()
+        return paused
+
+    store = start(lab(firmware=firmware)).get_store()
+    store.pause("master-1")
+    locate(host, "master-1.memory").write_text("left by an interrupted command")
+    store.save("master-1", tmp_path / "saved")
+    assert start(lab(firmware=firmware)).is_running("master-1") and not locate(host, "master-1.memory").exists()
+    assert restore(512) == [MASTER] and "boots" not in caplog.text
+    assert restore(640) == [] and "hardware has changed" in caplog.text
+    (tmp_path / "saved/memory/master-1.memory").write_text("no state of a machine")
+    assert restore(512) == [] and "memory cannot be loaded" in caplog.text
+
+
 def test_a_machine_of_an_earlier_release_can_be_resized(lab: Lab) -> None:
     home = define(lab()).home
     (home.path / created.FOLDER / "master-1.json").unlink()
