@@ -1,6 +1,8 @@
 """Compares the times of an upgrade and of a restore with that of creating the cluster: three masters and two workers.
 
-    python benchmarks/bench_day_two.py [--runs 3]
+    python benchmarks/bench_day_two.py [--runs 3] [--libvirt]
+
+With `--libvirt`, it compares the restore of a snapshot instead, until DNS answers on one master and one worker.
 
 Needs root. The lab has its own name and directory, and is removed at the end. The new version is a copy of the package
 with another version number. Building its files is not counted, and neither is that for the first version. Exits with 1
@@ -18,14 +20,16 @@ import time
 from pathlib import Path
 
 import k8sfromscratch
+from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 
-TARGETS = {"upgrade": 2.0, "restore": 1.5}
+TARGETS = {"upgrade": 2.0, "restore": 1.5, "snapshot": 0.3}
 """Largest ratio to the time of creating the cluster."""
 FILE = "name: kfsday\nprovider: nspawn\nmachine_cidr: 10.86.2.0/24\nmasters: 3\nworkers: 2\n"
+LIBVIRT_FILE = "name: kfsday\nprovider: libvirt\nmachine_cidr: 10.86.2.0/24\nworkers: 1\ncpus: 1\n"
 
 
-def measure(directory: Path) -> dict[str, float]:
+def measure(directory: Path, *, is_libvirt: bool) -> dict[str, float]:
     """Returns the elapsed seconds of each step."""
     environment = os.environ | {"KFS_STATE_DIR": str(directory / "state"), "KFS_CACHE_DIR": str(CACHE_DIR)}
 
@@ -38,6 +42,13 @@ def measure(directory: Path) -> dict[str, float]:
         return time.monotonic() - began_s
 
     try:
+        if is_libvirt:
+            (directory / "cluster.yaml").write_text(LIBVIRT_FILE)
+            box.ensure()  # fills the cache
+            create_s = kfs("apply")
+            kfs("snapshot", "save", "first")
+            kfs("destroy", "--yes")
+            return {"create": create_s, "snapshot": kfs("snapshot", "restore", "first")}
         (directory / "cluster.yaml").write_text(FILE.replace("masters: 3\nworkers: 2", "workers: 0"))
         kfs("apply")  # fills the cache
         kfs("destroy", "--yes")
@@ -60,19 +71,21 @@ def measure(directory: Path) -> dict[str, float]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--libvirt", action="store_true")
     arguments = parser.parse_args()
     if os.geteuid() != 0:
-        print("bench_day_two: needs root, for nspawn machines", file=sys.stderr)
+        print("bench_day_two: needs root, for its machines", file=sys.stderr)
         return 2
     runs = []
     for _ in range(arguments.runs):
         with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:
-            runs.append(measure(Path(directory)))
+            runs.append(measure(Path(directory), is_libvirt=arguments.libvirt))
     medians_s = {step: statistics.median(run[step] for run in runs) for step in runs[0]}
     print(f"create: {medians_s['create']:.1f} s")
-    for step, target in TARGETS.items():
+    targets = {step: target for step, target in TARGETS.items() if step in medians_s}
+    for step, target in targets.items():
         print(f"{step}: {medians_s[step]:.1f} s, ratio {medians_s[step] / medians_s['create']:.2f}, target {target}")
-    return int(any(medians_s[step] > target * medians_s["create"] for step, target in TARGETS.items()))
+    return int(any(medians_s[step] > target * medians_s["create"] for step, target in targets.items()))
 
 
 if __name__ == "__main__":

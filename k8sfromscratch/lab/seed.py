@@ -119,16 +119,16 @@ def cloud_init(
         "package_update": False,
     }
     addresses = [f"{machine.address}/{spec.machine_cidr.prefixlen}"]
-    routes = [{"to": "0.0.0.0/0", "via": str(spec.gateway)}]
     if spec.has_ipv6:
         addresses.append(f"{spec.map_to_ipv6(machine.address)}/{spec.machine_cidr_ipv6.prefixlen}")
-        routes.append({"to": "::/0", "via": str(spec.gateway_ipv6)})
     interface = {
         "match": {"macaddress": mac_address},
         "dhcp4": False,
         "dhcp6": False,
         "addresses": addresses,
-        "routes": routes,
+        "routes": [{"to": "0.0.0.0/0", "via": str(spec.gateway)}],
+        # Without netplan, cloud-init 22.4 turns a route to ::/0 into one to ::/64.
+        **({"gateway6": str(spec.gateway_ipv6)} if spec.has_ipv6 else {}),
         "nameservers": {"addresses": [line.split()[1] for line in name_servers.splitlines()]},
     }
     cloud_config = f"#cloud-config\n{json.dumps(user_data, indent=1)}\n"

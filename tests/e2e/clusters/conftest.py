@@ -120,6 +120,7 @@ class Cluster:
         variables = {"KFS_STATE_DIR": DIRECTORY / "state", "KUBECONFIG": self.file.with_name("kubeconfig")}
         self.environment = build_environment({variable: str(path) for variable, path in variables.items()})
         self.values: dict[str, Any] = {}
+        self.program = [sys.executable, "-m", "k8sfromscratch.cli"]
         self.file.parent.mkdir(parents=True, exist_ok=True)
         self.write(name=name, **values)
 
@@ -129,7 +130,7 @@ class Cluster:
 
     def build_command(self, *words: str) -> list[str]:
         """Returns the command line of `kfs cluster`. It needs `environment`, and the directory of `file`."""
-        return [sys.executable, "-m", "k8sfromscratch.cli", "cluster", *words]
+        return [*self.program, "cluster", *words]
 
     def kfs(self, *words: str, **options: Any) -> subprocess.CompletedProcess[str]:
         """Runs `kfs cluster WORDS…` with the options of `run`. The standard error contains progress and failures."""

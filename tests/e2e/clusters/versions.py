@@ -33,6 +33,17 @@ def create_with_earlier_release(cluster: Any) -> None:
     run([sys.executable, "-m", "k8sfromscratch.lab", "up"], cwd=checkout, env=environment)
 
 
+def use_wheel(cluster: Any, directory: Path, extras: str) -> None:
+    """Lets `kfs cluster` run from a new environment that has only the wheel and these extras."""
+    pip = [sys.executable, "-m", "pip", "--quiet"]
+    run([*pip, "wheel", "--no-deps", f"--wheel-dir={directory}", str(ROOT)])
+    run([sys.executable, "-m", "venv", "--without-pip", str(directory)])
+    (wheel,) = directory.glob("*.whl")
+    run([*pip, f"--python={directory}", "install", "--no-compile", f"{wheel}[{extras}]"])
+    cluster.program = [str(directory / "bin/kfs")]
+    cluster.environment["KFS_CACHE_DIR"] = str(CACHE_DIR)
+
+
 @contextmanager
 def using_version(cluster: Any, directory: Path, *changes: Mapping[str, str]) -> Iterator[None]:
     """Lets `kfs cluster` run a copy of the package, in which files (relative path → text) have other lines.

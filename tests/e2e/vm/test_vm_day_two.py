@@ -1,23 +1,28 @@
-"""Upgrade, backup and restore on a virtual machine."""
+"""`kfs cluster` from the wheel on a machine of Vagrant: a new size, an upgrade, a backup and a restore."""
 
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from tests.e2e.clusters.conftest import Clusters
 from tests.e2e.clusters.conftest import clusters as clusters
-from tests.e2e.clusters.versions import NEXT, using_version
+from tests.e2e.clusters.versions import NEXT, use_wheel, using_version
+from tests.e2e.vm.test_vm_vagrant import environment as environment
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 TIMEOUT_S = 3600
-"""Without KVM, the first deployment to a master takes 26 minutes of a free core."""
 
 
-def test_upgrade_backup_and_restore(clusters: Clusters, needs: Callable[..., None], tmp_path: Path) -> None:
-    needs("virsh", root=True)
-    cluster = clusters.lab(provider="libvirt", cpus=1)
+def test_day_two(clusters: Clusters, environment: dict[str, str], tmp_path: Path) -> None:
+    fields = {"box": environment["LAB_BOX"], "management_cidr": environment["LAB_MANAGEMENT_CIDR"]}
+    cluster = clusters.lab(provider="vagrant", cpus=1, **fields)
+    cluster.environment |= {name: environment[name] for name in ("VAGRANT_HOME", "VAGRANT_CHECKPOINT_DISABLE")}
+    use_wheel(cluster, tmp_path / "venv", "provisioner")
     cluster.apply(timeout_s=TIMEOUT_S)
+    cluster.write(disk_gb=12)
+    cluster.apply(timeout_s=TIMEOUT_S)
+    assert cluster.ssh("master-1", "df --block-size=G --output=size / | tail -1").strip() == "12G"
+    cluster.kfs("check", timeout_s=TIMEOUT_S)
     cluster.kubectl("create", "secret", "generic", "kept", "--from-literal=a=b")
     with using_version(cluster, tmp_path, NEXT):
         cluster.apply(timeout_s=TIMEOUT_S)

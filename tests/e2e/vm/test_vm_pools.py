@@ -3,12 +3,13 @@
     this machine .254 ─ switch ─┬─ host a, by its socket     master-1 .30
                                 └─ host b, by qemu+ssh       store-1 .40, with a disk for volumes and a raw one
 
-A cluster takes long without KVM, so the steps are one test.
+`kfs` comes from the wheel. A cluster takes long without KVM, so the steps are one test.
 """
 
 import json
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,12 +18,14 @@ from k8sfromscratch.lab.machine_settings import HOST_LABEL
 from k8sfromscratch.provisioning.shell import run
 from tests.e2e.clusters.conftest import Cluster, Clusters
 from tests.e2e.clusters.conftest import clusters as clusters
+from tests.e2e.clusters.versions import use_wheel
 from tests.support.programs.libvirt_hosts import BRIDGE, run_host
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 
 TIMEOUT_S = 3600
 SWITCH, NETWORK = "kfsp-lan", "10.86.0"
+READ_BOOT = "cat /proc/sys/kernel/random/boot_id"
 APPLICATION = """
 apiVersion: apps/v1
 kind: StatefulSet
@@ -111,7 +114,8 @@ def resize(cluster: Cluster) -> None:
     assert cluster.get("pod", "web-0")["metadata"]["uid"] != pod, "the machine was drained"
 
 
-def test_pools_on_two_hosts(cluster: Cluster, record_property: Callable[[str, object], None]) -> None:
+def test_pools_on_two_hosts(cluster: Cluster, record_property: Callable[[str, object], None], tmp_path: Path) -> None:
+    use_wheel(cluster, tmp_path / "venv", "provisioner,libvirt")
     began_s = time.monotonic()
     cluster.apply(timeout_s=TIMEOUT_S)
     record_property("new_cluster_s", round(time.monotonic() - began_s))
@@ -125,11 +129,13 @@ def test_pools_on_two_hosts(cluster: Cluster, record_property: Callable[[str, ob
 
     resize(cluster)
 
+    boot = cluster.ssh("store-1", READ_BOOT)
     cluster.kfs("snapshot", "save", "first", "--yes", timeout_s=TIMEOUT_S)
     cluster.ssh("store-1", "rm /var/lib/k8sfromscratch/volumes/*/file && sync")
     cluster.kubectl("create", "configmap", "later")
     restored = cluster.kfs("snapshot", "restore", "first", "--yes", "--json", timeout_s=TIMEOUT_S)
     record_property("restore_s", json.loads(restored.stdout)["took_s"])
     assert fetch(cluster) == ["first"] * 2
+    assert cluster.ssh("store-1", READ_BOOT) == boot, "the machine has continued with its memory"
     assert "later" not in cluster.kubectl("get", "configmaps")
     cluster.kfs("check", timeout_s=TIMEOUT_S)
