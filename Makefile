@@ -109,12 +109,12 @@ box: $(VENV)/ready ## build a box for Vagrant, if none can be downloaded
 	@$(BIN)/python -m k8sfromscratch.lab.providers.libvirt.box
 
 nightly: clients ## run the end-to-end tests on virtual machines, or continue an interrupted run; report in .nightly
-	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools qemu-user-static
+	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools
 	@$(MAKE) --no-print-directory libvirt-python
 	@$(BIN)/python -m tests.runners.nightly
 
 soak: clients console ## run all other long tests, or continue an interrupted run; report in .soak
-	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) patchelf qemu-user-static
+	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf qemu-user-static
 	@$(MAKE) --no-print-directory libvirt-python
 	@$(BIN)/python -m tests.runners.soak
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners import long_run
-from tests.runners.lab_steps import build_lab_variables, run_in_lab, run_lab_tests, run_pytest
+from tests.runners.lab_steps import PLAIN_CLUSTERS, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
 from tests.runners.steps import Group, Step
 from tests.support.programs import libvirtd
 
@@ -34,12 +34,8 @@ EMULATED = f"{MACHINE} and not workers"
 _OWN = "tests/e2e/vm/test_vm_own_machines.py"
 _DAY_TWO = "tests/e2e/vm/test_vm_day_two.py"
 _VAGRANT = "tests/e2e/vm/test_vm_vagrant.py"
-_ALONE = {
-    "images": ("Cloud images with BIOS, UEFI and arm64", "tests/e2e/vm/test_vm_cloud_image.py"),
-    "pools": ("Pools, sizes and a snapshot on two hosts", "tests/e2e/vm/test_vm_pools.py"),
-    "fresh-host": ("README's line for Vagrant", "tests/e2e/vm/test_vm_fresh_host.py"),
-}
-"""The groups that are one file with its own cluster."""
+_POOLS = "tests/e2e/vm/test_vm_pools.py"
+_MEMORY = "tests/e2e/vm/test_vm_memory.py"
 _BOX = (sys.executable, "-m", "k8sfromscratch.lab.providers.libvirt.box")
 
 
@@ -67,36 +63,33 @@ def plan(driver: str) -> tuple[Group, ...]:
         "VAGRANT_DOTFILE_PATH": str(DIRECTORY / "vagrant"),
         "VAGRANT_CHECKPOINT_DISABLE": "1",
     }
-    elsewhere = [f"--ignore={file}" for file in (_OWN, _DAY_TWO, _VAGRANT, *(file for _, file in _ALONE.values()))]
-    # The two labs are far apart. Each needs a core even without work, so together they would make no progress.
+    pools, memory = ({"LAB_NAME": f"kfsa{n}", "LAB_MACHINE_CIDR": f"10.85.{10 * n}.0/24"} for n in range(2))
+    elsewhere = [f"--ignore={file}" for file in (_OWN, _DAY_TWO, _VAGRANT, _POOLS, _MEMORY, *PLAIN_CLUSTERS.values())]
+    # The longest group is the first, so that both cores have work until the end.
     return (
-        Group("day-two", "Upgrade, backup and restore on libvirt", (run_pytest("one master", 7200, _DAY_TWO),)),
-        Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=3600), libvirt),
-        Group("machines", "Virtual machines", (run_pytest("roles and libvirt", 2400, "tests/e2e/vm", *elsewhere),)),
-        Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
         Group(
             "vagrant",
             "A lab on Vagrant",
             (
                 # In this group, because all users of Vagrant share one pool of libvirt.
                 run_pytest("bare machines", 2400, _VAGRANT),
+                run_pytest("day two from the wheel", 5400, _DAY_TWO),
                 Step("make box", _BOX, 1200),
                 Step("vagrant up", ("vagrant", "up", "--provider=libvirt"), 3600, deploys=True),
                 suite if is_fast else network,
+                Step("vagrant provision", ("vagrant", "provision"), 1200),
                 Step("vagrant destroy", ("vagrant", "destroy", "-f"), 600, cleans_up=True),
                 Step("remove the box", (*_BOX, "remove"), 300, cleans_up=True),
             ),
             vagrant,
         ),
-        *(
-            Group(
-                key,
-                title,
-                (run_pytest("the tests", 7200, file),),
-                {"LAB_NAME": f"kfsa{n}", "LAB_MACHINE_CIDR": f"10.85.{10 * n}.0/24"},
-            )
-            for n, (key, (title, file)) in enumerate(_ALONE.items())
+        Group(
+            "pools", "Pools, sizes and a snapshot on two hosts", (run_pytest("from the wheel", 5400, _POOLS),), pools
         ),
+        Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=3600), libvirt),
+        Group("machines", "Single machines", (run_pytest("roles and images", 3600, "tests/e2e/vm", *elsewhere),)),
+        Group("memory", "A small machine", (run_pytest("a hungry pod", 2400, _MEMORY),), memory),
+        Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
     )
 
 

@@ -1,4 +1,4 @@
-"""Runs the long tests that need no virtual machine (`make soak`): variants of the lab, simulations and fuzzing.
+"""Runs the long tests that `make nightly` omits (`make soak`): variants of the lab, simulations and fuzzing.
 
 `tests.runners.long_run` runs the groups, continues an interrupted run and writes the report.
 """
@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners import long_run
-from tests.runners.lab_steps import KILLED, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
+from tests.runners.lab_steps import KILLED, PLAIN_CLUSTERS, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
 from tests.runners.steps import Group, Step
 from tests.support.docker_host import DockerHost
 
@@ -147,6 +147,10 @@ _SLOW_TESTS = (
         "newcomers",
         "README and the tutorial on a new machine",
         (run_pytest("first steps", 7200, "tests/newcomers", "--timeout=3600"),),
+    ),
+    *(
+        Group(key, f"Plain virtual machines: {key}", (run_pytest("a cluster", 9000, file),))
+        for key, file in PLAIN_CLUSTERS.items()
     ),
     Group(
         "simulation",

@@ -1,7 +1,7 @@
 """`kfs cluster start` and `stop`, for the machines of a lab or the process of `kfs up`."""
 
 import argparse
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.cli.cluster.processes import ProcessCluster, find_process
@@ -45,8 +45,12 @@ def stop(arguments: argparse.Namespace) -> int:
     provider, machines = find_machines(cluster, arguments.nodes)
     with provider.home.lock(), ThreadPoolExecutor() as pool:
         # The kubelets of the workers report to the masters until their end.
+        stops: list[Future[None]] = []
         for role in ("worker", "master"):
-            list(pool.map(provider.stop, [machine for machine in machines if machine.role == role]))
+            stops += [pool.submit(provider.stop, machine) for machine in machines if machine.role == role]
+            wait(stops)
+    for each in stops:
+        each.result()  # only now, so that one unreachable host does not keep the others' machines running
     names = [machine.name for machine in machines]
     command = " ".join(("kfs cluster start --name", cluster.name, *arguments.nodes))
     message = f"Stopped: {', '.join(names)}. `{command}` starts the machines again."

@@ -32,7 +32,7 @@ def save(arguments: argparse.Namespace) -> int:
     if name in catalog.list_snapshots() and not selection.confirm(f"Replace the snapshot {name}?", arguments):
         return _report_refusal(arguments)
     with provider.home.lock():
-        print("Stopping the machines, copying them, and starting them again.", file=sys.stderr)
+        print("Copying the machines. They do not run meanwhile.", file=sys.stderr)
         operations.save(provider, catalog, name)
     return selection.report(arguments, f"The snapshot {name} is saved.", name=cluster.name, snapshot=name)
 

@@ -166,7 +166,7 @@ class Lab:
         limit_s = time.monotonic() + timeout_s * self.patience
         while not holds():
             assert time.monotonic() < limit_s, f"{what}: not within {timeout_s * self.patience:g} s"
-            threading.Event().wait(0.05)
+            threading.Event().wait(0.05 * self.patience**2)  # each check also costs an emulated master time
 
     def start_worker(self, worker: str) -> None:
         """Starts a worker unless it runs, and waits until it accepts pods."""

@@ -5,13 +5,14 @@
 import os
 import subprocess
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 import pytest
 
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.lab.providers.libvirt.box import Box
 from k8sfromscratch.provisioning.paths import ROOT
+from tests.support.programs import libvirtd
 
 
 @pytest.fixture(scope="session")
@@ -39,3 +40,11 @@ def pyinfra() -> Callable[..., str]:
         return done.stdout + done.stderr
 
     return run
+
+
+@pytest.fixture(scope="module")
+def image_host(needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Runs libvirt on a host that can build and boot `plain_images`."""
+    needs("libvirtd", "virsh", "mmdebstrap", "sfdisk", "mcopy", "qemu-system-aarch64", root=True)
+    with libvirtd.running(tmp_path_factory.mktemp("libvirt")):
+        yield

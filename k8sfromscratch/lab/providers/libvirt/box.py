@@ -60,6 +60,7 @@ FILES = {
     "/etc/systemd/network/80-dhcp.network": "[Match]\nName=eth*\n\n[Network]\nDHCP=yes\n",
     "/etc/ssh/sshd_config.d/box.conf": "HostKey /etc/ssh/ssh_host_ecdsa_key\n",
     "/etc/systemd/system/lab-seed.service": seed.SERVICE,
+    "/etc/systemd/system/lab-scheduler.service": emulation.SCHEDULER_SERVICE,
     "/etc/systemd/system/lab-host-keys.service": """[Unit]
 Description=Make the SSH host keys of this machine
 Before=ssh.service
@@ -78,7 +79,12 @@ WantedBy=multi-user.target
 SETUP = (
     node_image.SETUP
     + rf"""
-chroot "$1" systemctl --quiet enable lab-seed.service lab-host-keys.service
+chroot "$1" systemctl --quiet enable lab-seed.service lab-host-keys.service lab-scheduler.service
+# systemd would start these at each of a deployment's reloads.
+mkdir -p "$1/etc/systemd/system-generators"
+for name in getty gpt-auto hibernate-resume integritysetup run system-update veritysetup; do
+    ln -s /dev/null "$1/etc/systemd/system-generators/systemd-$name-generator"
+done
 chroot "$1" useradd --create-home --shell /bin/bash {USER}
 chroot "$1" chown -R {USER}: /home/{USER}
 chmod 700 "$1/home/{USER}/.ssh"

@@ -16,3 +16,22 @@ as fast. `highres=off` rounds timers up to the kernel's tick. Programs in Go wak
 slow, which is always here: containerd then unpacks an image in 91 s instead of 152 s. `tsc=reliable` keeps the
 kernel from changing to a slower clock when the host is busy. `mitigations=off` omits the defenses against speculative execution.
 """
+
+SCHEDULER_SERVICE = """[Unit]
+Description=Switch less often between processes
+DefaultDependencies=no
+ConditionVirtualization=qemu
+ConditionPathExists=/sys/kernel/debug/sched/latency_ns
+After=sys-kernel-debug.mount
+
+[Service]
+Type=oneshot
+WorkingDirectory=/sys/kernel/debug/sched
+ExecStart=sh -c 'echo 100000000 >latency_ns; echo 30000000 >min_granularity_ns; echo 40000000 >wakeup_granularity_ns'
+
+[Install]
+WantedBy=sysinit.target
+"""
+"""QEMU forgets its addresses of pages and code at each switch. With these longer time slices, three Python programs that
+start together need a fifth less time. systemd reports `qemu` only without KVM. Linux 6.6 no longer has these files.
+"""
