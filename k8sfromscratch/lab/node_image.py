@@ -82,6 +82,13 @@ rm -f "$1"/etc/ssh/ssh_host_* "$1/etc/machine-id" "$1/etc/hostname"
 rm -rf "$1"/usr/share/doc/* "$1"/usr/share/man/* "$1"/usr/share/locale/*
 """
 
+BUILD_INITRD = r"""
+echo MODULES=list >"$1/etc/initramfs-tools/conf.d/lab"
+printf '%s\n' virtio_pci virtio_blk ext4 >>"$1/etc/initramfs-tools/modules"
+chroot "$1" update-initramfs -c -k "$(ls "$1/lib/modules")"
+"""
+"""With the drivers of all disks, an initrd takes much longer to build and to unpack."""
+
 
 def recipe_hash(debian: str, runtime: str) -> str:
     recipe = json.dumps([debian, (*PACKAGES, *MORE_PACKAGES[runtime]), FILES, SETUP], sort_keys=True)
@@ -110,7 +117,8 @@ def make_root(
     debian: str, root: Path, packages: Sequence[str], files: Mapping[str, str], setup: str, architecture: str = ""
 ) -> None:
     """Creates a Debian root file system with these packages and files. The shell script `setup` runs at the end with
-    the root as its argument. Another `architecture` than that of this host needs qemu-user.
+    the root as its argument. Another `architecture` than that of this host needs qemu-user. A kernel gets its initrd
+    only from BUILD_INITRD.
     """
     require_root("building a root file system (mmdebstrap)")
     source = root.with_suffix(".files")
@@ -135,6 +143,6 @@ def make_root(
             root,
         ],
         timeout_s=BUILD_S,
-        env={**os.environ, "DEBIAN_FRONTEND": "noninteractive"},
+        env={**os.environ, "DEBIAN_FRONTEND": "noninteractive", "INITRD": "No", "QEMU_CPU": "cortex-a72"},
     )
     shutil.rmtree(source)

@@ -42,6 +42,7 @@ chroot . chown -R vagrant: home/vagrant
 """
 SETUP = r"""
 set -e
+{initrd}
 cd "$1"
 echo '/dev/vda2 / ext4 defaults 0 1' >etc/fstab
 mkdir -p boot/grub boot/efi/EFI/BOOT
@@ -70,7 +71,16 @@ def _ensure(architecture: str, more_packages: Sequence[str], files: Mapping[str,
     """Returns an image, which stays in the cache."""
     grub, target, loader, console = PLATFORMS[architecture]
     packages = (*PACKAGES, *more_packages, *grub, f"linux-image-cloud-{architecture}")
-    setup = SETUP.format(target=target, loader=loader, console=console, options=emulation.KERNEL_OPTIONS) + more_setup
+    setup = (
+        SETUP.format(
+            initrd=node_image.BUILD_INITRD,
+            target=target,
+            loader=loader,
+            console=console,
+            options=emulation.KERNEL_OPTIONS,
+        )
+        + more_setup
+    )
     recipe = hashlib.sha256(repr((packages, files, setup)).encode()).hexdigest()[:12]
     image = CACHE_DIR / "test-images" / f"{recipe}.qcow2"
     with cache_lock(recipe, image.parent):

@@ -54,8 +54,6 @@ BUILD_S = 600
 
 FILES = {
     "/etc/sudoers.d/lab": f"{USER} ALL=(ALL) NOPASSWD: ALL\n",
-    "/etc/initramfs-tools/conf.d/lab": "MODULES=list\n",
-    "/usr/share/initramfs-tools/modules.d/lab": "virtio_pci\nvirtio_blk\next4\n",
     "/etc/fstab": "/dev/vda / ext4 defaults 0 1\n",
     "/etc/systemd/network/80-dhcp.network": "[Match]\nName=eth*\n\n[Network]\nDHCP=yes\n",
     "/etc/ssh/sshd_config.d/box.conf": "HostKey /etc/ssh/ssh_host_ecdsa_key\n",
@@ -78,6 +76,7 @@ WantedBy=multi-user.target
 
 SETUP = (
     node_image.SETUP
+    + node_image.BUILD_INITRD
     + rf"""
 chroot "$1" systemctl --quiet enable lab-seed.service lab-host-keys.service lab-scheduler.service
 # systemd would start these at each of a deployment's reloads.
@@ -89,7 +88,6 @@ chroot "$1" useradd --create-home --shell /bin/bash {USER}
 chroot "$1" chown -R {USER}: /home/{USER}
 chmod 700 "$1/home/{USER}/.ssh"
 chmod 440 "$1/etc/sudoers.d/lab"
-chroot "$1" update-initramfs -u
 # An empty file: each machine creates its own ID, and the first boot does not enable all services again.
 : >"$1/etc/machine-id"
 echo localhost >"$1/etc/hostname"
