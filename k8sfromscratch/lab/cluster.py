@@ -143,10 +143,10 @@ class LabCluster(ManagedCluster):
     def destroy(self, *, skips_unreachable: bool = False) -> int:
         with self.home.lock():
             try:
-                if not self.provider.has_state():
-                    self.provider.recover()
                 if skips_unreachable:
                     self.provider.forget_unreachable()
+                if not self.provider.has_state():
+                    self.provider.recover()
                 self.provider.tear_down()
             except BaseException:
                 if not self.provider.has_state() and [file.name for file in self.home.path.iterdir()] == ["up.lock"]:

@@ -84,6 +84,9 @@ class ClusterSpec(MachineSettings):
         for name, network in (("pod_cidr", self.pod_cidr), ("service_cidr", self.service_cidr)):
             if self.machine_cidr.overlaps(network):
                 raise ValueError(f"machine_cidr {self.machine_cidr} and {name} {network} overlap")
+        for name in ("machine_cidr", "pod_cidr", "service_cidr") if self.traits.has_management_network else ():
+            if self.management_cidr.overlaps(getattr(self, name)):
+                raise ValueError(f"management_cidr {self.management_cidr} and {name} {getattr(self, name)} overlap")
         self.check_machines({machine.name: str(machine.address) for machine in self.machines})
         if (virtual := self.api_virtual_address) and (
             virtual == self.gateway or not self.machine_cidr[0] < virtual < self.machine_cidr[-1]

@@ -30,6 +30,7 @@ class Traits:
     supports_shared_directory: bool = False
     publishes_ports: bool = False
     """Whether this host reaches the machines only through ports of its loopback address (`lab.host_ports`)."""
+    has_management_network: bool = False
     own_commands: str = ""
     """If another program creates and removes the machines: how to use it. The lab's record does not contain them."""
 
@@ -65,6 +66,7 @@ PROVIDERS = {
         "vagrant.provider:VagrantProvider",
         pool_fields=_VM_POOL_FIELDS,
         is_resizable=True,
+        has_management_network=True,
         own_commands="`vagrant up` to create the cluster and `vagrant destroy -f` to remove it",
     ),
 }

@@ -122,6 +122,10 @@ class MemoryStore(MachineStore):
     """Also copies paused machines with their memory. They continue at their next start, instead of booting."""
 
     @abstractmethod
+    def is_suspended(self, machine: str) -> bool:
+        """Returns whether the machine is paused, or has been saved by its hypervisor."""
+
+    @abstractmethod
     def pause(self, machine: str) -> None:
         """Halts the processors of a running machine until `Provider.ensure`."""
 
@@ -277,7 +281,7 @@ class Provider(ABC):
         is_booting = booting.exists()
         timeout_s = boot_timeout_s if is_booting else RESPONSE_S * self.patience
         deadline_s = time.monotonic() + timeout_s
-        while not answers_ssh(access.address, access.port):
+        while not answers_ssh(access.address, access.port, self.patience):
             if not self.is_running(name):
                 raise NotReady(f"machine {name} ended while it was booting; {self._describe_console(name)}")
             if time.monotonic() > deadline_s:
@@ -363,10 +367,11 @@ class Provider(ABC):
         """Lets `remove` and `tear_down` give up the machines of hosts that do not respond."""
 
 
-def answers_ssh(address: str, port: int = 22) -> bool:
+def answers_ssh(address: str, port: int = 22, patience: int = 1) -> bool:
+    """A slow machine needs `patience`, because each further connection starts another process there."""
     try:
-        with socket.create_connection((address, port), timeout=1) as connection:
-            connection.settimeout(5)
+        with socket.create_connection((address, port), timeout=patience) as connection:
+            connection.settimeout(5 * patience)
             return connection.recv(4) == b"SSH-"
     except OSError:
         return False

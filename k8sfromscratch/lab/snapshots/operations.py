@@ -8,6 +8,7 @@ Each operation can be killed and repeated:
 """
 
 import json
+import logging
 import shutil
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -43,6 +44,8 @@ from k8sfromscratch.provisioning.cluster.settings import describe_problem
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
+log = logging.getLogger(__name__)
+
 KUBECONFIG, CLUSTER_FILE = "admin.kubeconfig", "cluster.yaml"
 KEY_DIRECTORIES = ("pki", "ssh")
 KEY_NOTES = "pki.*.json"
@@ -73,7 +76,9 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
     ]:
         raise LabError(f"the machine {changed[0]} differs from the cluster file: run `kfs cluster apply` first")
     store, machines = provider.get_store(), provider.spec.machines
-    running = [machine for machine in machines if existing[machine.name]]
+    suspended = [each for each in machines if isinstance(store, MemoryStore) and store.is_suspended(each.name)]
+    quiet.on_each(suspended, provider.ensure)  # for example, an interrupted `save` has paused them
+    running = [machine for machine in machines if existing[machine.name] or machine in suspended]
     if not saving.exists():
         has_dns = len(running) == len(machines) and quiet.has_dns(provider, running[0])
         write_private(saving, json.dumps({"has_dns": has_dns, "running": [machine.name for machine in running]}))
@@ -100,7 +105,8 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
                 shutil.copy(provider.home.path / file, snapshot.directory / STATE)
             quiet.on_each(machines, lambda machine: store.save(machine.name, snapshot.directory))
             catalog.finish(snapshot, name)
-    except (LabError, OSError):  # for example, the disk is full
+    except (LabError, OSError) as error:  # for example, the disk is full
+        log.warning("The snapshot has failed, so the machines start again: %s", error)
         if not isinstance(store, MemoryStore):
             quiet.on_each(machines, provider.stop)  # those that still run have no kubelet
         quiet.start_cluster(provider, to_start, waits_for_dns=False)

@@ -31,7 +31,7 @@ from k8sfromscratch.lab.providers.libvirt.storage import Pool
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
 from k8sfromscratch.provisioning.artifacts.project import read_project
-from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import run
 
 PACKAGES = ("linux-image-cloud-amd64", "initramfs-tools", "udev", "sudo", "zstd")
@@ -138,7 +138,9 @@ def name(debian: str = DEBIAN) -> str:
     """Returns the name of the box, which need not exist. It contains a hash of the content, because libvirt stores a
     box's disk under the box's name and never checks whether it has changed.
     """
-    return PREFIX + _hash(_hash_system(debian), read_project().hash, VAGRANTFILE, DISK_GB)
+    return PREFIX + _hash(
+        _hash_system(debian), read_project().hash, read_project(PACKAGE / "images").hash, VAGRANTFILE, DISK_GB
+    )
 
 
 def ensure(debian: str = DEBIAN) -> Box:

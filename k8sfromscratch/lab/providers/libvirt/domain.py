@@ -62,10 +62,8 @@ class Domain:
         self._get().suspend()
 
     def save_memory(self, path: str) -> None:
-        """Writes the state of a suspended domain to a new file of its host. The domain is paused afterwards."""
+        """Writes the state of a paused domain to a new file of its host. It must run before this works again."""
         libvirt, domain = import_bindings(), self._get()
-        if not domain.isActive():
-            domain.createWithFlags(libvirt.VIR_DOMAIN_START_PAUSED)
         disks = [each.get("dev") for each in ElementTree.fromstring(domain.XMLDesc()).findall("devices/disk/target")]
         domain.snapshotCreateXML(
             render("memory", path=path, disks=disks), libvirt.VIR_DOMAIN_SNAPSHOT_CREATE_NO_METADATA

@@ -10,6 +10,8 @@ import hashlib
 import json
 import shutil
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from http.client import HTTPException
 from pathlib import Path
@@ -70,17 +72,31 @@ def ensure(image: str, debian: str, checksum: str = "") -> VmImage:
     if not image:
         built_box = box.ensure(debian)
         return VmImage(built_box.name.rpartition("-")[2], built_box.disk, built_box.kernel, built_box.initrd)
-    try:
+    with _explaining(image):
         tag = hashlib.sha256((checksum.lower() or _identify(Path(image))).encode()).hexdigest()[:12]
         disk = CACHE_DIR / "cloud-image" / f"{tag}.qcow2"
         with cache_lock("cloud-image", CACHE_DIR):
             if not disk.exists():
                 with new_file(disk) as fresh, tempfile.TemporaryDirectory(dir=disk.parent) as folder:
                     _convert(_download(image, Path(folder)) if is_url(image) else Path(image), checksum, fresh)
+    return VmImage(tag, disk)
+
+
+def check_file(image: str) -> None:
+    """Raises SpecError if the image is a file that `ensure` would refuse. Does not read all of it for the checksum."""
+    if image and not is_url(image):
+        with _explaining(image):
+            Path(image).stat()
+            _read_format(Path(image))
+
+
+@contextmanager
+def _explaining(image: str) -> Iterator[None]:
+    try:
+        yield
     except (OSError, HTTPException, ValueError) as error:
         reason = getattr(error, "strerror", None) or error
         raise SpecError(hide_secrets(f"image {image}: {reason}. Check the setting `image`")) from error
-    return VmImage(tag, disk)
 
 
 def _identify(file: Path) -> str:
@@ -101,9 +117,13 @@ def _convert(file: Path, checksum: str, target: Path) -> None:
         with file.open("rb") as stream:
             if (found := f"{algorithm}:{hashlib.file_digest(stream, algorithm).hexdigest()}") != checksum.lower():
                 raise ValueError(f"it has the checksum {found}, which is not image_checksum")
+    run(["qemu-img", "convert", "-f", _read_format(file), "-O", "qcow2", file, target], timeout_s=CONVERT_TIMEOUT_S)
+
+
+def _read_format(file: Path) -> str:
     disk = inspect_disk(file)
     if disk.format == "raw" and file.suffix not in (".raw", ".img"):  # qemu-img accepts any file as a raw disk
         raise ValueError("unknown disk format (qemu-img reads qcow2, vmdk, …); name a raw image .raw or .img")
     if disk.other_files:
         raise ValueError(f"it needs the backing file {disk.other_files[0]}: use an image without one")
-    run(["qemu-img", "convert", "-f", disk.format, "-O", "qcow2", file, target], timeout_s=CONVERT_TIMEOUT_S)
+    return disk.format

@@ -72,6 +72,10 @@ class LibvirtProvider(Provider):
         super().check_changes()
         for machine in self.spec.machines:
             self._check_resize(machine)
+        for machine in self._list_new():
+            vm_image.check_file(machine.image)
+            if (site := self._get_site(machine.libvirt_uri)).host.is_reachable():  # otherwise a warning says so
+                site.check(machine)
 
     def _check_resize(self, machine: Machine) -> None:
         site = self._get_site(machine.libvirt_uri)
@@ -239,7 +243,8 @@ class LibvirtProvider(Provider):
         return [self._get_site(uri) for uri in uris if uri not in self._forgotten]
 
     def forget_unreachable(self) -> None:
-        self._forgotten += [site.host.uri for site in self._list_sites() if not site.host.is_reachable()]
+        sites = self._list_sites() or map(self._get_site, self.spec.hosts)
+        self._forgotten += [site.host.uri for site in sites if not site.host.is_reachable()]
 
     def _require_sites(self) -> None:
         """Lets a host that does not respond stop a removal before it begins."""
@@ -257,8 +262,8 @@ class LibvirtProvider(Provider):
 
     def recover(self) -> None:
         """A running machine cannot show whether another directory has its keys, so this removes only stopped ones."""
-        sites = [self._get_site(uri) for uri in self.spec.hosts]
-        machines = {machine.name: machine for machine in self.spec.machines}
+        sites = [self._get_site(uri) for uri in self.spec.hosts if uri not in self._forgotten]
+        machines = {each.name: each for each in self.spec.machines if each.libvirt_uri not in self._forgotten}
         for site in sites:
             site.pool.check(f"{self.spec.libvirt_images}/{site.pool.name}")
             site.pool.start()

@@ -22,12 +22,12 @@ from k8sfromscratch.lab import network
 from k8sfromscratch.lab.pools import Machine
 from k8sfromscratch.lab.providers.libvirt import box, emulation, guests
 from k8sfromscratch.lab.providers.libvirt.domain import Domain
-from k8sfromscratch.lab.providers.libvirt.host import Host, render
+from k8sfromscratch.lab.providers.libvirt.host import SYSTEM_URI, Host, render
 from k8sfromscratch.lab.providers.libvirt.image import VmImage
 from k8sfromscratch.lab.providers.libvirt.kvm import is_kvm_working
 from k8sfromscratch.lab.providers.libvirt.storage import Pool
 from k8sfromscratch.lab.spec import ClusterSpec
-from k8sfromscratch.provisioning.errors import MissingTool, NotReady
+from k8sfromscratch.provisioning.errors import MissingTool, NotReady, SpecError
 
 IMAGE_PARTS = ("disk", "vmlinuz", "initrd")
 IMAGE_VOLUME = re.compile(r"(disk|vmlinuz|initrd)-[0-9a-f]{12}(\.incomplete)?")
@@ -70,6 +70,10 @@ class Site:
         self.host.refuse_foreign("domain", self.get_domain(machine.name).name, self.spec.name)
         if self.network:
             self.host.refuse_foreign("network", self.network, self.spec.name)
+        elif self.host.uri == SYSTEM_URI and not Path("/sys/class/net", self.spec.libvirt_bridge).exists():
+            raise SpecError(
+                f"libvirt_bridge: this host has no bridge {self.spec.libvirt_bridge}: create it, or remove the setting"
+            )
         architecture, machine_type = PLATFORMS[machine.architecture]
         drivers = self.host.list_drivers(architecture)
         if not drivers or (machine.firmware == "uefi" and not self.host.has_uefi(architecture, machine_type)):

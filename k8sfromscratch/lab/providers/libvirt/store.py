@@ -15,7 +15,7 @@ from pathlib import Path, PurePosixPath
 
 from k8sfromscratch.lab.pools import Machine
 from k8sfromscratch.lab.providers.base import MemoryStore, Part
-from k8sfromscratch.lab.providers.libvirt.domain import hash_definition
+from k8sfromscratch.lab.providers.libvirt.domain import Domain, hash_definition
 from k8sfromscratch.lab.providers.libvirt.image import inspect_disk
 from k8sfromscratch.lab.providers.libvirt.site import IMAGE_VOLUME, MACHINE_VOLUME, Site, list_disks
 from k8sfromscratch.lab.providers.libvirt.storage import read_in_chunks
@@ -40,15 +40,21 @@ class LibvirtStore(MemoryStore):
             self._get_site(machine.libvirt_uri).check(machine)
         return ",".join(sorted({machine.architecture for machine in self._spec.machines}))
 
+    def _get_domain(self, machine: str) -> Domain:
+        return self._get_site(self._spec.machine(machine).libvirt_uri).get_domain(machine)
+
+    def is_suspended(self, machine: str) -> bool:
+        return self._get_domain(machine).read_state() == "suspended"
+
     def pause(self, machine: str) -> None:
-        self._get_site(self._spec.machine(machine).libvirt_uri).get_domain(machine).pause()
+        self._get_domain(machine).pause()
 
     def save(self, machine: str, directory: Path) -> None:
         described = self._spec.machine(machine)
         site, folder = self._register(described), directory / VOLUMES
         if foreign := site.list_foreign_disks(described):
             raise LabError(f"a snapshot would lack the disk {foreign[0]} of {machine}: detach or merge it with virsh")
-        if site.get_domain(machine).read_state() == "suspended":
+        if self.is_suspended(machine):
             with site.lock:
                 _save_memory(site, machine, directory / MEMORY)
         with cache_lock(VOLUMES, directory), site.lock:

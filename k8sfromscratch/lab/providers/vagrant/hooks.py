@@ -76,7 +76,7 @@ def mark_stopped(name: str) -> None:
 def deploy_if_all_run(
     name: str,
     spec: ClusterSpec,
-    responds: Callable[[str], bool] = answers_ssh,
+    responds: Callable[[str], bool] = lambda address: answers_ssh(address, patience=VagrantProvider.patience),
     deploy: Callable[[ClusterHome], Outcome] = _deploy,
 ) -> int:
     """Returns the exit code of the deployment, or 0 if no deployment was necessary."""

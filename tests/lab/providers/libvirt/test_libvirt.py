@@ -7,6 +7,7 @@ import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock, patch
 from xml.etree import ElementTree
 
 import pytest
@@ -15,6 +16,8 @@ from k8sfromscratch.lab import created
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.provider import LibvirtProvider
 from k8sfromscratch.lab.record import LabRecord
+from k8sfromscratch.lab.snapshots import operations, quiet
+from k8sfromscratch.lab.snapshots.catalog import Catalog
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import LabError
@@ -288,6 +291,41 @@ def test_only_the_same_machine_continues_with_its_memory(
     assert restore(640) == [] and "hardware has changed" in caplog.text
     (tmp_path / "saved/memory/master-1.memory").write_text("no state of a machine")
     assert restore(512) == [] and "memory cannot be loaded" in caplog.text
+
+
+def test_an_interrupted_snapshot_can_be_repeated(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(operations, "provider_for", Guestless)
+    monkeypatch.setattr(quiet, "_open_shell", Mock())
+    provider, catalog = start(lab()), Catalog(tmp_path / "snapshots")
+    (provider.home.path / "pki").mkdir(exist_ok=True)
+    for file in (operations.KUBECONFIG, operations.CLUSTER_FILE):
+        (provider.home.path / file).touch()
+    with patch.object(Catalog, "finish", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+        operations.save(provider, catalog, "a")
+    assert (operations.save(lab(), catalog, "a").directory / "memory/master-1.memory").exists()
+    assert lab().names() == {"master-1": True}
+
+
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ({"image": "/no/such.qcow2"}, "No such file"),
+        ({"image": __file__}, "unknown disk format"),
+        ({"driver": "kvm", "pools": {"master": {"architecture": "arm64"}}}, "for master-1|cannot run master-1"),
+    ],
+)
+def test_a_plan_refuses_machines_that_cannot_be_created(lab: Lab, fields: dict[str, Any], message: str) -> None:
+    with pytest.raises(LabError, match=message):
+        lab(**fields).check_changes()
+
+
+def test_a_lab_whose_host_never_responded_can_be_given_up(lab: Lab) -> None:
+    provider = lab(libvirt_uri="qemu+unix:///system?socket=/mistyped")
+    with pytest.raises(LabError, match="does not respond"):
+        provider.recover()
+    provider.forget_unreachable()
+    provider.recover()
+    provider.tear_down()
 
 
 def test_a_machine_of_an_earlier_release_can_be_resized(lab: Lab) -> None:
