@@ -6,6 +6,7 @@ import base64
 import contextlib
 import http.client
 import json
+import os
 import ssl
 import tempfile
 import time
@@ -20,7 +21,8 @@ import yaml
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 
-ANSWER_S = 30.0
+ANSWER_S = 30 * float(os.environ.get("KFS_TOOL_PATIENCE", 1))
+"""`Shell` sets the variable to the machine's `patience`."""
 REUSE_S = 1.0
 """A handshake costs more than a request. But after a longer pause, the server may have closed the connection."""
 EXEC_PROTOCOL, STDOUT, STDERR, STATUS = "v4.channel.k8s.io", 1, 2, 3

@@ -137,6 +137,7 @@ class Shell:
         """Runs a script that contains a call of the tool, with the arguments on its standard input."""
         name, content = pack_tool()
         path, stdin = f"{TOOL_DIRECTORY}/{name}", json.dumps(arguments)
+        script = f"export KFS_TOOL_PATIENCE={self.patience}\n{script}"
         guard = f'[ -d {path} ] || [ ! -x {layout.PYTHON} ] || {{ cat >/dev/null; echo "{_NO_TOOL}" >&2; exit 1; }}\n'
         result = self.attempt(guard + script, stdin=stdin, timeout_s=timeout_s)
         if not result.succeeded and result.stderr.endswith(_NO_TOOL):

@@ -1,12 +1,13 @@
 """A machine's `patience` multiplies the time limits of its health checks."""
 
 import json
+import sys
 from unittest.mock import Mock
 
 import pytest
 
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
-from k8sfromscratch.provisioning.connections.shell import Result, Shell
+from k8sfromscratch.provisioning.connections.shell import Result, Shell, SshCommand
 
 
 @pytest.mark.parametrize(("patience", "within_s", "every_s"), [(1, 60, 0.1), (5, 300, 0.5)])
@@ -17,3 +18,9 @@ def test_a_slow_machine_gets_more_time_and_fewer_checks(patience: int, within_s:
     sent = json.loads(stdin)
     assert (sent["within_s"], sent["every_s"], sent["patience"]) == (within_s, every_s, patience)
     assert limit_s > within_s
+
+
+def test_the_tool_waits_longer_for_the_api_of_a_slow_machine() -> None:
+    shell = Shell("master-1", SshCommand("master-1", lambda command: ["sh", "-c", command]), 6)
+    script = f"{sys.executable} -c 'from k8sfromscratch.machine_tool.api import ANSWER_S; print(ANSWER_S)'"
+    assert float(shell.run_with_tool(script, {})) == 180
