@@ -13,7 +13,8 @@ pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 TIMEOUT_S = 3600
 
 
-def test_day_two(clusters: Clusters, environment: dict[str, str], tmp_path: Path) -> None:
+def test_day_two(environment: dict[str, str], clusters: Clusters, tmp_path: Path) -> None:
+    """In this order of the fixtures, the cluster is removed before its box."""
     fields = {"box": environment["LAB_BOX"], "management_cidr": environment["LAB_MANAGEMENT_CIDR"]}
     cluster = clusters.lab(provider="vagrant", cpus=1, **fields)
     cluster.environment |= {name: environment[name] for name in ("VAGRANT_HOME", "VAGRANT_CHECKPOINT_DISABLE")}
