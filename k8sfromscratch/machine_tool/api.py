@@ -21,9 +21,10 @@ import yaml
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 
-ANSWER_S = 30 * float(os.environ.get("KFS_TOOL_PATIENCE", 1))
+PATIENCE = float(os.environ.get("KFS_TOOL_PATIENCE", 1))
 """`Shell` sets the variable to the machine's `patience`."""
-REUSE_S = 1.0
+ANSWER_S = 30 * PATIENCE
+REUSE_S = min(PATIENCE, 10)
 """A handshake costs more than a request. But after a longer pause, the server may have closed the connection."""
 EXEC_PROTOCOL, STDOUT, STDERR, STATUS = "v4.channel.k8s.io", 1, 2, 3
 """The first byte of each message is the number of its channel."""

@@ -11,6 +11,7 @@ SHARED = (
     *("api/conditions.py", "api/objects.py", "api/on_demand.py", "api/pods/spec.py", "api/times.py"),
     "api/backup_status.py",
     "components/backup/etcd_tool.py",
+    "core/backoff.py",
     "core/etcd/rpc/messages.py",
     "core/protocols/rpc/protobuf.py",
 )

@@ -18,6 +18,7 @@ from typing import Any
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import status_of
 from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.core.backoff import pace_s
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ToolError
@@ -102,9 +103,11 @@ class PodTest:
 
     def _wait(self, within_s: float, find_problem: Callable[[], str]) -> str:
         until_s = time.monotonic() + within_s * self._patience
-        while (problem := _attempt(find_problem)) and time.monotonic() < until_s:
-            time.sleep(POLL_S * self._patience)
-        return problem
+        while True:
+            asked_s = time.monotonic()
+            if not (problem := _attempt(find_problem)) or (now_s := time.monotonic()) >= until_s:
+                return problem
+            time.sleep(min(pace_s(POLL_S * self._patience, now_s - asked_s), POLL_S * self._patience**2))
 
     def create(self) -> None:
         api, named, life_s = self._api, {"metadata": {"name": NAME}}, round(LIFE_S * self._patience)

@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from k8sfromscratch.core.backoff import pace_s
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.errors import ToolError
 
@@ -173,6 +174,7 @@ def _repeat(words: str, until_s: float, every_s: float, patience: float, between
     kind, *arguments = shlex.split(words)
     create, check = KINDS[kind], None
     while True:
+        used_s = time.thread_time()
         try:
             check = check or create(*arguments)
             if check(patience):
@@ -183,7 +185,8 @@ def _repeat(words: str, until_s: float, every_s: float, patience: float, between
         if time.monotonic() + every_s > until_s:
             return why
         between()
-        time.sleep(every_s)
+        # A handshake costs the server as much as this client.
+        time.sleep(pace_s(every_s, 2 * (time.thread_time() - used_s)) if patience > 1 else every_s)
 
 
 def explain(words: str, patience: float) -> str:

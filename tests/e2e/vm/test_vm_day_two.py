@@ -17,6 +17,7 @@ def test_day_two(environment: dict[str, str], clusters: Clusters, tmp_path: Path
     """In this order of the fixtures, the cluster is removed before its box."""
     fields = {"box": environment["LAB_BOX"], "management_cidr": environment["LAB_MANAGEMENT_CIDR"]}
     cluster = clusters.lab(provider="vagrant", cpus=1, **fields)
+    cluster.kubeconfig = cluster.directory / "vagrant/cluster/admin.kubeconfig"
     cluster.environment |= {name: environment[name] for name in ("VAGRANT_HOME", "VAGRANT_CHECKPOINT_DISABLE")}
     use_wheel(cluster, tmp_path / "venv", "provisioner")
     cluster.apply(timeout_s=TIMEOUT_S)

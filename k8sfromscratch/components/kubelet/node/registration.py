@@ -32,6 +32,7 @@ from k8sfromscratch.components.kubelet.node.node_object import (
     default_labels,
     has_changed,
 )
+from k8sfromscratch.core.backoff import pace_s
 from k8sfromscratch.core.kubelet.devices.allocations import DeviceCount
 from k8sfromscratch.core.kubelet.node_events import list_node_events
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
@@ -143,12 +144,15 @@ class NodeReporter:
             pause_s = RETRY_S
             self._changed.clear()
             try:
+                asked_s = self._env.clock.monotonic()
                 found = await self._find()
+                took_s = self._env.clock.monotonic() - asked_s
                 async with asyncio.timeout(HEARTBEAT_TIMEOUT_S):
                     await self._report(found)
                 ready = found.readiness is not None and found.readiness.runtime and found.readiness.network
                 starting = starting and not ready and self._env.clock.monotonic() < began_s + STARTING_S
                 pause_s = STATUS_CHECK_S if ready else STATUS_CHECK_STARTING_S if starting else STATUS_CHECK_NOT_READY_S
+                pause_s = pace_s(pause_s, took_s)
             except (ApiError, TransportError, TimeoutError) as error:
                 log.warning(
                     "node %s: cannot report the status: %s", self._settings.name, str(error) or "request timed out"

@@ -250,8 +250,8 @@ class Pods:
                 await self._relist()
             except RuntimeFailure as error:
                 log.warning("cannot list the runtime's containers: %s", error)
-            measurements.relist_s.observe(clock.monotonic() - began_s)
-            await self._relist_timer.wait()
+            measurements.relist_s.observe(took_s := clock.monotonic() - began_s)
+            await self._relist_timer.wait(took_s)
 
     async def _relist(self) -> None:
         found: dict[str, set[tuple[str, object]]] = {}

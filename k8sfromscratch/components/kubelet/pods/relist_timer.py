@@ -12,6 +12,7 @@ import logging
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 
+from k8sfromscratch.core.backoff import pace_s
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
 log = logging.getLogger(__name__)
@@ -42,10 +43,10 @@ class RelistTimer:
             self._event.set()
             await asyncio.sleep(SUBSCRIBE_S)
 
-    async def wait(self) -> None:
-        """Returns when the next list is due."""
+    async def wait(self, took_s: float = 0) -> None:
+        """Returns when the next list is due. `took_s` is the duration of the last one."""
         if self._quiet_relists < RELISTS_AFTER_EVENT:
-            await asyncio.sleep(RELIST_S)
+            await asyncio.sleep(pace_s(RELIST_S, took_s))
         else:
             with suppress(TimeoutError):
                 async with asyncio.timeout(QUIET_S):
