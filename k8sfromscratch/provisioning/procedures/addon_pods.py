@@ -50,6 +50,7 @@ def settle(deployment: Deployment) -> None:
         return
     within_s, moves = WAIT_S * master.data.patience, Counter[str]()
     for _ in deployment.clock.repeat(within_s, POLL_S * master.data.patience):
+        began_s = deployment.clock.monotonic()
         try:
             found = _read(master)
             problems = found.list_problems()
@@ -64,6 +65,8 @@ def settle(deployment: Deployment) -> None:
         if not problems:
             deployment.report.changes[master.name] += _describe_moves(moves)
             return _report_remaining(deployment, found)
+        if master.data.patience > 1:  # without KVM, a reading takes longer than the pause
+            deployment.clock.sleep(deployment.clock.monotonic() - began_s)
     title = f"the add-ons' pods are not available after {within_s:g} s (see `kubectl describe pod`)"
     if all(problem.partition(": ")[0] in deployment.broken_addons for problem in problems):
         deployment.old_failures += problems

@@ -3,7 +3,7 @@
 SLOW_CPU_FEATURES = ("erms", "smap", "la57", "pku", "pks", "mpx")
 """The guest gets all other features of an amd64 processor, and so still runs programs for x86-64-v3.
 
-`erms` tells the kernel and the C library that `rep movsb` is fast, but QEMU then copies single bytes. The others add work
+With `erms`, the kernel and the C library copy with `rep movsb`, which QEMU runs byte by byte. The others add work
 to each system call or page fault. Without them, a machine boots and unpacks an archive in 70 % of the time.
 """
 

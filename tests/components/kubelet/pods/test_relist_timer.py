@@ -9,7 +9,7 @@ from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 from tests.support.faults.virtual import run_virtual
 
 
-def list_times_s(*, event_at_s: float = 1000, fails_at_s: float = 1000) -> list[float]:
+def list_times_s(*, event_at_s: float = 1000, fails_at_s: float = 1000, took_s: float = 0) -> list[float]:
     """Returns the times of the lists in the kubelet's second minute."""
 
     async def main(env) -> list[float]:
@@ -27,7 +27,7 @@ def list_times_s(*, event_at_s: float = 1000, fails_at_s: float = 1000) -> list[
             async with asyncio.timeout(125), asyncio.TaskGroup() as tasks:
                 tasks.create_task(timer.run())
                 while True:
-                    await timer.wait()
+                    await timer.wait(took_s)
                     times_s.append(env.clock.monotonic() - began_s)
         return [each for each in times_s if 60.5 <= each < 120.5]
 
@@ -47,3 +47,7 @@ def test_an_event_is_followed_by_ten_seconds_of_lists() -> None:
 def test_a_runtime_without_events_is_listed_each_second() -> None:
     assert len(list_times_s(fails_at_s=0)) == 60
     assert len(list_times_s(fails_at_s=63)) == 58
+
+
+def test_a_slow_runtime_is_listed_less_often() -> None:
+    assert len(list_times_s(fails_at_s=0, took_s=1 / 3)) == 20
