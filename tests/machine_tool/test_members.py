@@ -204,7 +204,7 @@ class MemberRemote:
         self._processes.end("discard")
 
 
-UNIT_VALUES = ("description", "inputs", "command", "is_upstream", "argv", "stop_s", "watchdog_s")
+UNIT_VALUES = ("description", "inputs", "command", "is_upstream", "argv", "start_s", "stop_s", "watchdog_s")
 JOIN = ["add", "remove", "add", "start", "promote"]
 """The first learner never starts, because its run is killed. The next run removes it."""
 KEY = b"kept"

@@ -66,7 +66,7 @@ def settle(deployment: Deployment) -> None:
             deployment.report.changes[master.name] += _describe_moves(moves)
             return _report_remaining(deployment, found)
         if master.data.patience > 1:  # without KVM, a reading takes longer than the pause
-            deployment.clock.sleep(deployment.clock.monotonic() - began_s)
+            deployment.clock.sleep(min(deployment.clock.monotonic() - began_s, 2 * POLL_S * master.data.patience))
     title = f"the add-ons' pods are not available after {within_s:g} s (see `kubectl describe pod`)"
     if all(problem.partition(": ")[0] in deployment.broken_addons for problem in problems):
         deployment.old_failures += problems
