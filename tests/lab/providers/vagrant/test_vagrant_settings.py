@@ -46,6 +46,7 @@ def test_the_variables_configure_the_machines() -> None:
         ("master-1", "10.70.0.11", 2, 2),
         ("big-1", "10.70.0.121", 8, 1),
     ]
+    assert settings.pop("emulated_cpu").startswith("max,erms=off,")
     assert settings == {
         "name": "kfs",
         "box": "mine",
