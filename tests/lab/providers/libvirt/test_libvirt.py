@@ -232,7 +232,7 @@ def test_a_snapshot_does_not_replace_another_lab_of_the_same_name(lab: Lab, tmp_
 
 def test_existing_machines_start_without_the_image_of_new_ones(lab: Lab) -> None:
     define(lab())
-    start(lab(workers=1, image="/no/longer/there"))
+    assert start(lab(workers=1, image="/no/longer/there")).names() == {"master-1": True}
 
 
 def test_a_host_that_is_too_small_causes_warnings(lab: Lab) -> None:
@@ -325,6 +325,7 @@ def test_a_lab_whose_host_never_responded_can_be_given_up(lab: Lab) -> None:
         provider.recover()
     provider.forget_unreachable()
     provider.recover()
+    assert provider.list_existing() == []
     provider.tear_down()
 
 
