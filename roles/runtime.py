@@ -30,7 +30,7 @@ from k8sfromscratch.provisioning.operations.files import files
 from k8sfromscratch.provisioning.operations.images import containerd_images, docker_images
 from k8sfromscratch.provisioning.operations.packages import packages
 from k8sfromscratch.provisioning.operations.services import healthy, services
-from k8sfromscratch.provisioning.operations.units import component, service
+from k8sfromscratch.provisioning.operations.units import component, find_start_s, service
 
 PACKAGED_PLUGINS, USERS_PLUGINS = "/usr/lib/cni", "/opt/cni/bin"
 """Directories of CNI plugins. The published manifests of network plugins install their programs in the second."""
@@ -70,7 +70,8 @@ def runtime(machine: Machine) -> None:
         text = merge_config(text, machine.containerd_configs)
     except ValueError as error:
         raise StepFailed(f"containerd_config of {machine.name}: {error}") from None
-    services("containerd", service("containerd", [File("/etc/containerd/config.toml", text), *proxy], proxy=proxy))
+    config = File("/etc/containerd/config.toml", text)
+    services("containerd", service("containerd", [config, *proxy], proxy=proxy, start_s=find_start_s(machine)))
     healthy("containerd is healthy", *select_checks(machine, "containerd"))
     if settings.runtime == "docker":
         _docker(machine, registries, plugins, proxy)
@@ -86,7 +87,7 @@ def _docker(machine: Machine, registries: Mapping[str, str], plugins: str, proxy
     flags = DockerFlags(pod_infra_container_image=PAUSE_IMAGE, cni_bin_dir=plugins)
     services(
         "Docker",
-        service("docker", [File("/etc/docker/daemon.json", text), *proxy], proxy=proxy),
+        service("docker", [File("/etc/docker/daemon.json", text), *proxy], proxy=proxy, start_s=find_start_s(machine)),
         component(machine, "cri-dockerd", "CRI server for Docker", flags, []),
     )
     healthy("Docker is healthy", *select_checks(machine, "docker", "cri-dockerd"))

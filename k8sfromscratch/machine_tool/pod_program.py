@@ -66,7 +66,7 @@ def _reach(address: str, port: int, host: str, within_s: float) -> str:
             problem = error.strerror or str(error)
         if time.monotonic() > until_s:
             return problem
-        time.sleep(POLL_S)
+        time.sleep(within_s / 50)
 
 
 def test(node: str, peers: list[str], targets: dict[str, tuple[str, int, str]], within_s: float) -> None:

@@ -25,7 +25,8 @@ from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.pod_program import PORT
 
 NAME, LABEL, NAMESPACES = "kfs-check", "k8sfromscratch.io/check", "/api/v1/namespaces"
-START_S, REACH_S, DELETE_S, LIFE_S, POLL_S = 60.0, 10.0, 30.0, 600, 0.3
+INGRESS = "ingress-nginx-controller"
+START_S, ENDPOINTS_S, REACH_S, DELETE_S, LIFE_S, POLL_S = 60.0, 30.0, 10.0, 30.0, 600, 0.3
 """The machine's `patience` multiplies these times."""
 PROGRAM = [layout.PYTHON, "-I", "-S", "-c", "import os; exec(os.environ['PROGRAM'])"]
 
@@ -79,6 +80,14 @@ def build_pod(name: str, node: str, image: str, life_s: int) -> Object:
         "terminationGracePeriodSeconds": 1,
     }
     return {"metadata": {"name": name, "labels": {LABEL: ""}}, "spec": spec}
+
+
+def list_serving_nodes(api: Api, namespace: str, service: str) -> set[str]:
+    """Returns the nodes on which a Service has a ready endpoint."""
+    path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
+    slices = api.list_items(f"{path}?labelSelector=kubernetes.io/service-name%3D{service}")
+    endpoints = [endpoint for each in slices for endpoint in each.get("endpoints") or ()]
+    return {each.get("nodeName", "") for each in endpoints if each.get("conditions", {}).get("ready")}
 
 
 class PodTest:
@@ -137,7 +146,7 @@ class PodTest:
         rule = {"host": host, "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}}
         ingress = {"metadata": {"name": NAME}, "spec": {"ingressClassName": "nginx", "rules": [rule]}}
         self._api.request("POST", f"/apis/networking.k8s.io/v1/namespaces/{self._namespace}/ingresses", ingress)
-        controller = self._get(f"{NAMESPACES}/kube-system/services/ingress-nginx-controller")
+        controller = self._get(f"{NAMESPACES}/kube-system/services/{INGRESS}")
         self._targets["ingress"] = controller["spec"]["clusterIP"], 80, host
 
     def _create_claim(self) -> None:
@@ -205,7 +214,17 @@ class PodTest:
     def _listen(self, node: str) -> str:
         return self._wait(REACH_S, lambda: "" if self._read_log(node) else "the log is empty")
 
+    def _explain_endpoints(self, node: str) -> str:
+        api = self._connect(node)
+        if node not in list_serving_nodes(api, self._namespace, NAME):
+            return "the pod is not an endpoint"
+        if "ingress" in self._addons and not list_serving_nodes(api, "kube-system", INGRESS):
+            return "the ingress controller has not started"
+        return ""
+
     def _exec(self, node: str) -> str:
+        """Slow controllers do not use up the time for the connections. If they never act, the connections fail."""
+        self._wait(ENDPOINTS_S, lambda: self._explain_endpoints(node))
         peers = [address for other, addresses in self._addresses.items() if other != node for address in addresses]
         others = {f"to {other}": (ips[0], PORT, NAME) for other, ips in self._addresses.items() if other != node}
         job = {"node": node, "peers": peers, "targets": self._targets | others, "within_s": REACH_S * self._patience}

@@ -116,9 +116,9 @@ class Flannel:
                 return
 
     def _on_node(self, old: Object | None, new: Object | None) -> None:
-        """Ignores changes of other nodes that cannot affect the overlay, such as heartbeats."""
+        """Ignores changes that cannot affect the overlay, such as heartbeats."""
         before, after = (node and (annotations_of(node), pod_cidrs(node), node_addresses(node)) for node in (old, new))
-        if before != after or (new or old or {})["metadata"]["name"] == self._flags.node_name:
+        if before != after:
             self._wake.set()
 
     async def _update(self) -> bool:

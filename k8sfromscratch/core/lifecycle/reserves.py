@@ -4,7 +4,7 @@ The amounts are the resident memory in `benchmarks/bench_footprint.py`, with tha
 needs the 200 MB that clients can make its apiserver hold.
 
 On a virtual machine, an idle compact master needed 440 MiB with its kernel, and 100 MiB for the files of its programs. With a
-smaller reserve, one pod kept the API from responding for minutes (`tests/e2e/vm/test_vm_memory.py`).
+smaller reserve, one pod kept the API from responding for minutes (`tests/e2e/vm/test_vm_small.py`).
 """
 
 NODE_MIB = {"separate": 256, "single": 256, "compact": 160}

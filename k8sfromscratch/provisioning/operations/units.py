@@ -85,7 +85,7 @@ def component(
     if program := machine.find_program(name):
         command = f"{PROGRAMS}/{hash_file(program.path)[:16]}/{name}"
         values: dict[str, Any] = {"command": command, "argv": translate_flags(name, argv, program), "is_upstream": True}
-        values["start_s"] = _find_start_s(machine)
+        values["start_s"] = find_start_s(machine)
         return replace(service(name, files, description=description, stop_s=stop_s, **values), program=program.path)
     return python_service(machine, name, description, module, argv, files, stop_s)
 
@@ -122,14 +122,14 @@ def python_service(
         is_upstream=False,
         description=description,
         stop_s=stop_s,
-        start_s=_find_start_s(machine),
+        start_s=find_start_s(machine),
         watchdog_s=round(WATCHDOG_S * max(machine.data.patience, 1)),
         **values,
     )
 
 
-def _find_start_s(machine: Machine) -> int:
-    """Returns the limit for `ExecStartPre`, which a starting kubelet can delay. 0 keeps systemd's default of 90 s."""
+def find_start_s(machine: Machine) -> int:
+    """Returns the time limit for the start of a service. 0 keeps systemd's default of 90 s."""
     return round(90 * machine.data.patience) if machine.data.patience > 1 else 0
 
 

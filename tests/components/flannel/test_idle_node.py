@@ -99,6 +99,9 @@ def test_only_a_change_starts_programs_and_each_is_repaired(monkeypatch: pytest.
                 while not succeeds(check):
                     await asyncio.sleep(CHECK_S)
             await wait_until_idle()
+            own = await client.get(NODES, "own")
+            flannel._on_node(own, own | {"status": {"images": [{"names": ["new"]}]}})
+            assert not flannel._wake.is_set(), "the kubelet's reports do not concern the overlay"
             for task in tasks:
                 task.cancel()
         await server.stop()

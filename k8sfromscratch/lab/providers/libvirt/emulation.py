@@ -10,11 +10,16 @@ to each system call or page fault. Without them, a machine boots and unpacks an 
 CPU = ",".join(("max", *(f"{feature}=off" for feature in SLOW_CPU_FEATURES)))
 """The value of QEMU's option `-cpu`."""
 
-KERNEL_OPTIONS = "norandmaps highres=off tsc=reliable mitigations=off"
+KERNEL_OPTIONS = (
+    "norandmaps highres=off tsc=reliable mitigations=off"
+    " rcutree.jiffies_till_first_fqs=50 rcutree.jiffies_till_next_fqs=50 rcupdate.rcu_expedited=1 preempt=none"
+    " init_on_alloc=0 hardened_usercopy=off randomize_kstack_offset=off cryptomgr.notests"
+)
 """`norandmaps` loads programs at fixed addresses, so that QEMU reuses their translated code: a small program starts four times
 as fast. `highres=off` rounds timers up to the kernel's tick. Programs in Go wake a thread every 20 µs while system calls are
 slow, which is always here: containerd then unpacks an image in 91 s instead of 152 s. `tsc=reliable` keeps the
 kernel from changing to a slower clock when the host is busy. `mitigations=off` omits the defenses against speculative execution.
+The second line wakes the kernel's threads less often, and the third omits checks. Together, they save about 5 %.
 """
 
 SCHEDULER_SERVICE = """[Unit]
