@@ -7,8 +7,8 @@ from pathlib import Path
 from tests.runners.steps import Step
 
 KILLED = "tests/e2e/lab/test_lab_killed.py"
-PLAIN_CLUSTERS = {"fresh-host": "tests/e2e/vm/test_vm_fresh_host.py", "arm64": "tests/e2e/vm/test_vm_arm64.py"}
-"""Their emulated machines install all packages themselves, which takes too long for `make nightly`."""
+SLOW_CLUSTERS = {key: f"tests/e2e/vm/test_vm_{key.replace('-', '_')}.py" for key in ("fresh-host", "arm64", "day-two")}
+"""Each takes almost an hour on emulated machines, which is too long for `make nightly`."""
 _LAB = (sys.executable, "-m", "k8sfromscratch.lab")
 
 

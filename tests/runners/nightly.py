@@ -13,7 +13,7 @@ from pathlib import Path
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners import long_run
-from tests.runners.lab_steps import PLAIN_CLUSTERS, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
+from tests.runners.lab_steps import SLOW_CLUSTERS, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
 from tests.runners.steps import Group, Step
 from tests.support.programs import libvirtd
 
@@ -32,10 +32,9 @@ EMULATED = f"{MACHINE} and not workers"
 """Selects the lab's tests on emulated machines. Python runs 13 times slower there, so that labs have only one worker."""
 
 _OWN = "tests/e2e/vm/test_vm_own_machines.py"
-_DAY_TWO = "tests/e2e/vm/test_vm_day_two.py"
 _VAGRANT = "tests/e2e/vm/test_vm_vagrant.py"
 _POOLS = "tests/e2e/vm/test_vm_pools.py"
-_MEMORY = "tests/e2e/vm/test_vm_memory.py"
+_SMALL = "tests/e2e/vm/test_vm_small.py"
 _BOX = (sys.executable, "-m", "k8sfromscratch.lab.providers.libvirt.box")
 
 
@@ -44,10 +43,6 @@ def plan(driver: str) -> tuple[Group, ...]:
     # An emulated machine needs hours for all tests. Those without the mark have the same result on nspawn machines.
     is_fast = driver == "kvm"
     suite = run_lab_tests(5400, "--timeout=2700", *(() if is_fast else (f"-m={EMULATED}",)))
-    # Vagrant's machines have the same kernel and disk as those of libvirt, but another network.
-    network = run_pytest(
-        "the lab's network", 3600, "tests/e2e/lab/network/test_lab_network.py", "--timeout=1800", f"-m={EMULATED}"
-    )
     # QEMU emulates one processor more efficiently than two, and a busy master then leaves a core to the worker.
     size = {"LAB_WORKERS": "2"} if is_fast else {"LAB_WORKERS": "1", "LAB_CPUS": "1"}
     libvirt = {**build_lab_variables("libvirt", "kfsn", "10.83.0.0/24", DIRECTORY / "lab"), **size}
@@ -63,8 +58,10 @@ def plan(driver: str) -> tuple[Group, ...]:
         "VAGRANT_DOTFILE_PATH": str(DIRECTORY / "vagrant"),
         "VAGRANT_CHECKPOINT_DISABLE": "1",
     }
-    pools, memory = ({"LAB_NAME": f"kfsa{n}", "LAB_MACHINE_CIDR": f"10.85.{10 * n}.0/24"} for n in range(2))
-    elsewhere = [f"--ignore={file}" for file in (_OWN, _DAY_TWO, _VAGRANT, _POOLS, _MEMORY, *PLAIN_CLUSTERS.values())]
+    pools = {"LAB_NAME": "kfsa", "LAB_MACHINE_CIDR": "10.85.0.0/24"}
+    elsewhere = [f"--ignore={file}" for file in (_OWN, _VAGRANT, _POOLS, _SMALL, *SLOW_CLUSTERS.values())]
+    # libvirt's machines have the same kernel and disk as those of Vagrant.
+    second_lab = run_in_lab(suite, DIRECTORY / "lab", up_s=3600) if is_fast else ()
     # The longest group is the first, so that both cores have work until the end.
     return (
         Group(
@@ -73,10 +70,10 @@ def plan(driver: str) -> tuple[Group, ...]:
             (
                 # In this group, because all users of Vagrant share one pool of libvirt.
                 run_pytest("bare machines", 2400, _VAGRANT),
-                run_pytest("day two from the wheel", 5400, _DAY_TWO),
+                run_pytest("a small cluster from the wheel", 3600, _SMALL),
                 Step("make box", _BOX, 1200),
                 Step("vagrant up", ("vagrant", "up", "--provider=libvirt"), 3600, deploys=True),
-                suite if is_fast else network,
+                suite,
                 Step("vagrant provision", ("vagrant", "provision"), 1200),
                 Step("vagrant destroy", ("vagrant", "destroy", "-f"), 600, cleans_up=True),
                 Step("remove the box", (*_BOX, "remove"), 300, cleans_up=True),
@@ -86,9 +83,12 @@ def plan(driver: str) -> tuple[Group, ...]:
         Group(
             "pools", "Pools, sizes and a snapshot on two hosts", (run_pytest("from the wheel", 5400, _POOLS),), pools
         ),
-        Group("libvirt", "A lab on libvirt", run_in_lab(suite, DIRECTORY / "lab", up_s=3600), libvirt),
-        Group("machines", "Single machines", (run_pytest("roles and images", 3600, "tests/e2e/vm", *elsewhere),)),
-        Group("memory", "A small machine", (run_pytest("a hungry pod", 2400, _MEMORY),), memory),
+        Group(
+            "libvirt",
+            "Machines of libvirt",
+            (run_pytest("roles and images", 3600, "tests/e2e/vm", *elsewhere), *second_lab),
+            libvirt if is_fast else {},
+        ),
         Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
     )
 

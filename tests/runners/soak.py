@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners import long_run
-from tests.runners.lab_steps import KILLED, PLAIN_CLUSTERS, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
+from tests.runners.lab_steps import KILLED, SLOW_CLUSTERS, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
 from tests.runners.steps import Group, Step
 from tests.support.docker_host import DockerHost
 
@@ -149,8 +149,8 @@ _SLOW_TESTS = (
         (run_pytest("first steps", 7200, "tests/newcomers", "--timeout=3600"),),
     ),
     *(
-        Group(key, f"Plain virtual machines: {key}", (run_pytest("a cluster", 9000, file),))
-        for key, file in PLAIN_CLUSTERS.items()
+        Group(key, f"Virtual machines: {key}", (run_pytest("a cluster", 9000, file),))
+        for key, file in SLOW_CLUSTERS.items()
     ),
     Group(
         "simulation",

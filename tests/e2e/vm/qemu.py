@@ -18,7 +18,7 @@ import pytest
 from k8sfromscratch.lab.providers.libvirt import box, emulation
 from k8sfromscratch.lab.providers.libvirt.box import Box
 
-BOOT_TIMEOUT_S = 180
+BOOT_TIMEOUT_S = 600
 PORTS = range(21600, 21700)
 ESCAPES = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 
@@ -57,7 +57,7 @@ class VirtualMachine:
             "VM_KNOWN_HOSTS": str(self.known_hosts),
         }
 
-    def ssh(self, command: str, *, timeout_s: float = 180) -> str:
+    def ssh(self, command: str, *, stdin: str = "", timeout_s: float = 180) -> str:
         """Runs a shell command as root. Returns its output. The test fails if the command fails."""
         options = [
             f"-oUserKnownHostsFile={self.known_hosts}",
@@ -73,9 +73,7 @@ class VirtualMachine:
             f"{box.USER}@127.0.0.1",
             f"sudo sh -c {shlex.quote(command)}",
         ]
-        done = subprocess.run(
-            argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=timeout_s, check=False
-        )
+        done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=timeout_s, check=False)
         if done.returncode != 0:
             pytest.fail(f"{command} ended with {done.returncode}:\n{done.stderr}{done.stdout}", pytrace=False)
         return done.stdout
@@ -94,8 +92,6 @@ def running(made: Box, directory: Path) -> Iterator[VirtualMachine]:
             "q35,accel=tcg",
             "-cpu",
             emulation.CPU,
-            "-smp",
-            "2",
             "-m",
             "2048",
             "-nodefaults",

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.clusters.conftest import Clusters
+from tests.e2e.clusters.conftest import Cluster, Clusters
 from tests.e2e.clusters.conftest import clusters as clusters
 from tests.e2e.clusters.versions import NEXT, use_wheel, using_version
 from tests.e2e.vm.test_vm_vagrant import environment as environment
@@ -13,14 +13,19 @@ pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 TIMEOUT_S = 3600
 
 
-def test_day_two(environment: dict[str, str], clusters: Clusters, tmp_path: Path) -> None:
-    """In this order of the fixtures, the cluster is removed before its box."""
+def create_from_wheel(environment: dict[str, str], clusters: Clusters, folder: Path, **values: object) -> Cluster:
+    """A test must request `environment` before `clusters`, so that the cluster is removed before its box."""
     fields = {"box": environment["LAB_BOX"], "management_cidr": environment["LAB_MANAGEMENT_CIDR"]}
-    cluster = clusters.lab(provider="vagrant", cpus=1, **fields)
+    cluster = clusters.lab(provider="vagrant", cpus=1, **fields, **values)
     cluster.kubeconfig = cluster.directory / "vagrant/cluster/admin.kubeconfig"
     cluster.environment |= {name: environment[name] for name in ("VAGRANT_HOME", "VAGRANT_CHECKPOINT_DISABLE")}
-    use_wheel(cluster, tmp_path / "venv", "provisioner")
+    use_wheel(cluster, folder / "venv", "provisioner")
     cluster.apply(timeout_s=TIMEOUT_S)
+    return cluster
+
+
+def test_day_two(environment: dict[str, str], clusters: Clusters, tmp_path: Path) -> None:
+    cluster = create_from_wheel(environment, clusters, tmp_path)
     cluster.write(disk_gb=12)
     cluster.apply(timeout_s=TIMEOUT_S)
     assert cluster.ssh("master-1", "df --block-size=G --output=size / | tail -1").strip() == "12G"

@@ -13,6 +13,8 @@ from k8sfromscratch.provisioning.paths import ROOT
 from tests.e2e.vm.qemu import VirtualMachine, running
 from tests.support.runtimes.busybox_image import make_busybox_layer
 
+pytestmark = [pytest.mark.vm, pytest.mark.timeout(1200)]
+
 SCRIPT = """
 import sys
 from k8sfromscratch.cli.main import main
@@ -58,11 +60,7 @@ def _without_caches(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
 
 
 def _copy(machine: VirtualMachine, path: str, content: bytes) -> None:
-    """Sends a file in parts, because a command line has a limited length."""
-    machine.ssh(f"mkdir -p {Path(path).parent}; : > {path}")
-    text = base64.b64encode(content).decode()
-    for start in range(0, len(text), 100_000):
-        machine.ssh(f"echo {text[start : start + 100_000]} | base64 -d >> {path}")
+    machine.ssh(f"mkdir -p {Path(path).parent}; base64 -d >{path}", stdin=base64.b64encode(content).decode())
 
 
 def test_limits_apply_and_the_group_disappears(machine: VirtualMachine) -> None:

@@ -1,14 +1,18 @@
-"""Pods cannot take the memory of a master's services. Only a machine with its own kernel can run out of memory."""
+"""`kfs cluster` from the wheel on a small machine of Vagrant, whose pods cannot take the memory of its services.
+
+Only a machine with its own kernel can run out of memory.
+"""
 
 import json
 import re
-from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 
 from tests.e2e.clusters.conftest import Clusters
 from tests.e2e.clusters.conftest import clusters as clusters
-from tests.e2e.vm.test_vm_day_two import TIMEOUT_S
+from tests.e2e.vm.test_vm_day_two import TIMEOUT_S, create_from_wheel
+from tests.e2e.vm.test_vm_vagrant import environment as environment
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 PROCESSES = "systemctl show --value --property=MainPID 'kube*.service' '*control-plane.service' etcd containerd"
@@ -33,10 +37,10 @@ HUNGRY = {
 }
 
 
-def test_a_pod_without_a_limit_ends_before_any_service(clusters: Clusters, needs: Callable[..., None]) -> None:
-    needs("virsh", root=True)
-    cluster = clusters.lab(provider="libvirt", cpus=1, memory_mb=1024, control_plane="compact")
-    cluster.apply(timeout_s=TIMEOUT_S)
+def test_the_cluster_stays_healthy_beside_a_hungry_pod(
+    environment: dict[str, str], clusters: Clusters, tmp_path: Path
+) -> None:
+    cluster = create_from_wheel(environment, clusters, tmp_path, memory_mb=1024, control_plane="compact")
     files = "kubepods*/memory.max system.slice/memory.min system.slice/etcd.service/memory.min"
     pods_max, services_min, etcd_min = cluster.ssh("master-1", f"cd /sys/fs/cgroup && cat {files}").split()
     capacity_kib = int(cluster.get("node", "master-1")["status"]["capacity"]["memory"].removesuffix("Ki"))
@@ -52,3 +56,4 @@ def test_a_pod_without_a_limit_ends_before_any_service(clusters: Clusters, needs
     assert sorted(cluster.ssh("master-1", PROCESSES).split()) == before
     assert set(re.findall(r"oom-kill:constraint=(\w+)", cluster.ssh("master-1", "dmesg"))) == {"CONSTRAINT_MEMCG"}
     cluster.kubectl("delete", "pod", "hungry")
+    cluster.kfs("check", timeout_s=TIMEOUT_S)
