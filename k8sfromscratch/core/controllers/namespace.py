@@ -91,8 +91,8 @@ def plan(
             else Plan((Delete(NAMESPACES, None, objects.name(namespace), objects.uid(namespace)),))
         )
     remaining = [content for content in contents if content.objects]
+    deleted_at = parse_time(namespace["metadata"]["deletionTimestamp"])
     if not remaining and not undiscovered and not unlisted:
-        deleted_at = parse_time(namespace["metadata"]["deletionTimestamp"])
         settled_in_s = seconds_until(deleted_at + timedelta(seconds=settle_s), now)
         if settled_in_s > 0:
             return Plan(requeue_after_s=settled_in_s)
@@ -111,8 +111,7 @@ def plan(
             )
         )
 
-    pods_first = [content for content in remaining if content.resource.group_resource == "pods"]
-    doomed = [content for content in pods_first or remaining if any(not is_deleting(obj) for obj in content.objects)]
+    doomed = [content for content in select_next(contents) if any(not is_deleting(obj) for obj in content.objects)]
     deletions = tuple(DeleteCollection(content.resource, objects.name(namespace)) for content in doomed)
 
     def conclude(failures: tuple[str, ...]) -> tuple[Step, ...]:
@@ -120,15 +119,25 @@ def plan(
             return ()  # the objects may already be gone, so check again before reporting them
         return _update_status(namespace, remaining, undiscovered, (*unlisted, *failures), now)
 
+    failing_s = (now - deleted_at).total_seconds() if undiscovered or unlisted else 0.0
     return Plan(
         (Together(deletions),) if deletions else (),
         conclude,
-        requeue_after_s=AFTER_DELETION_S if deletions else _recheck_delay_s(remaining, now),
+        requeue_after_s=AFTER_DELETION_S if deletions else _recheck_delay_s(remaining, failing_s, now),
     )
 
 
-def _recheck_delay_s(remaining: Sequence[Content], now: datetime) -> float:
-    """Returns the delay before the next check: half of the longest remaining grace period, within the limits."""
+def select_next(contents: Sequence[Content]) -> list[Content]:
+    """Returns the contents that must disappear next: the pods, or else all others."""
+    remaining = [content for content in contents if content.objects]
+    return [content for content in remaining if content.resource.group_resource == "pods"] or remaining
+
+
+def _recheck_delay_s(remaining: Sequence[Content], failing_s: float, now: datetime) -> float:
+    """Returns the delay before the next check: half of the longest remaining grace period, within the limits.
+
+    It also grows with the time for which an API may have failed, because each such check reads all resources.
+    """
     ends = [
         parse_time(obj["metadata"]["deletionTimestamp"])
         for content in remaining
@@ -136,7 +145,7 @@ def _recheck_delay_s(remaining: Sequence[Content], now: datetime) -> float:
         if is_deleting(obj)
     ]
     latest_s = max((seconds_until(end, now) for end in ends), default=0.0)
-    return min(max(latest_s / 2, RETRY_S), RETRY_S_MAX)
+    return min(max(latest_s / 2, failing_s / 4, RETRY_S), RETRY_S_MAX)
 
 
 def _update_status(

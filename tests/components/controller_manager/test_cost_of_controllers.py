@@ -5,15 +5,18 @@ import asyncio
 import pytest
 
 from k8sfromscratch.api.registry import (
+    CONFIG_MAPS,
     DAEMON_SETS,
     ENDPOINT_SLICES,
     JOBS,
+    NAMESPACES,
     NODES,
     POD_DISRUPTION_BUDGETS,
     PODS,
     SERVICES,
     STATEFUL_SETS,
 )
+from k8sfromscratch.client import Client
 from k8sfromscratch.client.store import Store
 from k8sfromscratch.components.controller_manager.options import Options
 from tests.components.controller_manager.conftest import workload
@@ -130,3 +133,27 @@ def test_reads_for_each_changed_pod_do_not_grow(play, read: list[int], controlle
     measure(FEW)
     measure(MANY)
     assert 0 < reads_per_pod[MANY] < 1.3 * reads_per_pod[FEW]
+
+
+@pytest.mark.parametrize("resource", [PODS, CONFIG_MAPS], ids=lambda each: each.plural)
+def test_a_namespace_that_waits_reads_little_and_still_ends_at_once(play, monkeypatch, resource) -> None:
+    namespaces, list_objects = [], Client.list
+
+    async def record(self, listed, namespace=None, **options):
+        namespaces.append(namespace)
+        return await list_objects(self, listed, namespace, **options)
+
+    async def story(cluster) -> None:
+        await cluster.apply(NAMESPACES, "team", None, None)
+        await asyncio.sleep(1)
+        spec = workload()["template"]["spec"] if resource is PODS else None
+        await cluster.apply(resource, "held", spec, "team", metadata={"finalizers": ["example.com/hold"]})
+        await cluster.client.delete(NAMESPACES, "team")
+        await asyncio.sleep(150)
+        assert 0 < namespaces.count("team") < 2 * 150
+        await cluster.client.patch(resource, "held", {"metadata": {"finalizers": []}}, "team")
+        await asyncio.sleep(2)
+        assert await cluster.get(NAMESPACES, "team") is None
+
+    monkeypatch.setattr(Client, "list", record)
+    play(story)

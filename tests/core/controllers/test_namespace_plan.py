@@ -71,6 +71,11 @@ def test_the_next_check_follows_after_half_of_the_longest_grace_period(make):
     assert plan(make, space(make), [Content(PODS, [going])]).requeue_after_s == 10
 
 
+def test_an_api_that_keeps_failing_is_asked_less_often(make):
+    plans = [plan(make, space(make, deleted_s=age_s), [], ["example.com/v1: 503"]) for age_s in (1, 20, 3600)]
+    assert [each.requeue_after_s for each in plans] == [1, 5, 15]
+
+
 def test_the_finalizer_stays_while_a_group_cannot_be_listed(make):
     result = plan(make, space(make), [], ["metrics.k8s.io/v1beta1: 503"])
     assert result.steps == ()

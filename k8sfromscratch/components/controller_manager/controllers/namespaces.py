@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from k8sfromscratch.api.errors import ApiError, MethodNotAllowed, NotFound
@@ -19,51 +20,80 @@ from k8sfromscratch.core.controllers.plan import Plan
 
 PARALLEL_LISTS_MAX = 10
 """Maximum number of concurrent list requests for one namespace."""
+READ_ALL_S = 60.0
+"""A namespace can wait for a pod or a finalizer for days. Meanwhile, all other resources are read only at this interval."""
+
+
+@dataclass
+class _Reading:
+    """The contents of one namespace, and the errors of reading them."""
+
+    context: Context
+    name: str
+    began: datetime
+    contents: dict[str, Content] = field(default_factory=dict)
+    undiscovered: tuple[str, ...] = ()
+    unlisted: list[str] = field(default_factory=list)
+
+    async def read_all(self) -> None:
+        served = await discover(self.context.client)
+        self.undiscovered = served.failed
+        await self._read(
+            each for each in served.resources if each.namespaced and {"list", "deletecollection"} <= set(each.verbs)
+        )
+
+    async def refresh(self, now: datetime) -> bool:
+        """Reads only the objects that must disappear next. Returns whether that suffices, because some remain."""
+        if self.undiscovered or self.unlisted or not 0 <= (now - self.began).total_seconds() < READ_ALL_S:
+            return False
+        awaited = [each.resource for each in namespace.select_next([*self.contents.values()])]
+        await self._read(awaited)
+        return any(self.contents[each.group_resource].objects for each in awaited)
+
+    async def _read(self, resources: Iterable[Resource]) -> None:
+        semaphore = asyncio.Semaphore(PARALLEL_LISTS_MAX)
+
+        async def read_content(resource: Resource) -> Content:
+            async with semaphore:
+                try:
+                    listed = await self.context.metadata_client.list(resource, self.name)
+                except (NotFound, MethodNotAllowed):
+                    return Content(resource, ())  # no longer served, so there are no objects
+                except (ApiError, TransportError) as error:
+                    # For example, its conversion webhook is down. The controller still deletes all other contents.
+                    self.unlisted.append(f"{resource.group_resource}: {error}")
+                    return Content(resource, ())
+            return Content(resource, listed["items"])
+
+        async with asyncio.TaskGroup() as group:
+            tasks = {each.group_resource: group.create_task(read_content(each)) for each in resources}
+        self.contents |= {name: task.result() for name, task in tasks.items()}
 
 
 def namespace_controller(context: Context) -> Controller:
-    namespaces = context.informer(NAMESPACES)
+    namespaces, readings = context.informer(NAMESPACES), dict[str, _Reading]()
 
     def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
         return (objects.name(new),) if new is not None and is_deleting(new) else ()
 
     async def plan(key: str, now: datetime) -> Plan:
-        deleted_namespace = namespaces.store.get(key)
+        deleted_namespace, reading = namespaces.store.get(key), readings.pop(key, None)
         if deleted_namespace is None or not is_deleting(deleted_namespace):
             return Plan()
-        served = await discover(context.client)
-        semaphore = asyncio.Semaphore(PARALLEL_LISTS_MAX)
-
-        unlisted: list[str] = []
-
-        async def read_content(resource: Resource) -> Content:
-            async with semaphore:
-                try:
-                    listed = await context.metadata_client.list(resource, key)
-                except (NotFound, MethodNotAllowed):
-                    return Content(resource, ())  # no longer served, so there are no objects
-                except (ApiError, TransportError) as error:
-                    # For example, its conversion webhook is down. The controller still deletes all other contents.
-                    unlisted.append(f"{resource.group_resource}: {error}")
-                    return Content(resource, ())
-            return Content(resource, listed["items"])
-
-        listable = [
-            resource
-            for resource in served.resources
-            if resource.namespaced and {"list", "deletecollection"} <= set(resource.verbs)
-        ]
-        async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(read_content(resource)) for resource in listable]
-        contents = [task.result() for task in tasks]
-        return namespace.plan(
+        if reading is None or not await reading.refresh(now):
+            reading = _Reading(context, key, now)
+            await reading.read_all()
+        result = namespace.plan(
             deleted_namespace,
-            contents,
-            served.failed,
+            [*reading.contents.values()],
+            reading.undiscovered,
             now,
             settle_s=context.options.namespace_settle_s,
-            unlisted=sorted(unlisted),
+            unlisted=sorted(reading.unlisted),
         )
+        if result.requeue_after_s is not None:
+            readings[key] = reading
+        return result
 
     return Controller("namespace-controller", plan, (Trigger(namespaces, keys_of),))
 

@@ -75,10 +75,15 @@ class Domain:
 
     def start(self) -> None:
         domain = self._get()
-        if not domain.isActive():
-            domain.create()
-        if self.read_state() == "suspended":
-            domain.resume()
+        try:
+            if not domain.isActive():
+                domain.create()
+            if self.read_state() == "suspended":
+                domain.resume()
+        except CommandFailed:
+            # libvirt finishes the start for a command that was killed. Meanwhile, it reports the domain as paused.
+            if self.read_state() != "running":
+                raise
 
     def set_autostart(self, is_on: bool) -> None:
         if domain := self._find():
