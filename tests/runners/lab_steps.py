@@ -9,6 +9,10 @@ from tests.runners.steps import Step
 KILLED = "tests/e2e/lab/test_lab_killed.py"
 SLOW_CLUSTERS = {key: f"tests/e2e/vm/test_vm_{key.replace('-', '_')}.py" for key in ("fresh-host", "arm64", "day-two")}
 """Each takes almost an hour on emulated machines, which is too long for `make nightly`."""
+EMULATED = "machine and not workers"
+"""Selects the tests whose result depends on the machine's kernel, disk or network, and that need only one worker. An
+emulated machine would need hours for the others, which have the same result on nspawn machines.
+"""
 _LAB = (sys.executable, "-m", "k8sfromscratch.lab")
 
 
@@ -33,3 +37,13 @@ def run_pytest(name: str, timeout_s: float, *words: str) -> Step:
 def run_lab_tests(timeout_s: float, *words: str) -> Step:
     # The ignored test creates its own machines. It has a group of its own.
     return run_pytest("the lab's tests", timeout_s, "tests/e2e/lab", f"--ignore={KILLED}", *words)
+
+
+def run_vm_lab_tests(driver: str, *emulated_words: str) -> Step:
+    """`driver` is that of libvirt's domains: `kvm` if it works, otherwise `qemu`."""
+    return run_lab_tests(5400, "--timeout=2700", *(() if driver == "kvm" else (f"-m={EMULATED}", *emulated_words)))
+
+
+def build_vm_sizes(driver: str) -> Mapping[str, str]:
+    """QEMU emulates one processor more efficiently than two, and a busy master then leaves a core to the worker."""
+    return {"LAB_WORKERS": "2"} if driver == "kvm" else {"LAB_WORKERS": "1", "LAB_CPUS": "1"}

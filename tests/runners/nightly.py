@@ -13,7 +13,7 @@ from pathlib import Path
 from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners import long_run
-from tests.runners.lab_steps import SLOW_CLUSTERS, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
+from tests.runners.lab_steps import SLOW_CLUSTERS, build_vm_sizes, run_pytest, run_vm_lab_tests
 from tests.runners.steps import Group, Step
 from tests.support.programs import libvirtd
 
@@ -25,12 +25,8 @@ VAGRANT_HOME = Path("/var/tmp/k8sfromscratch-nightly")
 MAX_JOBS = 2
 """An emulated master uses one core. The groups have their own names and addresses, so two can run at a time."""
 
-MACHINE = "machine"
-"""The mark of tests whose result depends on the machine's kernel, disk or network."""
-
-EMULATED = f"{MACHINE} and not workers"
-"""Selects the lab's tests on emulated machines. Python runs 13 times slower there, so that labs have only one worker."""
-
+_NFS = "tests/e2e/lab/storage/test_lab_nfs.py"
+"""It installs packages, for which emulated machines need over ten minutes. `make soak` runs it on libvirt."""
 _OWN = "tests/e2e/vm/test_vm_own_machines.py"
 _VAGRANT = "tests/e2e/vm/test_vm_vagrant.py"
 _POOLS = "tests/e2e/vm/test_vm_pools.py"
@@ -40,14 +36,8 @@ _BOX = (sys.executable, "-m", "k8sfromscratch.lab.providers.libvirt.box")
 
 def plan(driver: str) -> tuple[Group, ...]:
     """Returns all groups. `driver` is the driver of libvirt's domains: `kvm` if it works, otherwise `qemu`."""
-    # An emulated machine needs hours for all tests. Those without the mark have the same result on nspawn machines.
-    is_fast = driver == "kvm"
-    suite = run_lab_tests(5400, "--timeout=2700", *(() if is_fast else (f"-m={EMULATED}",)))
-    # QEMU emulates one processor more efficiently than two, and a busy master then leaves a core to the worker.
-    size = {"LAB_WORKERS": "2"} if is_fast else {"LAB_WORKERS": "1", "LAB_CPUS": "1"}
-    libvirt = {**build_lab_variables("libvirt", "kfsn", "10.83.0.0/24", DIRECTORY / "lab"), **size}
     vagrant = {
-        **size,
+        **build_vm_sizes(driver),
         "LAB_PROVIDER": "vagrant",
         "LAB_NAME": "kfsm",
         "LAB_MACHINE_CIDR": "10.84.0.0/24",
@@ -60,8 +50,6 @@ def plan(driver: str) -> tuple[Group, ...]:
     }
     pools = {"LAB_NAME": "kfsa", "LAB_MACHINE_CIDR": "10.85.0.0/24"}
     elsewhere = [f"--ignore={file}" for file in (_OWN, _VAGRANT, _POOLS, _SMALL, *SLOW_CLUSTERS.values())]
-    # libvirt's machines have the same kernel and disk as those of Vagrant.
-    second_lab = run_in_lab(suite, DIRECTORY / "lab", up_s=3600) if is_fast else ()
     # The longest group is the first, so that both cores have work until the end.
     return (
         Group(
@@ -73,7 +61,7 @@ def plan(driver: str) -> tuple[Group, ...]:
                 run_pytest("a small cluster from the wheel", 3600, _SMALL),
                 Step("make box", _BOX, 1200),
                 Step("vagrant up", ("vagrant", "up", "--provider=libvirt"), 3600, deploys=True),
-                suite,
+                run_vm_lab_tests(driver, f"--ignore={_NFS}"),
                 Step("vagrant provision", ("vagrant", "provision"), 1200),
                 Step("vagrant destroy", ("vagrant", "destroy", "-f"), 600, cleans_up=True),
                 Step("remove the box", (*_BOX, "remove"), 300, cleans_up=True),
@@ -83,12 +71,7 @@ def plan(driver: str) -> tuple[Group, ...]:
         Group(
             "pools", "Pools, sizes and a snapshot on two hosts", (run_pytest("from the wheel", 5400, _POOLS),), pools
         ),
-        Group(
-            "libvirt",
-            "Machines of libvirt",
-            (run_pytest("roles and images", 3600, "tests/e2e/vm", *elsewhere), *second_lab),
-            libvirt if is_fast else {},
-        ),
+        Group("machines", "Single machines", (run_pytest("roles and images", 3600, "tests/e2e/vm", *elsewhere),)),
         Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
     )
 

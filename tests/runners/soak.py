@@ -5,15 +5,25 @@
 
 import os
 import sys
-from collections.abc import Sequence
-from contextlib import nullcontext
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners import long_run
-from tests.runners.lab_steps import KILLED, SLOW_CLUSTERS, build_lab_variables, run_in_lab, run_lab_tests, run_pytest
+from tests.runners.lab_steps import (
+    KILLED,
+    SLOW_CLUSTERS,
+    build_lab_variables,
+    build_vm_sizes,
+    run_in_lab,
+    run_lab_tests,
+    run_pytest,
+    run_vm_lab_tests,
+)
 from tests.runners.steps import Group, Step
 from tests.support.docker_host import DockerHost
+from tests.support.programs import libvirtd
 
 DIRECTORY = ROOT / ".soak"
 _TENANT = (sys.executable, "-m", "tests.runners.hostile_tenant")
@@ -24,9 +34,12 @@ _SLOW = (sys.executable, "-m", "tests.runners.slow_clients")
 _NODE = (sys.executable, "-m", "tests.runners.hostile_node")
 
 
-def plan() -> tuple[Group, ...]:
-    """Returns all groups."""
-    return (*_labs(), *_SLOW_TESTS)
+def plan(driver: str = "qemu") -> tuple[Group, ...]:
+    """Returns all groups. `driver` is that of libvirt's domains."""
+    directory = DIRECTORY / "libvirt"
+    variables = {**build_lab_variables("libvirt", "kfsn", "10.83.0.0/24", directory), **build_vm_sizes(driver)}
+    steps = run_in_lab(run_vm_lab_tests(driver), directory, up_s=3600)
+    return (*_labs(), Group("libvirt", "A lab on libvirt", steps, variables), *_SLOW_TESTS)
 
 
 def _labs() -> tuple[Group, ...]:
@@ -269,8 +282,17 @@ _SLOW_TESTS = (
 )
 
 
+@contextmanager
+def _prepare(keys: Sequence[str]) -> Iterator[Sequence[Group]]:
+    if "libvirt" not in keys:
+        yield plan()
+        return
+    with libvirtd.running(DIRECTORY / "logs"):
+        yield plan(libvirtd.driver())
+
+
 def main(argv: Sequence[str]) -> int:
-    return long_run.main(argv, "soak", DIRECTORY, [group.key for group in plan()], lambda _: nullcontext(plan()))
+    return long_run.main(argv, "soak", DIRECTORY, [group.key for group in plan()], _prepare)
 
 
 if __name__ == "__main__":

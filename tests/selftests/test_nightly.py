@@ -21,8 +21,9 @@ import yaml
 
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners import long_run, soak, steps
+from tests.runners.lab_steps import EMULATED
 from tests.runners.long_run import Progress, report
-from tests.runners.nightly import EMULATED, plan
+from tests.runners.nightly import plan
 from tests.runners.steps import Case, Group, Outcome, Phase, Step, phases, read_junit, read_phases, run
 
 UNITS = ROOT / "tools" / "nightly"
@@ -393,7 +394,8 @@ def test_every_group_that_creates_a_lab_removes_it() -> None:
 
 def test_emulated_machines_run_only_the_tests_that_depend_on_them() -> None:
     def selected(driver: str) -> dict[str, bool]:
-        return {group.key: any(f"-m={EMULATED}" in step.command for step in group.steps) for group in plan(driver)}
+        groups = (*plan(driver), *soak.plan(driver))
+        return {group.key: any(f"-m={EMULATED}" in step.command for step in group.steps) for group in groups}
 
     assert {key for key, is_selection in selected("qemu").items() if is_selection} == {"libvirt", "vagrant"}
     assert not any(selected("kvm").values())

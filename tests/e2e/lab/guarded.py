@@ -25,7 +25,7 @@ UNREACHABLE = {"host": "127.0.0.1", "port": 1}
 """SSH settings of a machine that is powered off."""
 
 
-def run_python(*words: str, environment: Mapping[str, str]) -> tuple[int, str]:
+def run_python(*words: str, environment: Mapping[str, str], timeout_s: float = 600) -> tuple[int, str]:
     """Runs a module. Returns its exit code, and its output as one line."""
     done = subprocess.run(
         [sys.executable, "-m", *words],
@@ -35,7 +35,7 @@ def run_python(*words: str, environment: Mapping[str, str]) -> tuple[int, str]:
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
-        timeout=600,
+        timeout=timeout_s,
         check=False,
     )
     assert "Traceback" not in done.stdout, done.stdout

@@ -151,7 +151,7 @@ def test_no_uploaded_file_remains(own: Own) -> None:
     assert own.ssh("master-1", "ls -A . /tmp /var/tmp | grep -E 'pyinfra|k8sfromscratch|[.]tar'").stdout == ""
 
 
-def test_an_unreachable_host_is_reported_with_the_reason_and_the_others_finish(own: Own) -> None:
+def test_each_unusable_host_is_reported_with_the_reason_before_any_change(own: Own) -> None:
     machines = own.machines
     wrong = own.directory / "wrong_key"
     own.run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", wrong)
@@ -168,15 +168,12 @@ def test_an_unreachable_host_is_reported_with_the_reason_and_the_others_finish(o
     for part in (
         "check the user name, and that its authorized_keys contain this key",
         "check that it is running, and that its SSH server listens on this address and port",
-        "commands run as user 1000, not as root: set `sudo: true`",
+        "no-sudo: root's commands fail: its user must be able to use sudo",
         "node_address 10.81.0.153 is not one of the machine's",
     ):
         assert part in said, part
-    # These files of the master list the machines. Nothing restarts.
-    assert changed(done.stdout + done.stderr)[1] == "2"
-    assert "PKI | The cluster's authority 1 1 - -" in said and "Add-ons | Manifests 1 1 - -" in said
+    assert "the deployment stops before any change" in said and "Starting operation" not in said
     assert own.kubectl("get", "nodes", "-o", "name").split() == ["node/master-1", "node/worker-1"]
-    assert "Checks | The cluster's DNS answers by its Service address 1 - - 1" in said, "the master finished"
 
 
 def test_a_range_that_a_machine_uses_is_rejected_before_any_change(own: Own) -> None:

@@ -1,7 +1,7 @@
 """NFS volumes with a real server: Debian's nfs-kernel-server on the first master.
 
 Machines that share the kernel of a host without NFS cannot mount these volumes. The pod's event then contains the reason.
-`make nightly` runs this test on virtual machines, which have a kernel of their own.
+`make soak` runs this test on virtual machines, which have a kernel of their own.
 """
 
 from collections.abc import Iterator
