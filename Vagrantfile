@@ -109,7 +109,7 @@ Vagrant.configure("2") do |config|
   config.vm.provider :virtualbox
 
   spec["machines"].each do |definition|
-    name, ip, weight = definition.values_at("name", "address", "weight")
+    name, ip = definition.values_at("name", "address")
     config.vm.define name, autostart: definition["is_wanted"] do |machine|
       machine.vm.hostname = name
       %i[libvirt virtualbox].each do |hypervisor|
@@ -120,10 +120,6 @@ Vagrant.configure("2") do |config|
           libvirt.storage :file, size: "#{disk["size_gb"]}G", serial: serial, path: "#{spec["name"]}-#{name}.#{serial}.qcow2"
         end
       end
-      # On a busy host, masters get more processor time, so that leases are renewed. The usual weight is 100
-      # with cgroup v2, and 1024 with v1.
-      usual = File.exist?("/sys/fs/cgroup/cgroup.controllers") ? 100 : 1024
-      machine.vm.provider(:libvirt) { |libvirt| libvirt.shares = weight * usual } if weight != 1
       machine.vm.network :private_network, ip: ip, netmask: spec["netmask"],
                          libvirt__network_name: "#{spec["name"]}-machines", libvirt__dhcp_enabled: false,
                          libvirt__forward_mode: "none"

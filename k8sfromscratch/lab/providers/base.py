@@ -33,10 +33,8 @@ SSH_POLL_S = 0.05
 CONTROL_PLANE_WEIGHT = 8
 """Processor weight of a master compared with a worker on a busy host. With equal weights, etcd and the apiserver would
 be too slow to renew the leases of controllers, scheduler and nodes.
-"""
-VM_MASTER_WEIGHT = 2
-"""The same for virtual machines, whose leases last longer. With 8, two busy masters left an emulated worker a tenth of a
-core, and its deployment did not end.
+
+Virtual machines have equal weights: their leases last longer, and a starved emulated worker cannot stop its containers.
 """
 
 

@@ -7,8 +7,8 @@ import os
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.paths import ROOT
 from tests.support.programs import libvirtd
 from tests.support.programs.libvirtd import virsh
 
-pytestmark = [pytest.mark.vm, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.vm, pytest.mark.timeout(1800)]
 
 PREFIX = "kfsvm"
 """Name and address ranges of the tests' objects, which do not conflict with a lab on the same host."""
@@ -99,9 +99,11 @@ def vagrant(environment: dict[str, str], *words: str, check: bool = True) -> str
 def test_up_reach_destroy(
     environment: dict[str, str], pyinfra: Callable[..., str], built_box: Box, tmp_path: Path
 ) -> None:
-    before = libvirtd.things(*OURS)
-    vagrant(environment, "up", "--provider=libvirt")
-    assert libvirtd.things(*OURS)["domains"] - before["domains"] == {f"{PREFIX}-master-1"}
+    """Two processes start the machines. Both need the same networks, which do not exist yet."""
+    before, environment = libvirtd.things(*OURS), environment | {"LAB_WORKERS": "1"}
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda name: vagrant(environment, "up", name, "--provider=libvirt"), ("master-1", "worker-1")))
+    assert libvirtd.things(*OURS)["domains"] - before["domains"] == {f"{PREFIX}-master-1", f"{PREFIX}-worker-1"}
 
     hostname = pyinfra("inventories/vagrant.py", "fact", "server.Hostname", environment=environment)
     assert '"master-1"' in hostname
@@ -148,28 +150,6 @@ def test_a_machine_keeps_its_volumes_through_vagrants_commands(environment: dict
     finally:
         vagrant(environment, "destroy", "-f", "db-1")  # the configuration no longer has its pool
     assert not [name for names in libvirtd.things(*OURS).values() for name in names if "db-1" in name]
-
-
-def test_two_processes_start_machines_one_after_the_other(environment: dict[str, str]) -> None:
-    """Both machines need the same networks, which do not exist yet."""
-    given = {**environment, "LAB_WORKERS": "1"}
-    quiet: dict[str, Any] = {
-        "cwd": ROOT,
-        "env": given,
-        "stdin": subprocess.DEVNULL,
-        "stdout": subprocess.PIPE,
-        "stderr": subprocess.STDOUT,
-        "text": True,
-    }
-    ups = [
-        subprocess.Popen(["vagrant", "up", name, "--provider=libvirt"], **quiet) for name in ("master-1", "worker-1")
-    ]
-    said = [each.communicate(timeout=900)[0] for each in ups]
-    try:
-        assert [each.returncode for each in ups] == [0, 0], said
-        assert {f"{PREFIX}-master-1", f"{PREFIX}-worker-1"} <= libvirtd.things(*OURS)["domains"]
-    finally:
-        vagrant(given, "destroy", "-f")
 
 
 @pytest.mark.parametrize(

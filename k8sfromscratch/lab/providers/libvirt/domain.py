@@ -1,15 +1,12 @@
 """Defines, starts, stops and removes a lab's domain. A domain of the same name that another owner has is never changed."""
 
 import hashlib
-import logging
 from dataclasses import dataclass
 from typing import Literal
 from xml.etree import ElementTree
 
 from k8sfromscratch.lab.providers.libvirt.host import NAMESPACE, Handle, Host, import_bindings, render
 from k8sfromscratch.provisioning.errors import CommandFailed
-
-log = logging.getLogger(__name__)
 
 State = Literal["absent", "off", "running", "suspended"]
 """A suspended domain is paused or saved. It continues with its earlier definition, and with a clock that is behind."""
@@ -88,17 +85,6 @@ class Domain:
     def set_autostart(self, is_on: bool) -> None:
         if domain := self._find():
             domain.setAutostart(int(is_on))
-
-    def multiply_processor_weight(self, factor: int) -> None:
-        """Gives a domain that has just started `factor` times as much processor time as others if the host is busy.
-
-        A libvirt that runs as a user has no weights, and keeps all domains equal.
-        """
-        try:
-            if domain := self._find():
-                domain.setSchedulerParameters({"cpu_shares": factor * domain.schedulerParameters()["cpu_shares"]})
-        except (CommandFailed, KeyError) as error:
-            log.info("domain %s has the same processor weight as others: %s", self.name, error)
 
     def shut_down(self) -> None:
         """Requests a shutdown. The guest may take some time or ignore it."""

@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.lab import created, fixed_fields, network, seed
 from k8sfromscratch.lab.pools import Machine
-from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT, Provider, answers_ssh
+from k8sfromscratch.lab.providers.base import Provider, answers_ssh
 from k8sfromscratch.lab.providers.libvirt import guests
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.domain import Domain
@@ -157,8 +157,6 @@ class LibvirtProvider(Provider):
         if state != "running":
             unfinished.touch(0o600)
             domain.start()
-        if is_off and machine.role == "master":
-            domain.multiply_processor_weight(VM_MASTER_WEIGHT)
         domain.set_autostart(self.spec.autostart)
         if unfinished.exists():
             self._finish_boot(machine if is_off else before, site)

@@ -5,7 +5,6 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from k8sfromscratch.lab.providers.base import VM_MASTER_WEIGHT
 from k8sfromscratch.lab.providers.libvirt import box, emulation
 from k8sfromscratch.lab.providers.libvirt.guests import build_start_script
 from k8sfromscratch.lab.providers.libvirt.kvm import is_kvm_working
@@ -31,7 +30,6 @@ def build_settings(provider: VagrantProvider, has_kvm: Callable[[], bool]) -> di
         "machines": [
             {
                 **machine.model_dump(mode="json", include=MACHINE_FIELDS),
-                "weight": VM_MASTER_WEIGHT if machine.role == "master" else 1,
                 "is_wanted": machine in spec.machines,
                 "start_script": build_start_script(machine),
             }

@@ -15,7 +15,7 @@ from tests.support.programs import clients
 CHART = Path(__file__).parents[3] / "real_clients" / "libraries" / "database"
 
 
-def database(name: str) -> dict[str, Any]:
+def database(name: str, replicas: int = 3) -> dict[str, Any]:
     """Returns a StatefulSet of three. Each pod adds its start to a file in its volume, as a user without rights."""
     container = {
         "name": "db",
@@ -31,7 +31,7 @@ def database(name: str) -> dict[str, Any]:
         "metadata": {"name": name},
         "spec": {
             "serviceName": name,
-            "replicas": 3,
+            "replicas": replicas,
             "selector": {"matchLabels": {"app": name}},
             "template": {
                 "metadata": {"labels": {"app": name}},
@@ -54,10 +54,11 @@ def _delete_claims(namespace: Namespace) -> Iterator[None]:
 
 @pytest.mark.machine
 def test_a_new_stateful_set_finds_the_data_of_the_last_one(lab: Lab, namespace: Namespace) -> None:
+    replicas = 3 if len(lab.workers) > 1 else 1  # a single worker is emulated, and needs a minute for each pod
     for starts in (1, 2):
-        namespace.apply(database("db"))
+        namespace.apply(database("db", replicas))
         namespace.kubectl("rollout", "status", "statefulset/db", "--timeout=120s", timeout_s=130)
-        for number in range(3):
+        for number in range(replicas):
             lines = namespace.kubectl("exec", f"db-{number}", "--", "cat", "/data/starts").split()
             assert lines == [f"db-{number}"] * starts
         namespace.kubectl("delete", "statefulset", "db")

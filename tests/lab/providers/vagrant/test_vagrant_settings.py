@@ -42,9 +42,9 @@ def test_the_variables_configure_the_machines() -> None:
     settings = json.loads(
         run_settings(**variables, LAB_BOX="mine", LAB_DRIVER="qemu", LAB_POOLS="big: {cpus: 8}").stdout
     )
-    assert [(each["name"], each["address"], each["cpus"], each["weight"]) for each in settings.pop("machines")] == [
-        ("master-1", "10.70.0.11", 2, 2),
-        ("big-1", "10.70.0.121", 8, 1),
+    assert [(each["name"], each["address"], each["cpus"]) for each in settings.pop("machines")] == [
+        ("master-1", "10.70.0.11", 2),
+        ("big-1", "10.70.0.121", 8),
     ]
     assert settings.pop("emulated_cpu").startswith("max,erms=off,")
     assert settings == {
