@@ -114,11 +114,13 @@ def resize(cluster: Cluster) -> None:
     assert cluster.get("pod", "web-0")["metadata"]["uid"] != pod, "the machine was drained"
 
 
-def test_pools_on_two_hosts(cluster: Cluster, record_property: Callable[[str, object], None], tmp_path: Path) -> None:
+def test_pools_on_two_hosts(
+    cluster: Cluster, record_testsuite_property: Callable[[str, object], None], tmp_path: Path
+) -> None:
     use_wheel(cluster, tmp_path / "venv", "provisioner,libvirt")
     began_s = time.monotonic()
     cluster.apply(timeout_s=TIMEOUT_S)
-    record_property("new_cluster_s", round(time.monotonic() - began_s))
+    record_testsuite_property("new_cluster_s", round(time.monotonic() - began_s))
     assert [node["metadata"]["labels"][HOST_LABEL] for node in cluster.get("nodes")["items"]] == ["a", f"{NETWORK}.3"]
     assert read_sizes_gb(cluster) == [1, 10, 2]
     assert cluster.ssh("store-1", "wipefs --no-act /dev/disk/by-id/virtio-spare") == ""
@@ -134,7 +136,7 @@ def test_pools_on_two_hosts(cluster: Cluster, record_property: Callable[[str, ob
     cluster.ssh("store-1", "rm /var/lib/k8sfromscratch/volumes/*/file && sync")
     cluster.kubectl("create", "configmap", "later")
     restored = cluster.kfs("snapshot", "restore", "first", "--yes", "--json", timeout_s=TIMEOUT_S)
-    record_property("restore_s", json.loads(restored.stdout)["took_s"])
+    record_testsuite_property("restore_s", json.loads(restored.stdout)["took_s"])
     assert fetch(cluster) == ["first"] * 2
     assert cluster.ssh("store-1", READ_BOOT) == boot, "the machine has continued with its memory"
     assert "later" not in cluster.kubectl("get", "configmaps")
