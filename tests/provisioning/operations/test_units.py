@@ -15,7 +15,7 @@ def test_percent_signs_are_not_specifiers_of_systemd() -> None:
 
 @pytest.mark.parametrize("runtime", ["containerd", "docker"])
 def test_containers_inherit_a_finite_limit_for_open_files(runtime: str) -> None:
-    assert "\nLimitNOFILE=1048576\n" in render(f"systemd/{runtime}.service.j2", inputs="", proxy=[])
+    assert "\nLimitNOFILE=1048576\n" in render(f"systemd/{runtime}.service.j2", inputs="", proxy=[], start_s=None)
 
 
 @pytest.mark.parametrize(
