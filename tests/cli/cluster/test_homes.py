@@ -8,6 +8,7 @@ import pytest
 
 from k8sfromscratch.cli.cluster import selection, sources
 from k8sfromscratch.lab.record import LabRecord, MachineRecord
+from k8sfromscratch.lab.spec import parse_spec
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome, list_names
@@ -55,3 +56,17 @@ def test_a_file_with_the_name_of_a_checkouts_lab_does_not_select_it_silently(tmp
     assert sources.find_other_file(file) == home.applied_file
     with pytest.raises(SpecError, match="use --name a"):
         sources.refuse_namesake(file)
+
+
+def test_the_applied_cluster_has_the_machines_of_both_files_and_the_old_sizes(tmp_path: Path) -> None:
+    def build_file(**pools: dict[str, int]) -> ClusterFile:
+        return ClusterFile(
+            tmp_path / "cluster.yaml", values={"name": "a", "provider": "libvirt", "workers": 0, "pools": pools}
+        )
+
+    home, old = create(ClusterHome.find("a"), "a"), build_file(more={"count": 1, "cpus": 3}, less={"count": 2}, gone={})
+    old.save(home.applied_file, dict(old.values))
+    new = build_file(more={"count": 2, "cpus": 4}, less={"count": 1}, new={})
+    cpus = {each.name: each.cpus for each in parse_spec(sources.build_applied(new, "a"), {}).machines}
+    assert cpus.keys() == {"master-1", "more-1", "more-2", "less-1", "less-2", "gone-1", "new-1"}
+    assert cpus["more-1"] == 3

@@ -4,6 +4,7 @@ libvirt checks each definition against its schema.
 """
 
 import json
+from argparse import Namespace
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,7 @@ from xml.etree import ElementTree
 
 import pytest
 
+from k8sfromscratch.cli.cluster import power
 from k8sfromscratch.lab import created
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.provider import LibvirtProvider
@@ -215,6 +217,29 @@ def test_an_unreachable_host_keeps_its_machines(lab: Lab, host: LibvirtHost, sec
     lab(**fields).recover()
     lab().tear_down()
     assert second.list_objects() == set()
+
+
+def test_an_unreachable_host_does_not_keep_other_machines_running(
+    lab: Lab, host: LibvirtHost, second: LibvirtHost, request: pytest.FixtureRequest
+) -> None:
+    fields = {"libvirt_bridge": BRIDGE, "pools": {"far": {"libvirt_uri": second.uri}}, "shutdown_grace_s": 0}
+    machines = start(define(lab(**fields))).spec.machines
+    second.power_off()
+    request.addfinalizer(second.boot)
+    with (
+        patch("k8sfromscratch.cli.cluster.selection.select"),
+        patch("k8sfromscratch.lab.cluster.find_machines", return_value=(lab(**fields), machines)),
+        patch("k8sfromscratch.lab.providers.libvirt.provider.STOP_TIMEOUT_S", 0),
+        pytest.raises(LabError, match="libvirt does not respond"),
+    ):
+        power.stop(Namespace(name=None, nodes=[]))
+    assert host.virsh("domstate", MASTER).strip() == "shut off"
+
+
+def test_a_plan_names_a_missing_bridge(lab: Lab, host: LibvirtHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("k8sfromscratch.lab.providers.libvirt.site.SYSTEM_URI", host.uri)
+    with pytest.raises(LabError, match="this host has no bridge missing0"):
+        lab(libvirt_bridge="missing0").check_changes()
 
 
 def test_a_host_is_released_with_its_last_machine(lab: Lab, second: LibvirtHost) -> None:
