@@ -37,7 +37,7 @@ help: ## list these commands
 venv: $(VENV)/ready ## create the Python environment for development in .venv, and build the web console
 	@$(BIN)/python tools/build_console.py || echo "All commands except kfs console work without it." >&2
 
-$(VENV)/ready: pyproject.toml development.lock hatch_build.py k8sfromscratch/__init__.py
+$(VENV)/ready: pyproject.toml development.lock hatch_build.py k8sfromscratch/__init__.py $(wildcard proto/*.proto)
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "Python 3.11 or later is needed; set PYTHON=..." >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || tools/system-packages python3-venv
 	@[ -x $(BIN)/python ] || $(PYTHON) -m venv $(VENV)
@@ -52,10 +52,10 @@ lock: $(VENV)/ready ## pin new dependencies of pyproject.toml; UPGRADE=all, imag
 	@$(LOCK) --constraints development.lock --output-file k8sfromscratch/nodes.lock
 	$(if $(filter all images,$(UPGRADE)),@$(BIN)/python tools/lock_images.py)
 
-schemas: $(VENV)/ready ## pack upstream's schemas for KUBERNETES_VERSION, if `make venv` has not done it
+schemas: $(VENV)/ready ## pack upstream's schemas for KUBERNETES_VERSION and compile proto/, if `make venv` has not done it
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --upgrade --target .cache/schemas \
 		$$(sed -n 's/^requires = \[\(.*\)\]$$/\1/p' pyproject.toml | tr -d '",')
-	@PYTHONPATH=.cache/schemas $(BIN)/python hatch_build.py
+	@PYTHONPATH=$(CURDIR)/.cache/schemas $(BIN)/python hatch_build.py
 
 console: $(VENV)/ready ## build the web console; downloads Node.js if it is not installed
 	@$(BIN)/python tools/build_console.py

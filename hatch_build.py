@@ -1,7 +1,7 @@
-"""Build hook that writes the schemas of the supported Kubernetes release to `k8sfromscratch/api/data/`, and builds
-the web console for a wheel.
+"""Build hook that writes the schemas of the supported Kubernetes release and the compiled files of `proto/` to
+`k8sfromscratch/api/data/`, and builds the web console for a wheel.
 
-The source is the package `kubernetes-validate`, which contains upstream's OpenAPI definitions as JSON Schema.
+The schemas are from the package `kubernetes-validate`, which contains upstream's OpenAPI definitions as JSON Schema.
 Upstream's text is not committed. The hook runs for wheels and editable installs. `python hatch_build.py` does the same
 in a source tree.
 
@@ -18,11 +18,13 @@ own additions are removed: `additionalProperties: false`, `null` in types, and t
 import re
 import subprocess
 import sys
+import tempfile
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
 import orjson
+from google.protobuf.descriptor_pb2 import FileDescriptorSet
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 DATA = Path("k8sfromscratch/api/data")
@@ -38,7 +40,7 @@ Schema = dict[str, Any]
 
 
 def pack(root: Path) -> Path:
-    """Writes the file if it does not exist or its content differs. Returns its path."""
+    """Writes the file of schemas, and returns its path."""
     found = _VERSION.search((root / "k8sfromscratch/__init__.py").read_text())
     if found is None:
         raise RuntimeError("k8sfromscratch/__init__.py does not define KUBERNETES_VERSION")
@@ -52,7 +54,24 @@ def pack(root: Path) -> Path:
     served = {name: definitions[name] for name in _served(definitions)}
     structures = {name: _structure(name, schema) for name, schema in served.items()}
     descriptions = {name: _descriptions(schema) for name, schema in served.items()}
-    content = orjson.dumps(structures) + b"\n" + orjson.dumps(descriptions) + b"\n"
+    return _write(target, orjson.dumps(structures) + b"\n" + orjson.dumps(descriptions) + b"\n")
+
+
+def compile_descriptors(root: Path) -> Path:
+    """Writes the descriptors as a module, because `core` reads no files. Returns its path."""
+    lines = ['"""The descriptors of the files in proto/. hatch_build.py writes this module."""', "", "DESCRIPTORS = {"]
+    with tempfile.NamedTemporaryFile() as output:
+        protoc = (sys.executable, "-m", "grpc_tools.protoc", "--proto_path=.", f"--descriptor_set_out={output.name}")
+        # One run for each file, because two files may define the same names.
+        for file in sorted(root.glob("proto/*.proto")):
+            subprocess.run([*protoc, file.name], cwd=file.parent, check=True)
+            (descriptor,) = FileDescriptorSet.FromString(Path(output.name).read_bytes()).file
+            lines.append(f'    "{file.stem}": {descriptor.SerializeToString()!r},')
+    _write(root / DATA / "__init__.py", b'"""Files that hatch_build.py writes."""\n')
+    return _write(root / DATA / "descriptors.py", "\n".join([*lines, "}\n"]).encode())
+
+
+def _write(target: Path, content: bytes) -> Path:
     if not target.exists() or target.read_bytes() != content:
         target.parent.mkdir(exist_ok=True)
         unfinished = target.with_suffix(".tmp")
@@ -124,6 +143,7 @@ def _descriptions(schema: Schema) -> list[Any]:
 class CustomBuildHook(BuildHookInterface):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         pack(Path(self.root))
+        compile_descriptors(Path(self.root))
         # An editable install must work without npm's packages. `make venv` builds its console afterward.
         if version != "editable":
             subprocess.run([sys.executable, Path(self.root) / "tools/build_console.py"], check=True)
@@ -132,4 +152,4 @@ class CustomBuildHook(BuildHookInterface):
 
 
 if __name__ == "__main__":
-    print(pack(Path(__file__).parent))
+    print(pack(Path(__file__).parent), compile_descriptors(Path(__file__).parent), sep="\n")

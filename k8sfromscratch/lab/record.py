@@ -5,7 +5,6 @@ but never an object without an entry. The record is a JSON file, `record.json` i
 one process, thread or greenlet can change it at a time (`LabRecord.locked`).
 """
 
-import fcntl
 import json
 import threading
 from collections.abc import Iterator
@@ -91,9 +90,11 @@ class LabRecord(BaseModel, extra="forbid"):
         """Yields the record for reading and changing, and saves it when the block ends, also after an exception. Do no
         slow work in the block, because other processes wait for the lock.
         """
+        from filelock import lock_descriptor  # reading a record does not need the extra `provisioner`
+
         home.path.mkdir(parents=True, exist_ok=True)
         with _THREADS, open(home.path / "lock", "w") as handle:
-            fcntl.flock(handle, fcntl.LOCK_EX)
+            lock_descriptor(handle.fileno())
             record = cls.load(home)
             try:
                 yield record

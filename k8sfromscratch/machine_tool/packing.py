@@ -10,6 +10,7 @@ PACKAGE = Path(__file__).parents[1]
 SHARED = (
     *("api/conditions.py", "api/objects.py", "api/on_demand.py", "api/pods/spec.py", "api/times.py"),
     "api/backup_status.py",
+    "api/data/descriptors.py",
     "components/backup/etcd_tool.py",
     "core/backoff.py",
     "core/etcd/rpc/messages.py",

@@ -12,15 +12,7 @@ from typing import Any
 from k8sfromscratch.component_base.grpc.server import serve_socket
 from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
-messages = load_proto(
-    """
-    message InfoRequest {}
-    message PluginInfo { string type = 1; string name = 2; string endpoint = 3; repeated string supported_versions = 4; }
-    message RegistrationStatus { bool plugin_registered = 1; string error = 2; }
-    message RegistrationStatusResponse {}
-    """,
-    package="pluginregistration",
-)
+messages = load_proto("plugin_registration")
 """Version 1 of the plugin registration. Its package name has no version."""
 
 

@@ -45,15 +45,7 @@ LOCAL = frozenset(
 FORWARDED = frozenset((MessageType.PROP, MessageType.READ_INDEX, MessageType.TRANSFER_LEADER))
 """Message types without a term. They are forwarded to the leader."""
 
-pb = load_proto(
-    """
-    message Members { uint64 cluster_id = 1; repeated bytes members = 2; }
-    message SnapshotPart { oneof part { bytes message = 1; bytes blob = 2; SnapshotEnd end = 3; } }
-    message SnapshotEnd { uint64 size_bytes = 1; bytes sha256 = 2; }
-    message PromoteRequest { uint64 member = 1; }
-    """,
-    package="kfs.etcd",
-)
+pb = load_proto("etcd_peers")
 
 
 class PeerError(Exception):

@@ -9,9 +9,7 @@ from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 TOPICS = ("/containers/create", "/containers/delete", "/tasks/start", "/tasks/exit", "/tasks/delete")
 
 _PACKAGE = "containerd.services.events.v1"
-_messages = load_proto(
-    "message SubscribeRequest { repeated string filters = 1; } message Envelope {}", package=_PACKAGE
-)
+_messages = load_proto("containerd_events")
 
 
 def subscribe(channel: SocketChannel) -> AsyncIterator[Any]:

@@ -20,16 +20,7 @@ SNAPSHOTTER = "overlayfs"
 _SERVICE = "/containerd.services.snapshots.v1.Snapshots/"
 _METADATA = (("containerd-namespace", "k8s.io"),)
 
-_messages = load_proto(
-    """
-    message Mount { string type = 1; string source = 2; string target = 3; repeated string options = 4; }
-    message ViewSnapshotRequest { string snapshotter = 1; string key = 2; string parent = 3; }
-    message ViewSnapshotResponse { repeated Mount mounts = 1; }
-    message RemoveSnapshotRequest { string snapshotter = 1; string key = 2; }
-    message Empty {}
-    """,
-    package="containerd.services.snapshots.v1",
-)
+_messages = load_proto("containerd_snapshots")
 
 
 async def find_layers(channel: SocketChannel, image_info: Mapping[str, str], timeout_s: float) -> Sequence[str]:

@@ -19,31 +19,6 @@ SERVICES: Mapping[str, str] = {
 
 HEALTH_SERVICE = "v1alpha1.DRAResourceHealth"
 
-messages = load_proto(
-    """
-    message Claim { string namespace = 1; string uid = 2; string name = 3; }
-    message Device {
-        repeated string request_names = 1; string pool_name = 2; string device_name = 3; repeated string cdi_device_ids = 4;
-    }
+messages = load_proto("dra")
 
-    message NodePrepareResourcesRequest { repeated Claim claims = 1; }
-    message NodePrepareResourceResponse { repeated Device devices = 1; string error = 2; }
-    message NodePrepareResourcesResponse { map<string, NodePrepareResourceResponse> claims = 1; }
-
-    message NodeUnprepareResourcesRequest { repeated Claim claims = 1; }
-    message NodeUnprepareResourceResponse { string error = 1; }
-    message NodeUnprepareResourcesResponse { map<string, NodeUnprepareResourceResponse> claims = 1; }
-    """,
-    package="k8s.io.kubelet.pkg.apis.dra.v1",
-)
-
-health_messages = load_proto(
-    """
-    enum HealthStatus { UNKNOWN = 0; HEALTHY = 1; UNHEALTHY = 2; }
-    message DeviceIdentifier { string pool_name = 1; string device_name = 2; }
-    message DeviceHealth { DeviceIdentifier device = 1; HealthStatus health = 2; int64 last_updated_time = 3; }
-    message NodeWatchResourcesRequest {}
-    message NodeWatchResourcesResponse { repeated DeviceHealth devices = 1; }
-    """,
-    package="v1alpha1",
-)
+health_messages = load_proto("dra_health")

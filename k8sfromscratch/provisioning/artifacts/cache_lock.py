@@ -5,13 +5,13 @@ Each part is built under a temporary name (`new_file`, `new_directory`), so a pa
 builder would delete that name while the first one uses it.
 """
 
-import fcntl
 import os
 import shutil
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+from filelock import lock_descriptor
 
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 
@@ -32,12 +32,7 @@ def cache_lock(part: str, directory: Path = CACHE_DIR) -> Iterator[None]:
     # built.
     lock = os.open(directory / f"{part}.lock", os.O_RDONLY | os.O_CREAT, 0o644)
     try:
-        while True:
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                break
-            except BlockingIOError:
-                time.sleep(POLL_S)
+        lock_descriptor(lock, poll_interval=POLL_S)
         yield
     finally:
         os.close(lock)

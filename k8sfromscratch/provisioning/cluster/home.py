@@ -6,10 +6,9 @@
          ssh/, machines/            only in a lab: the keys and the disks of its machines
 
 `kfs cluster` creates homes in the state directory, under the cluster's name. A home in another place, such as `.lab` of
-a checkout, has a symbolic link there. `kfs --help` imports this module, so it uses only the standard library.
+a checkout, has a symbolic link there. `kfs --help` imports this module, so it loads no library at first.
 """
 
-import fcntl
 import os
 import shutil
 from collections.abc import Iterator, Mapping
@@ -109,12 +108,12 @@ class ClusterHome:
     @contextmanager
     def lock(self) -> Iterator[None]:
         """Ensures that only one process creates, stops or removes the machines. The lock ends with the process."""
+        from filelock import lock_descriptor
+
         self.path.mkdir(parents=True, exist_ok=True)
         with (self.path / "up.lock").open("w") as handle:
-            try:
-                fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                raise LabError("another command is running for this lab: wait until it has ended") from None
+            if not lock_descriptor(handle.fileno(), blocking=False):
+                raise LabError("another command is running for this lab: wait until it has ended")
             yield
 
 

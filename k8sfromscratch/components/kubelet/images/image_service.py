@@ -18,34 +18,8 @@ from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 TIMEOUT_S = 120.0
 PINNED_FILTER = 'labels."io.cri-containerd.pinned"==pinned'
 
-_messages = load_proto(
-    """
-    message ImageSpec { string image = 1; }
-    message Image { string id = 1; repeated string repo_tags = 2; bool pinned = 8; }
-    message ListImagesRequest {}
-    message ListImagesResponse { repeated Image images = 1; }
-    message RemoveImageRequest { ImageSpec image = 1; }
-    message RemoveImageResponse {}
-    message FilesystemIdentifier { string mountpoint = 1; }
-    message UInt64Value { uint64 value = 1; }
-    message FilesystemUsage {
-        FilesystemIdentifier fs_id = 2; UInt64Value used_bytes = 3; UInt64Value inodes_used = 4;
-    }
-    message ImageFsInfoRequest {}
-    message ImageFsInfoResponse { repeated FilesystemUsage image_filesystems = 1; }
-    message StatusRequest { bool verbose = 1; }
-    message StatusResponse { map<string, string> info = 2; }
-    """,
-    package="runtime.v1",
-)
-_containerd = load_proto(
-    """
-    message Image { string name = 1; }
-    message ListImagesRequest { repeated string filters = 1; }
-    message ListImagesResponse { repeated Image images = 1; }
-    """,
-    package="containerd.services.images.v1",
-)
+_messages = load_proto("cri_images")
+_containerd = load_proto("containerd_images")
 
 
 @dataclass(frozen=True, slots=True)

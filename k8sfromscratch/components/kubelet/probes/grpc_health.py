@@ -15,10 +15,7 @@ SERVING = 1
 _STATUSES = ("UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN")
 _CHECK = "/grpc.health.v1.Health/Check"
 
-messages = load_proto(
-    "message HealthCheckRequest { string service = 1; } message HealthCheckResponse { int32 status = 1; }",
-    package="grpc.health.v1",
-)
+messages = load_proto("grpc_health")
 
 
 async def check_health(host: str, port: int, service: str, timeout_s: float, user_agent: str) -> str:

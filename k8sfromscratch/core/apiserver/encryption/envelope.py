@@ -20,24 +20,7 @@ KEY_ID_BYTES_MAX = 1024
 WRAPPED_KEY_BYTES_MAX = 1024
 ANNOTATIONS_BYTES_MAX = 32 * 1024
 
-messages = load_proto(
-    """
-    message EncryptedObject {
-        bytes encryptedData = 1; string keyID = 2; bytes encryptedDEKSource = 3; map<string, bytes> annotations = 4;
-        EncryptedDEKSourceType encryptedDEKSourceType = 5;
-    }
-    enum EncryptedDEKSourceType { AES_GCM_KEY = 0; HKDF_SHA256_XNONCE_AES_GCM_SEED = 1; }
-
-    // The plugin's service, v2.KeyManagementService.
-    message StatusRequest {}
-    message StatusResponse { string version = 1; string healthz = 2; string key_id = 3; }
-    message DecryptRequest { bytes ciphertext = 1; string uid = 2; string key_id = 3; map<string, bytes> annotations = 4; }
-    message DecryptResponse { bytes plaintext = 1; }
-    message EncryptRequest { bytes plaintext = 1; string uid = 2; }
-    message EncryptResponse { bytes ciphertext = 1; string key_id = 2; map<string, bytes> annotations = 3; }
-    """,
-    package="v2",
-)
+messages = load_proto("kms")
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,26 +20,7 @@ from k8sfromscratch.core.etcd.raft.types import (
 )
 from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
-pb = load_proto(
-    """
-    message Entry { int32 Type = 1; uint64 Term = 2; uint64 Index = 3; bytes Data = 4; }
-    message ConfState {
-        repeated uint64 voters = 1; repeated uint64 learners = 2; repeated uint64 voters_outgoing = 3; repeated uint64 learners_next = 4;
-        bool auto_leave = 5;
-    }
-    message SnapshotMetadata { ConfState conf_state = 1; uint64 index = 2; uint64 term = 3; }
-    message Snapshot { bytes data = 1; SnapshotMetadata metadata = 2; }
-    message Message {
-        int32 type = 1; uint64 to = 2; uint64 from = 3; uint64 term = 4; uint64 logTerm = 5; uint64 index = 6; repeated Entry entries = 7;
-        uint64 commit = 8; Snapshot snapshot = 9; bool reject = 10; uint64 rejectHint = 11; bytes context = 12;
-        uint64 commitTerm = 15;
-    }
-    message ConfChange { uint64 id = 1; int32 type = 2; uint64 node_id = 3; bytes context = 4; }
-    message ConfChangeSingle { int32 type = 1; uint64 node_id = 2; }
-    message ConfChangeV2 { int32 transition = 1; repeated ConfChangeSingle changes = 2; bytes context = 3; }
-    """,
-    package="raftpb",
-)
+pb = load_proto("raft")
 
 
 def encode_conf_state(state: ConfState) -> bytes:

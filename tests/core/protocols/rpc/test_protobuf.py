@@ -1,38 +1,20 @@
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
+from google.protobuf import descriptor_pool
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as etcd
-from k8sfromscratch.core.protocols.rpc.protobuf import ProtoError, load_proto
-
-MESSAGES = load_proto(
-    """
-    message Outer {
-        enum Kind { NONE = 0; SOME = 1; }
-        message Inner { bool yes = 1; }
-        bytes key = 1; repeated int64 numbers = 2; map<string, Inner> named = 3; Kind kind = 4; Inner inner = 5; // a comment
-        oneof choice { string text = 6; Other other = 7; }
-        optional int32 maybe = 8;
-        reserved 9;
-    }
-    message Other { Outer.Inner inner = 1; }
-    """,
-    package="test",
-)
+from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
 
-@given(st.binary(), st.lists(st.integers(-(2**63), 2**63 - 1)), st.dictionaries(st.text(), st.booleans()))
-def test_encoded_message_decodes_to_the_same_message(key: bytes, numbers: list[int], named: dict[str, bool]) -> None:
-    message = MESSAGES.Outer(key=key, numbers=numbers, named={k: MESSAGES.Outer.Inner(yes=v) for k, v in named.items()})
-    again = MESSAGES.Outer.FromString(message.SerializeToString())
-    assert again.key == key and list(again.numbers) == numbers and {k: v.yes for k, v in again.named.items()} == named
+def test_the_names_stay_free_for_the_users_own_clients() -> None:
+    name = load_proto("csi").ProbeRequest.DESCRIPTOR.full_name
+    assert name == "csi.v1.ProbeRequest"
+    with pytest.raises(KeyError):
+        descriptor_pool.Default().FindMessageTypeByName(name)
 
 
-def test_presence_and_oneof() -> None:
-    message = MESSAGES.Outer(other=MESSAGES.Other())
-    assert message.WhichOneof("choice") == "other" and not message.HasField("maybe")
-    message.maybe = 0
-    assert MESSAGES.Outer.FromString(message.SerializeToString()).HasField("maybe")
+def test_the_value_of_an_enum_has_both_names() -> None:
+    messages = load_proto("dra_health")
+    assert messages.UNHEALTHY == messages.HealthStatus.UNHEALTHY == 2
 
 
 def test_encoding_equals_that_of_protoc() -> None:
@@ -45,18 +27,3 @@ def test_encoding_equals_that_of_protoc() -> None:
     assert (
         etcd.WatchResponse(watch_id=1, events=[etcd.Event(type=1)]).SerializeToString() == b"\x10\x01\x5a\x02\x08\x01"
     )
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "message A { Missing x = 1; }",
-        "message A { int64 x 1; }",
-        "message A {",
-        "service A {}",
-        "message A { int64 x = 1 } ?",
-    ],
-)
-def test_invalid_proto_text_is_rejected(text: str) -> None:
-    with pytest.raises(ProtoError, match="wrong"):
-        load_proto(text, package="wrong")
