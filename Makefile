@@ -8,7 +8,7 @@ IMAGE_PACKAGES := mmdebstrap debian-archive-keyring
 LAB_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs systemd-container iproute2 nftables openssh-client
 # Programs that the tests need: upstream's etcd, containerd, packet captures and others.
 TEST_PACKAGES := $(LAB_PACKAGES) age etcd-server etcd-client containerd docker.io runc containernetworking-plugins iptables conntrack curl openssl tcpdump patch \
-	busybox-static qemu-utils nginx libnginx-mod-http-lua libnginx-mod-stream chromium wireguard-tools wireguard-go
+	busybox-static skopeo qemu-utils nginx libnginx-mod-http-lua libnginx-mod-stream chromium wireguard-tools wireguard-go
 LIBVIRT_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils libvirt-daemon-system libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables
 VM_PACKAGES := $(LIBVIRT_PACKAGES) vagrant vagrant-libvirt
 VM_TEST_PACKAGES := $(VM_PACKAGES) qemu-system-arm qemu-efi-aarch64 ovmf

@@ -1,22 +1,26 @@
 """`kfs cluster bundle`: writes one file with all that `apply` would download, for networks without internet access.
 
-It reads no cluster file and no machine. It includes the packages and images of all settings, so that the user can change
-the cluster file later without a new bundle.
+It reads no machine, and packs only `manifests` as the cluster file has it. It includes the packages and images of all
+other settings, so that the user can change them later without a new bundle.
 """
 
 import argparse
 import sys
 import tempfile
+from collections.abc import Callable
 from dataclasses import replace
+from fnmatch import fnmatchcase
+from functools import partial
 from pathlib import Path
 
-from k8sfromscratch.cli.cluster import selection
+from k8sfromscratch.cli.cluster import bundle_manifests, selection
 from k8sfromscratch.cli.image_transfer.sources import find_images
 from k8sfromscratch.cli.image_transfer.transfer import write_images
+from k8sfromscratch.native_runtime.image_archive import ArchivedImage
 from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, write_bundle
 from k8sfromscratch.provisioning.artifacts.debian import Archive
-from k8sfromscratch.provisioning.artifacts.images import Image
+from k8sfromscratch.provisioning.artifacts.images import RECIPES, Image, load_recipe
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 from k8sfromscratch.provisioning.system import PYTHONS, SUITES, list_all_packages
 
@@ -27,13 +31,13 @@ def run(arguments: argparse.Namespace) -> int:
         raise SpecError(f"{output} is not a file in an existing directory")
     architectures = sorted(set(arguments.architecture or ["amd64"]))
     with tempfile.TemporaryDirectory(dir=output.parent) as folder:
-        images = _collect_images(arguments.image, architectures, Path(folder))
+        downloads, images = collect_user_files(arguments, architectures, Path(folder).absolute())
         contents = [
             _collect_system(version, architecture, images[architecture], arguments.package)
             for version in sorted(set(arguments.debian or SUITES))
             for architecture in architectures
         ]
-        write_bundle(output, contents)
+        write_bundle(output, [replace(each, downloads=downloads) for each in contents])
     systems = {
         each.name: {
             "packages": len(each.packages),
@@ -54,8 +58,8 @@ def _collect_system(version: str, architecture: str, images: list[Image], more_p
     print(f"Collecting the files for {release} {architecture}", file=sys.stderr)
     archive = Archive(SUITES[version], architecture)
     packages = archive.index.resolve([*list_all_packages(release), *more_packages])
-    built = build.ensure(PYTHONS[release], architecture, monitoring=True)
-    # An image of the user's, such as busybox:latest, replaces ours.
+    built = build.ensure(PYTHONS[release], architecture, monitoring=True, is_lab=False)
+    # An image of the user's replaces ours of the same name.
     by_reference = {image.reference: image for image in (*built.images, *images)}
     files = archive.download_packages(packages)
     return BundledSystem(
@@ -63,24 +67,53 @@ def _collect_system(version: str, architecture: str, images: list[Image], more_p
     )
 
 
-def _collect_images(names: list[str], architectures: list[str], folder: Path) -> dict[str, list[Image]]:
-    """Returns the user's images by architecture, each in its own archive. An image must exist for at least one."""
+def collect_user_files(
+    arguments: argparse.Namespace, architectures: list[str], folder: Path
+) -> tuple[list[Path], dict[str, list[Image]]]:
+    """Returns the downloads of `manifests`, and the user's images by architecture. Raises LabError."""
+    fields = bundle_manifests.read_fields(arguments.file)
+    downloads, named = bundle_manifests.collect_entries(fields.manifests, folder)
     images: dict[str, list[Image]] = {architecture: [] for architecture in architectures}
-    for name in names:
-        problems = []
-        for architecture, collected in images.items():
-            try:
-                found = find_images([name], folder, architecture)
-            except LabError as error:
-                problems.append(error)
-                continue
-            for image in found:
-                archive = folder / f"image-{architecture}-{len(collected)}.tar"
-                with archive.open("wb") as stream:
-                    write_images(stream, [image], image.layers, lambda count: None)
-                collected.append(Image("user", image.reference, archive, image.manifest.digest))
-        if len(problems) == len(architectures):
-            raise problems[0]
-        for problem in problems:
-            print(f"kfs: warning: {problem}", file=sys.stderr)
-    return images
+    for name in arguments.image:
+        _add_images(images, folder, partial(find_images, [name], folder))
+    present = {load_recipe(file).reference for file in RECIPES.glob("*.yaml")}
+    present |= {image.reference for collected in images.values() for image in collected}
+    for reference, is_always_pulled in named.items():
+        if any(fnmatchcase(reference, pattern) for pattern in arguments.skip_image):
+            continue
+        if "@" in reference and fields.runtime == "docker":
+            raise SpecError(f"Docker cannot load {reference} by its digest: name a tag, or use --skip-image")
+        if is_always_pulled:
+            _warn(f"a pod asks the registry for {reference} at each start: set `imagePullPolicy: IfNotPresent`")
+        if reference not in present:
+            _add_images(images, folder, partial(_pull, reference, folder))
+    return downloads, images
+
+
+def _pull(reference: str, folder: Path, architecture: str) -> list[ArchivedImage]:
+    bundle_manifests.pull_image(reference, architecture, archive := folder / "pulled.tar")
+    return find_images([str(archive)], folder, architecture, reference)
+
+
+def _add_images(images: dict[str, list[Image]], folder: Path, find: Callable[[str], list[ArchivedImage]]) -> None:
+    """Adds what `find` returns for each architecture, each image in its own archive. It must find one for at least one."""
+    problems = []
+    for architecture, collected in images.items():
+        try:
+            found = find(architecture)
+        except LabError as error:
+            problems.append(error)
+            continue
+        for image in found:
+            archive = folder / f"image-{architecture}-{len(collected)}.tar"
+            with archive.open("wb") as stream:
+                write_images(stream, [image], image.layers, lambda count: None)
+            collected.append(Image("user", image.reference, archive, image.manifest.digest))
+    if len(problems) == len(images):
+        raise problems[0]
+    for problem in problems:
+        _warn(str(problem))
+
+
+def _warn(text: str) -> None:
+    print(f"kfs: warning: {text}", file=sys.stderr)

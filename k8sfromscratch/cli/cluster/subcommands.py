@@ -246,6 +246,9 @@ def _add_files(group: Any) -> None:
     summary = "write a file with all packages and images, for networks without internet access"
     bundle = _add(group, "bundle", "bundle:run", summary, _add_json)
     bundle.add_argument("output", type=Path, metavar="FILE", help="the file to write")
+    bundle.add_argument(
+        "-f", "--file", type=Path, help=f"the cluster file with `manifests` (default: {FILE_NAME}, if it exists)"
+    )
     bundle.add_argument("--debian", action="append", choices=SUITES, help="a release of the machines (default: all)")
     bundle.add_argument(
         "--architecture",
@@ -258,6 +261,13 @@ def _add_files(group: Any) -> None:
         action="append",
         default=[],
         help="an image for all machines: an archive, or the name of an image in this host's Docker or Podman",
+    )
+    bundle.add_argument(
+        "--skip-image",
+        action="append",
+        default=[],
+        metavar="PATTERN",
+        help="images of the manifests that the machines can pull, such as 'registry.example.org/*'",
     )
     bundle.add_argument("--package", action="append", default=[], help="a Debian package that your own roles install")
 

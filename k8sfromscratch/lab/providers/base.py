@@ -164,7 +164,7 @@ class Provider(ABC):
             patience=self.patience,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
             shares_disk=self.shares_disk(),
-        ) | {"published_api_ports": self.get_api_ports(), LAB_DATA: self.describe_lab()}
+        ) | {"is_lab": True, "published_api_ports": self.get_api_ports(), LAB_DATA: self.describe_lab()}
 
     def describe_lab(self) -> dict[str, Any]:
         """Returns the lab's home and the values of its cluster file, for `provisioning.cluster.recording`."""

@@ -30,13 +30,18 @@ class Artifacts:
         return next(image for image in self.images if image.name == name)
 
 
-def ensure(python: str = NODE_PYTHON, architecture: str = "amd64", *, monitoring: bool = False) -> Artifacts:
+def ensure(
+    python: str = NODE_PYTHON, architecture: str = "amd64", *, monitoring: bool = False, is_lab: bool = True
+) -> Artifacts:
     """Returns the artifacts for machines with this Python version and architecture. The images do not depend on the
-    version, because they contain their own Python. With `monitoring`, they include Prometheus.
+    version, because they contain their own Python. With `monitoring`, they include Prometheus. `is_lab` selects the
+    names of the images.
     """
     optional = OPTIONAL_IMAGES if monitoring else ()
     with _LOCK:
-        return Artifacts(_ensure_environment(Wheelhouse(python, architecture)), _ensure_images(architecture, optional))
+        return Artifacts(
+            _ensure_environment(Wheelhouse(python, architecture)), _ensure_images(architecture, optional, is_lab)
+        )
 
 
 @cache
@@ -48,9 +53,9 @@ def _ensure_environment(wheels: Wheelhouse) -> Environment:
 
 
 @cache
-def _ensure_images(architecture: str, optional: tuple[str, ...]) -> tuple[Image, ...]:
+def _ensure_images(architecture: str, optional: tuple[str, ...], is_lab: bool) -> tuple[Image, ...]:
     node_environment = _ensure_environment(Wheelhouse(NODE_PYTHON, architecture))
     with cache_lock("images"):
-        built = tuple(images.ensure(node_environment, optional))
+        built = tuple(images.ensure(node_environment, optional, is_lab=is_lab))
         layers.hold(image.archive for image in built)
         return built

@@ -41,6 +41,8 @@ class BundledSystem:
     release: str
     artifacts: Artifacts
     packages: Sequence[tuple[Fields, Path]]
+    downloads: Sequence[Path] = ()
+    """Manifests and charts, see `procedures.manifests.downloads`."""
 
     @property
     def name(self) -> str:
@@ -49,7 +51,7 @@ class BundledSystem:
     def list_files(self) -> list[Path]:
         environment, images = self.artifacts.environment, self.artifacts.images
         archives = [*environment.archives, *(image.archive for image in images)]
-        return [*archives, *(deb for _, deb in self.packages)]
+        return [*archives, *(deb for _, deb in self.packages), *self.downloads]
 
     def relocate(self, directory: Path) -> "BundledSystem":
         """Returns a copy whose files have the same names in another directory."""
@@ -58,7 +60,8 @@ class BundledSystem:
         environment = replace(old, project=project, dependencies=dependencies, for_masters=for_masters, trees=())
         images = tuple(replace(image, archive=directory / image.archive.name) for image in self.artifacts.images)
         packages = [(fields | {"Filename": deb.name}, directory / deb.name) for fields, deb in self.packages]
-        return BundledSystem(self.release, Artifacts(environment, images), packages)
+        downloads = [directory / file.name for file in self.downloads]
+        return BundledSystem(self.release, Artifacts(environment, images), packages, downloads)
 
     def get_artifacts(self, *, monitoring: bool) -> Artifacts:
         images = (image for image in self.artifacts.images if monitoring or image.name not in OPTIONAL_IMAGES)

@@ -58,6 +58,8 @@ class Recipe(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     reference: str
+    lab_reference: str = ""
+    """Another name that it has instead in labs."""
     debian: str = "bookworm"
     packages: list[str]
     keep: list[str] = Field(default_factory=list)
@@ -95,7 +97,7 @@ class Image:
         return oci.config_digest(self.archive)
 
 
-def ensure(environment: Environment, optional: Iterable[str] = ()) -> list[Image]:
+def ensure(environment: Environment, optional: Iterable[str] = (), *, is_lab: bool = True) -> list[Image]:
     """Returns the images of every cluster and the `optional` ones, for the architecture of the environment. Builds those
     whose archive does not exist.
     """
@@ -111,6 +113,8 @@ def ensure(environment: Environment, optional: Iterable[str] = ()) -> list[Image
         digest = hashlib.sha256(b"\0".join(inputs)).hexdigest()[:12]
         reference = recipe.reference.replace("{hash}", digest)
         prefix = f"{file.stem}-{environment.architecture}"
+        if is_lab and recipe.lab_reference:
+            reference, prefix = recipe.lab_reference, f"lab-{prefix}"
         archive = SHIPPED / f"{prefix}-{digest}{'' if environment.compiled else '-source'}.tar"
         if not archive.exists():
             _build(recipe, reference, archive, environment, debian(recipe.debian), lock[file.stem])

@@ -156,7 +156,7 @@ class Machine(Node):
         python, architecture = system.PYTHONS.get(self.facts.release, NODE_PYTHON), self._get_architecture()
         mirror.offer_sources(self.remote.read_apt_sources)
         try:
-            return build.ensure(python, architecture, monitoring=self.settings.monitoring)
+            return build.ensure(python, architecture, monitoring=self.settings.monitoring, is_lab=self.data.is_lab)
         except (LabError, OSError) as error:
             raise StepFailed(f"this host cannot build the files for the machines: {error}") from error
 

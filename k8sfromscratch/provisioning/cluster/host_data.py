@@ -23,6 +23,7 @@ class HostData(BaseModel):
     admin_kubeconfig: Path = Field(description="`admin.kubeconfig` in the cluster's directory")
     patience: float = Field(1, gt=0, description="1; it multiplies all time limits, for slow machines")
     node_monitor_grace_period_s: float = Field(NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="40")
+    is_lab: bool = False
     shares_disk: bool = False
     published_api_ports: dict[str, int] = {}
     """The port of the control host's loopback address that leads to each master's apiserver, if there are any."""

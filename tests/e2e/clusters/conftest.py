@@ -149,6 +149,11 @@ class Cluster:
         for name in names:
             provider.remove(name)
 
+    @property
+    def busybox(self) -> str:
+        """The name of the image that every machine has."""
+        return "busybox" if self.machines is None else "k8sfromscratch/busybox:1"
+
     def kubectl(self, *words: str, **options: Any) -> str:
         return run([str(clients.ensure()), f"--kubeconfig={self.kubeconfig}", *words], **options).stdout
 

@@ -117,6 +117,7 @@ def deploy_application(cluster: Any) -> None:
     deployment, balanced = web("web"), service("web", kind="NodePort")
     pod = deployment["spec"]["template"]["spec"]
     pod["terminationGracePeriodSeconds"] = 6
+    pod["containers"][0]["image"] = cluster.busybox
     pod["containers"][0]["lifecycle"] = {"preStop": {"sleep": {"seconds": 4}}}
     pod["containers"][0]["readinessProbe"] |= {"periodSeconds": 2, "timeoutSeconds": TIMEOUT_S}
     balanced["spec"]["ports"][0]["nodePort"] = NODE_PORT

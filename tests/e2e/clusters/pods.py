@@ -7,7 +7,7 @@ from tests.e2e.clusters.conftest import Cluster
 
 def start_pod(cluster: Cluster, name: str, node: str, script: str, *options: str) -> None:
     placed = json.dumps({"spec": {"nodeName": node}})
-    image = ("--image=docker.io/library/busybox:latest", "--image-pull-policy=Never", "--restart=Never")
+    image = (f"--image={cluster.busybox}", "--image-pull-policy=Never", "--restart=Never")
     cluster.kubectl("run", name, *image, f"--overrides={placed}", *options, "--", "sh", "-c", script)
 
 

@@ -21,7 +21,6 @@ import yaml
 from k8sfromscratch.core.lifecycle.backups import STEPS
 from tests.e2e.clusters.conftest import Cluster, Clusters, Machines, run
 from tests.e2e.clusters.guides import Guide
-from tests.e2e.lab.workloads import IMAGE
 from tests.support.programs import conda
 from tests.support.programs.ports import free_port
 
@@ -54,7 +53,12 @@ tasks.restore(file="first.age", identity="backup.key")
 
 def start_pod(cluster: Cluster, name: str, seconds: int, node: str = "worker-1", **container: object) -> None:
     """The number of seconds identifies the pod's process."""
-    container |= {"name": "main", "image": IMAGE, "imagePullPolicy": "Never", "command": ["sleep", str(seconds)]}
+    container |= {
+        "name": "main",
+        "image": cluster.busybox,
+        "imagePullPolicy": "Never",
+        "command": ["sleep", str(seconds)],
+    }
     spec = {"containers": [container], "nodeSelector": {"kubernetes.io/hostname": node}}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}}
     cluster.kubectl("create", "-f-", stdin=json.dumps(pod | {"spec": spec | {"terminationGracePeriodSeconds": 1}}))

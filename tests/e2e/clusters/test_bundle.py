@@ -18,6 +18,9 @@ from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.e2e.clusters.conftest import Cluster, Clusters, run
 from tests.e2e.clusters.pods import run_pod
+from tests.support.programs import clients
+from tests.support.programs.chart_repository import VERSIONS, serve_charts
+from tests.support.runtimes.image_registry import serve_image_in_thread
 
 PAGE = ROOT / "docs/howto/clusters/no_internet.md"
 NO_UPLINK = "ip route replace default dev host0; : >/etc/resolv.conf; rm -rf /var/lib/apt/lists/*"
@@ -44,6 +47,7 @@ def isolated(cluster: Cluster) -> Iterator[list[str]]:
             f"link add {name} master {bridge} up type veth peer name eth0 netns {name}",
             f"-n {name} address add {IPv4Address(address) + 200}/24 dev eth0",
             f"-n {name} link set eth0 up",
+            f"-n {name} link set lo up",
         ):
             run(["ip", *command.split()])
         yield ["ip", "netns", "exec", name, *NOBODY, "env", f"KFS_CACHE_DIR={cache}"]
@@ -58,14 +62,35 @@ def write_application(file: Path) -> None:
     file.write_bytes(content.replace(b"docker.io/library/busybox:latest", b"registry.example.org/shop/app:10"))
 
 
+def write_with_servers(cluster: Cluster, command: str, environment: dict[str, str]) -> None:
+    """Writes the bundle while a chart, a manifest and its image can be downloaded."""
+    directory, image = cluster.file.parent, build.ensure().image("busybox")
+    with serve_image_in_thread(image.archive) as registry:
+        (registries := directory / "registries.conf").write_text(f'[[registry]]\nlocation="{registry}"\ninsecure=true')
+        names = {"tag": f"{registry}/a:1", "digest": f"{registry}/b:1@{image.digest}"}
+        containers = [{"name": name, "image": each, "command": ["true"]} for name, each in names.items()]
+        spec = {"template": {"spec": {"restartPolicy": "Never", "containers": containers}}}
+        job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "named"}, "spec": spec}
+        with serve_charts(directory) as url:
+            (directory / "served/job.json").write_text(json.dumps(job))
+            chart = {"chart": "shop", "repository": url, "version": VERSIONS[0], "release": "shop"}
+            cluster.write(manifests=[chart, {"path": f"{url}/job.json", "wait": True}])
+            variables = environment | {"CONTAINERS_REGISTRIES_CONF": str(registries)}
+            run([*NOBODY, "sh", "-ec", command], cwd=directory, env=variables)
+
+
 def test_a_cluster_is_created_from_a_bundle(cluster: Cluster, isolated: list[str]) -> None:
     directory = cluster.file.parent
     environment = cluster.environment | {"PATH": f"{Path(sys.executable).parent}:{cluster.environment['PATH']}"}
     write, apply = re.findall(r"^```sh\n(.+?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
     write_application(directory / "app.tar")
-    run([*NOBODY, "sh", "-ec", write], cwd=directory, env=environment)
+    environment["PATH"] += "".join(f":{clients.ensure(name).parent}" for name in ("kubectl", "helm"))
+    write_with_servers(cluster, write, environment)
     run([*isolated, "sh", "-ec", apply], cwd=directory, env=environment)
 
+    assert cluster.get("configmap/shop")["data"] == {"version": VERSIONS[0]}
+    assert cluster.get("job/named")["status"]["succeeded"] == 1
+    assert "library/busybox" not in cluster.ssh("worker-1", "ctr --namespace k8s.io images list")
     ask = "nslookup kubernetes.default.svc.cluster.local"
     assert "10.96.0.1" in run_pod(cluster, "app", "worker-1", ask, "--image=registry.example.org/shop/app:10")
     cluster.ssh("master-1", "systemctl is-active docker-registry && test ! -e /var/lib/k8sfromscratch-packages")

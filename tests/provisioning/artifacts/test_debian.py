@@ -13,6 +13,7 @@ from pathlib import Path
 import pysequoia
 import pytest
 
+from k8sfromscratch.native_runtime.image_archive import read_images
 from k8sfromscratch.provisioning.artifacts import debian, images
 from k8sfromscratch.provisioning.artifacts.debian_formats import Index, compare_versions
 from k8sfromscratch.provisioning.artifacts.environment import Environment
@@ -100,13 +101,28 @@ def test_an_image_has_the_dependencies_with_security_updates_below_usr(mirror: M
         assert tar.getmember("tmp").mode == 0o1777 and "usr/share/doc" not in tar.getnames()
 
 
-def test_a_fix_in_the_lock_gives_a_new_image_that_names_its_packages(
-    mirror: Mirror, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.fixture
+def environment(mirror: Mirror, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Environment:
+    """Lets `images.ensure` build the recipes in `tmp_path`."""
     for name, path in {"RECIPES": ".", "LOCK": "lock", "SHIPPED": "shipped", "CACHE_DIR": "cache"}.items():
         monkeypatch.setattr(images, name, tmp_path / path)
+    return Environment("3.11", tmp_path, tmp_path, "", tmp_path, "", True, architecture="arm64")
+
+
+def test_an_image_has_a_published_name_only_in_labs(environment: Environment, tmp_path: Path) -> None:
+    (tmp_path / "a.yaml").write_text("{reference: a.example/own:1, lab_reference: a.example/known:1, packages: [tool]}")
+    images.LOCK.write_text('{"a": {}}')
+    archives = [images.ensure(environment, is_lab=is_lab)[0].archive for is_lab in (False, True)]
+    assert [read_images(each, "", "arm64")[0].reference for each in archives] == [
+        "a.example/own:1",
+        "a.example/known:1",
+    ]
+
+
+def test_a_fix_in_the_lock_gives_a_new_image_that_names_its_packages(
+    mirror: Mirror, environment: Environment, tmp_path: Path
+) -> None:
     (tmp_path / "a.yaml").write_text("{reference: 'example.org/a:{hash}', packages: [tool], keep: [lib/libc.so]}")
-    environment = Environment("3.11", tmp_path, tmp_path, "", tmp_path, "", True, architecture="arm64")
 
     def build(lowest: str) -> tuple[str, str]:
         images.LOCK.write_text(json.dumps({"a": {"libc": lowest}}))

@@ -140,16 +140,23 @@ def install(api: Api, kubeconfig: Path, source: Source) -> None:
     _upgrade(kubeconfig, source)
 
 
+def build_origin_flags(source: Source) -> list[str]:
+    return [f"--{name}={value}" for name, value in (("repo", source.repository), ("version", source.version)) if value]
+
+
+def build_values_flags(source: Source) -> list[str]:
+    """helm then reads `source.values` from its standard input, because they can be secrets."""
+    return [*(f"--values={file}" for file in source.values_files), "--values=-"]
+
+
 def _upgrade(kubeconfig: Path, source: Source, *flags: str) -> str:
     is_helm_3 = run_program("helm", "version", "--short").startswith("v3.")
     options = [
         f"--description={describe_inputs(source)}",
-        *([f"--repo={source.repository}"] if source.repository else []),
-        *([f"--version={source.version}"] if source.version else []),
+        *build_origin_flags(source),
         *(["--wait", "--wait-for-jobs"] if source.wait else []),
         *([] if is_helm_3 else ["--force-conflicts"]),
-        *(f"--values={file}" for file in source.values_files),
-        "--values=-",  # values can be secrets
+        *build_values_flags(source),
     ]
     words = ("upgrade", "--install", "--reset-values", source.release, source.chart, *options, *flags)
     return _run_helm(kubeconfig, source.namespace, source.timeout_s, *words, stdin=json.dumps(source.values))

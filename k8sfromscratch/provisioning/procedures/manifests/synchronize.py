@@ -10,9 +10,10 @@ from contextlib import contextmanager
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import LabError, StepFailed
 from k8sfromscratch.provisioning.plan import CLUSTER, Change
-from k8sfromscratch.provisioning.procedures.manifests import steps
+from k8sfromscratch.provisioning.procedures.manifests import downloads, steps
 from k8sfromscratch.provisioning.procedures.manifests.connection import NoCluster, connect
 
 
@@ -24,11 +25,27 @@ def _explaining() -> Iterator[None]:
         raise StepFailed(f"manifests: {error}") from error
 
 
+def _list_sources(deployment: Deployment) -> list[Source]:
+    """Returns the entries. A bundle replaces their downloads."""
+
+    def locate(source: Source) -> Source:
+        if (bundled := deployment.leading_master.bundled) and (name := downloads.name_download(source)):
+            if file := next((each for each in bundled.downloads if each.name == name), None):
+                return downloads.use_download(source, file)
+            deployment.report.notify(
+                f"The bundle lacks this version of {source.location}, so this host downloads it."
+                " To avoid that, write the bundle again with this cluster file."
+            )
+        return source
+
+    return deployment.remember(_list_sources, lambda: list(map(locate, deployment.settings.manifests)))
+
+
 @_explaining()
 def _check(master: Machine) -> None:
     """An invalid file or a missing program ends the deployment before it changes a machine."""
     if master is master.deployment.leading_master:
-        steps.list_contents(None, master.settings.manifests)
+        steps.list_contents(None, _list_sources(master.deployment))
         if any(source.chart for source in master.settings.manifests):
             kubectl.find("kubectl")
             kubectl.find("helm")
@@ -44,9 +61,10 @@ def _has_record(master: Machine) -> bool:
 @_explaining()
 def _plan(master: Machine) -> list[Change]:
     """Also reports the deletions that need `prune`. A cluster without manifests needs no connection from this host."""
-    deployment, sources = master.deployment, master.settings.manifests
-    if master is not deployment.leading_master or not (sources or _has_record(master)):
+    deployment = master.deployment
+    if master is not deployment.leading_master or not (master.settings.manifests or _has_record(master)):
         return []
+    sources = _list_sources(deployment)
     try:
         with connect(master) as kubeconfig:
             cluster = steps.Manifests(kubeconfig, sources)
@@ -67,7 +85,7 @@ def _plan(master: Machine) -> list[Change]:
 @_explaining()
 def _run(deployment: Deployment) -> None:
     with connect(deployment.leading_master) as kubeconfig:
-        left = steps.Manifests(kubeconfig, deployment.settings.manifests).apply(prune=deployment.data.prune)
+        left = steps.Manifests(kubeconfig, _list_sources(deployment)).apply(prune=deployment.data.prune)
     for change in left:
         if change.action == "forget" and change.reason != steps.GONE:
             deployment.report.notify(f"{change.subject} has left the file and stays in the cluster: {change.reason}")

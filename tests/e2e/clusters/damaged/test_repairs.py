@@ -35,7 +35,7 @@ metadata: {name: second}
 spec:
   runtimeClassName: second
   restartPolicy: Never
-  containers: [{name: main, image: busybox, imagePullPolicy: Never, command: ["true"]}]
+  containers: [{name: main, image: "k8sfromscratch/busybox:1", imagePullPolicy: Never, command: ["true"]}]
 """
 EXPIRE = """
 import json, sys
@@ -91,7 +91,7 @@ def test_a_full_etcd_gets_a_larger_quota(cluster: Cluster) -> None:
 def test_a_claim_that_fills_the_masters_disk_can_be_deleted(cluster: Cluster) -> None:
     placement = "  nodeSelector: {kubernetes.io/hostname: master-1}\n  tolerations: [{operator: Exists}]\n"
     filling = 'volumeMounts: [{name: data, mountPath: /d}], command: [sh, -c, "while :; do cat /dev/zero >>/d/f; sleep .01; done"]'
-    objects = VOLUME.replace('command: [sleep, "9999"]', filling) + placement
+    objects = VOLUME.replace('command: [sleep, "9999"]', filling).replace("busybox", cluster.busybox) + placement
     cluster.kubectl("apply", "-f-", stdin=objects)
     wait_until(lambda: cluster.ssh("master-1", f"ls {VOLUMES}/pvc-*/f", status=None), 300)
     # The disk is full before the eviction, and stays full meanwhile. containerd then cannot record the pod's end.

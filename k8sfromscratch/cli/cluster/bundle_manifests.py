@@ -1,0 +1,75 @@
+"""What a bundle needs for the setting `manifests`: the downloads of its entries, and the images that they name."""
+
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from pydantic import BaseModel, ValidationError
+
+from k8sfromscratch.cli.cluster import sources
+from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.provisioning.cluster.home import FILE_NAME
+from k8sfromscratch.provisioning.cluster.sections.manifests import Source, Sources
+from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.paths import paths_relative_to
+from k8sfromscratch.provisioning.procedures.manifests import downloads
+from k8sfromscratch.provisioning.shell import attempt, is_installed
+
+PULL_TIMEOUT_S = 3600
+
+
+class BundledFields(BaseModel):
+    """The other fields may name files that this host lacks, such as SSH keys and the bundle itself."""
+
+    manifests: Sources = []
+    runtime: str = ""
+
+
+def read_fields(path: Path | None) -> BundledFields:
+    """Reads the named cluster file, or the default one if it exists. Raises SpecError."""
+    if path is None and not Path(FILE_NAME).exists():
+        print(f"There is no {FILE_NAME} here, so the bundle gets no manifests", file=sys.stderr)
+        return BundledFields()
+    file = sources.read(path)
+    try:
+        with paths_relative_to(file.original.parent):
+            return BundledFields.model_validate(file.values)
+    except ValidationError as error:
+        raise SpecError(file.explain(error.errors()[0], ())) from error
+
+
+def collect_entries(entries: Sequence[Source], folder: Path) -> tuple[list[Path], dict[str, bool]]:
+    """Returns the downloads, and for the complete name of each image whether a pod always pulls it. Raises LabError."""
+    files: list[Path] = []
+    images: dict[str, bool] = {}
+    for entry in entries:
+        try:
+            local = entry
+            if name := downloads.name_download(entry):
+                print(f"Downloading {entry.location}", file=sys.stderr)
+                downloads.download(entry, folder / name)
+                files.append(folder / name)
+                local = downloads.use_download(entry, folder / name)
+            for text, policy in downloads.list_images(local):
+                image = parse_image_name(text)
+                is_pulled = policy == "Always" or (not policy and image.tag == "latest")
+                # Runtimes ignore a tag beside a digest, and skopeo refuses it.
+                reference = str(replace(image, tag="") if image.digest else image)
+                images[reference] = is_pulled or images.get(reference, False)
+        except (LabError, ValueError) as error:
+            raise LabError(f"manifests: {entry.location}: {error}") from error
+    return files, images
+
+
+def pull_image(reference: str, architecture: str, archive: Path) -> None:
+    """Writes an OCI archive without a name. skopeo needs no daemon, and knows the user's logins. Raises LabError."""
+    remedy = f"pass its archive with --image, or leave it out with --skip-image {reference}"
+    if not is_installed("skopeo"):
+        raise LabError(f"the manifests name the image {reference}: install skopeo, which downloads it, {remedy}")
+    print(f"Downloading {reference} for {architecture}", file=sys.stderr)
+    platform = ("--override-os=linux", f"--override-arch={architecture}")
+    copy = ("copy", "--quiet", "--remove-signatures", f"docker://{reference}", f"oci-archive:{archive.name}")
+    done = attempt(["skopeo", *platform, *copy], cwd=archive.parent, timeout_s=PULL_TIMEOUT_S)
+    if done.returncode != 0:
+        raise LabError(f"the image {reference} cannot be downloaded ({done.stderr.strip()}): {remedy}")
