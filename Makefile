@@ -29,7 +29,7 @@ LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --unive
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test e2e check fix box nightly soak conformance bench docs release
+.PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test test-lowest e2e check fix box nightly soak conformance bench docs release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
@@ -81,6 +81,14 @@ lab-down: $(VENV)/ready ## remove the local cluster with its machines, bridge an
 
 test: $(VENV)/ready ## run the tests of all components; needs only Python
 	$(PYTEST) -m 'not e2e' --numprocesses=3 $(TEST_FLAGS)
+
+# The tools of the tests keep their pins.
+test-lowest: LOWEST := .cache/lowest
+test-lowest: ## run `make test` with the lowest releases that pyproject.toml allows
+	@$(MAKE) --no-print-directory VENV=$(LOWEST) $(LOWEST)/ready
+	@$(LOWEST)/bin/uv pip install --quiet --python $(LOWEST) --upgrade --resolution lowest-direct --only-binary :all: \
+		--requirement pyproject.toml --extra node --extra provisioner --extra docker
+	@$(MAKE) --no-print-directory VENV=$(LOWEST) test
 
 e2e: clients console ## run the tests with real programs, a browser and a lab; needs root and Node.js 20
 	@[ -n "$(IS_ROOT)" ] || { echo "These tests need root for containers and machines. Run: sudo make e2e" >&2; exit 1; }
