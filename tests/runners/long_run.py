@@ -104,17 +104,19 @@ def _run_groups(
     """Yields the key and the outcomes of each group when it has ended. If the caller is interrupted or closes the
     generator, the running groups stop and clean up.
     """
-    waiting, running = list(groups), dict[Future[list[Outcome]], str]()
+    waiting, running = list(groups), dict[Future[list[Outcome]], Group]()
     interrupt = os.eventfd(0)
     pool = ThreadPoolExecutor(jobs)
     try:
         while waiting or running:
             while waiting and len(running) < jobs:
+                if running and any(each.runs_alone for each in (waiting[0], *running.values())):
+                    break
                 group = waiting.pop(0)
-                running[pool.submit(run, [group], directory, interrupt=interrupt)] = group.key
+                running[pool.submit(run, [group], directory, interrupt=interrupt)] = group
             # The kernel may give a signal to another thread. Its handler then runs when this wait ends.
             for ended in wait(running, timeout=1, return_when=FIRST_COMPLETED).done:
-                yield running.pop(ended), ended.result()
+                yield running.pop(ended).key, ended.result()
     finally:
         os.eventfd_write(interrupt, 1)
         pool.shutdown()

@@ -23,7 +23,9 @@ VAGRANT_HOME = Path("/var/tmp/k8sfromscratch-nightly")
 """Outside of root's home, because libvirt runs QEMU as another user, which must read the box's kernel."""
 
 MAX_JOBS = 2
-"""An emulated master uses one core. The groups have their own names and addresses, so two can run at a time."""
+"""Each emulated machine needs a core. With half of one, its idle load leaves almost nothing for a deployment.
+So a cluster of two machines runs alone.
+"""
 
 _NFS = "tests/e2e/lab/storage/test_lab_nfs.py"
 """It installs packages, for which emulated machines need over ten minutes. `make soak` runs it on libvirt."""
@@ -50,15 +52,22 @@ def plan(driver: str) -> tuple[Group, ...]:
     }
     pools = {"LAB_NAME": "kfsa", "LAB_MACHINE_CIDR": "10.85.0.0/24"}
     elsewhere = [f"--ignore={file}" for file in (_OWN, _VAGRANT, _POOLS, _SMALL, *SLOW_CLUSTERS.values())]
-    # The longest group is the first, so that both cores have work until the end.
+    small = (run_pytest("bare machines", 2400, _VAGRANT), run_pytest("a small cluster from the wheel", 3600, _SMALL))
     return (
+        Group("vagrant-small", "Single machines on Vagrant", small, vagrant),
+        Group("machines", "Single machines", (run_pytest("roles and images", 3600, "tests/e2e/vm", *elsewhere),)),
+        Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
+        Group(
+            "pools",
+            "Pools, sizes and a snapshot on two hosts",
+            (run_pytest("from the wheel", 5400, _POOLS),),
+            pools,
+            runs_alone=True,
+        ),
         Group(
             "vagrant",
             "A lab on Vagrant",
             (
-                # In this group, because all users of Vagrant share one pool of libvirt.
-                run_pytest("bare machines", 2400, _VAGRANT),
-                run_pytest("a small cluster from the wheel", 3600, _SMALL),
                 Step("make box", _BOX, 1200),
                 Step("vagrant up", ("vagrant", "up", "--provider=libvirt"), 3600, deploys=True),
                 run_vm_lab_tests(driver, f"--ignore={_NFS}"),
@@ -67,25 +76,21 @@ def plan(driver: str) -> tuple[Group, ...]:
                 Step("remove the box", (*_BOX, "remove"), 300, cleans_up=True),
             ),
             vagrant,
+            runs_alone=True,  # also because all users of Vagrant share one pool of libvirt
         ),
-        Group(
-            "pools", "Pools, sizes and a snapshot on two hosts", (run_pytest("from the wheel", 5400, _POOLS),), pools
-        ),
-        Group("machines", "Single machines", (run_pytest("roles and images", 3600, "tests/e2e/vm", *elsewhere),)),
-        Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
     )
 
 
 @contextmanager
 def _prepare(keys: Sequence[str]) -> Iterator[Sequence[Group]]:
     """Runs libvirt while the block runs, and yields the groups for the driver that works on this host."""
-    if "vagrant" in keys:
+    if uses_vagrant := any(key.startswith("vagrant") for key in keys):
         VAGRANT_HOME.mkdir(mode=0o755, exist_ok=True)
     try:
         with libvirtd.running(DIRECTORY / "logs"):
             yield plan(libvirtd.driver())
     finally:
-        if "vagrant" in keys:  # otherwise another run with other groups may use it
+        if uses_vagrant:  # otherwise another run with other groups may use it
             shutil.rmtree(VAGRANT_HOME, ignore_errors=True)
 
 

@@ -58,6 +58,7 @@ class Group:
     name: str
     steps: tuple[Step, ...]
     environment: Mapping[str, str] = field(default_factory=dict)
+    runs_alone: bool = False
 
 
 @dataclass(frozen=True)
