@@ -13,6 +13,11 @@ def test_percent_signs_are_not_specifiers_of_systemd() -> None:
     assert f"\n    {flag.replace('%', '%%')}\n" in unit
 
 
+@pytest.mark.parametrize("unit", ["etcd", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy"])
+def test_no_component_can_starve_another(unit: str) -> None:
+    assert [line for line in render_unit(unit, []).splitlines() if "CPUWeight" in line] == ["CPUWeight=1000"]
+
+
 @pytest.mark.parametrize("runtime", ["containerd", "docker"])
 def test_containers_inherit_a_finite_limit_for_open_files(runtime: str) -> None:
     assert "\nLimitNOFILE=1048576\n" in render(f"systemd/{runtime}.service.j2", inputs="", proxy=[], start_s=None)
