@@ -1,5 +1,5 @@
 # A shell and 250 small programs in one static binary, for tests and experiments.
-reference: docker.io/k8sfromscratch/busybox:1
+reference: localhost/kfs-busybox:1
 # Published examples then run in a lab without a registry.
 lab_reference: docker.io/library/busybox:latest
 # The wget of Debian 12 crashes with a timeout (-T).

@@ -21,7 +21,7 @@ from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, write_bundle
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.images import RECIPES, Image, load_recipe
-from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError, SpecError
 from k8sfromscratch.provisioning.system import PYTHONS, SUITES, list_all_packages
 
 
@@ -84,7 +84,9 @@ def collect_user_files(
         if "@" in reference and fields.runtime == "docker":
             raise SpecError(f"Docker cannot load {reference} by its digest: name a tag, or use --skip-image")
         if is_always_pulled:
-            _warn(f"a pod asks the registry for {reference} at each start: set `imagePullPolicy: IfNotPresent`")
+            bundle_manifests.warn(
+                f"a pod asks the registry for {reference} at each start: set `imagePullPolicy: IfNotPresent`"
+            )
         if reference not in present:
             _add_images(images, folder, partial(_pull, reference, folder))
     return downloads, images
@@ -101,6 +103,8 @@ def _add_images(images: dict[str, list[Image]], folder: Path, find: Callable[[st
     for architecture, collected in images.items():
         try:
             found = find(architecture)
+        except CommandFailed:
+            raise  # the image may exist for this architecture
         except LabError as error:
             problems.append(error)
             continue
@@ -112,8 +116,4 @@ def _add_images(images: dict[str, list[Image]], folder: Path, find: Callable[[st
     if len(problems) == len(images):
         raise problems[0]
     for problem in problems:
-        _warn(str(problem))
-
-
-def _warn(text: str) -> None:
-    print(f"kfs: warning: {text}", file=sys.stderr)
+        bundle_manifests.warn(str(problem))

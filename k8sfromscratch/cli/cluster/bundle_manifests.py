@@ -9,9 +9,10 @@ from pydantic import BaseModel, ValidationError
 
 from k8sfromscratch.cli.cluster import sources
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.cluster.home import FILE_NAME
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source, Sources
-from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError, SpecError
 from k8sfromscratch.provisioning.paths import paths_relative_to
 from k8sfromscratch.provisioning.procedures.manifests import downloads
 from k8sfromscratch.provisioning.shell import attempt, is_installed
@@ -42,7 +43,7 @@ def read_fields(path: Path | None) -> BundledFields:
 def collect_entries(entries: Sequence[Source], folder: Path) -> tuple[list[Path], dict[str, bool]]:
     """Returns the downloads, and for the complete name of each image whether a pod always pulls it. Raises LabError."""
     files: list[Path] = []
-    images: dict[str, bool] = {}
+    objects: list[Object] = []
     for entry in entries:
         try:
             local = entry
@@ -51,19 +52,31 @@ def collect_entries(entries: Sequence[Source], folder: Path) -> tuple[list[Path]
                 downloads.download(entry, folder / name)
                 files.append(folder / name)
                 local = downloads.use_download(entry, folder / name)
-            for text, policy in downloads.list_images(local):
-                image = parse_image_name(text)
-                is_pulled = policy == "Always" or (not policy and image.tag == "latest")
-                # Runtimes ignore a tag beside a digest, and skopeo refuses it.
-                reference = str(replace(image, tag="") if image.digest else image)
-                images[reference] = is_pulled or images.get(reference, False)
-        except (LabError, ValueError) as error:
+            objects += downloads.render_entry(local, objects)
+        except LabError as error:
             raise LabError(f"manifests: {entry.location}: {error}") from error
+    images: dict[str, bool] = {}
+    for text, policy in dict.fromkeys(downloads.list_images(objects)):
+        try:
+            image = parse_image_name(text)
+        except ValueError:  # for example a pattern in a policy
+            warn(f"{text!r} in the manifests is no name of an image, so the bundle lacks it")
+            continue
+        # Runtimes ignore a tag beside a digest, and skopeo refuses it.
+        reference = str(replace(image, tag="") if image.digest else image)
+        images[reference] = images.get(reference) or policy == "Always" or (not policy and image.tag == "latest")
     return files, images
 
 
+def warn(text: str) -> None:
+    print(f"kfs: warning: {text}", file=sys.stderr)
+
+
 def pull_image(reference: str, architecture: str, archive: Path) -> None:
-    """Writes an OCI archive without a name. skopeo needs no daemon, and knows the user's logins. Raises LabError."""
+    """Writes an OCI archive without a name. skopeo needs no daemon, and knows the user's logins.
+
+    Raises CommandFailed if the download fails, and another LabError if the image lacks the architecture.
+    """
     remedy = f"pass its archive with --image, or leave it out with --skip-image {reference}"
     if not is_installed("skopeo"):
         raise LabError(f"the manifests name the image {reference}: install skopeo, which downloads it, {remedy}")
@@ -72,4 +85,5 @@ def pull_image(reference: str, architecture: str, archive: Path) -> None:
     copy = ("copy", "--quiet", "--remove-signatures", f"docker://{reference}", f"oci-archive:{archive.name}")
     done = attempt(["skopeo", *platform, *copy], cwd=archive.parent, timeout_s=PULL_TIMEOUT_S)
     if done.returncode != 0:
-        raise LabError(f"the image {reference} cannot be downloaded ({done.stderr.strip()}): {remedy}")
+        kind = LabError if "no image found in" in done.stderr else CommandFailed
+        raise kind(f"the image {reference} cannot be downloaded ({done.stderr.strip()}): {remedy}")

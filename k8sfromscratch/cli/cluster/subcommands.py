@@ -267,7 +267,7 @@ def _add_files(group: Any) -> None:
         action="append",
         default=[],
         metavar="PATTERN",
-        help="images of the manifests that the machines can pull, such as 'registry.example.org/*'",
+        help="complete names of images that the machines can pull, such as 'registry.example.org/*'",
     )
     bundle.add_argument("--package", action="append", default=[], help="a Debian package that your own roles install")
 

@@ -107,6 +107,8 @@ def write_bundle(file: Path, systems: Sequence[BundledSystem]) -> None:
         members={name: _hash_file(source) for name, source in sources.items()},
     )
     with new_file(file) as fresh, tarfile.open(fresh, "w") as tar:
+        if systems[0].downloads:
+            fresh.chmod(0o600)  # they can contain Secrets
         add_file(tar, MANIFEST, manifest.model_dump_json().encode())
         for name, source in sources.items():
             header = tarfile.TarInfo(name)
@@ -152,6 +154,7 @@ def open_bundle(file: Path) -> Bundle:
             if not directory.exists():
                 shutil.rmtree(directory.parent, ignore_errors=True)
                 with new_directory(directory) as fresh:
+                    fresh.chmod(0o700)
                     _unpack(tar, manifest.members, fresh)
     except ValidationError as error:
         raise LabError(f"{file} is not a bundle of this release: write one with `kfs cluster bundle`") from error

@@ -11,8 +11,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from filelock import lock_descriptor
-
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 
 POLL_S = 0.2
@@ -27,6 +25,8 @@ def cache_lock(part: str, directory: Path = CACHE_DIR) -> Iterator[None]:
     Waiting in the kernel would block all greenlets of the process, including the one that holds the lock. Therefore
     this function polls.
     """
+    from filelock import lock_descriptor  # `kfs image` imports this module without the extra `provisioner`
+
     directory.mkdir(parents=True, exist_ok=True)
     # Opened for reading, so that users without write permission can use parts that another user, for example root, has
     # built.

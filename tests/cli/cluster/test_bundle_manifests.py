@@ -13,10 +13,11 @@ from k8sfromscratch.cli.cluster.bundle import collect_user_files
 from k8sfromscratch.native_runtime.image_archive import read_images
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, manifest_digest, write_archive
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import CommandFailed, LabError
 from k8sfromscratch.provisioning.procedures.manifests import downloads
 from k8sfromscratch.provisioning.procedures.manifests.objects import read_source, run_program
 from tests.cli.cluster.conftest import User
+from tests.provisioning.procedures.test_user_manifests import DEFINITION
 from tests.support.programs.chart_repository import VERSIONS, serve_charts
 from tests.support.runtimes.busybox_image import make_busybox_layer
 from tests.support.runtimes.image_registry import serve_image_in_thread
@@ -47,7 +48,7 @@ def collect(folder: Path, entries: list[Any], *, runtime: str = "containerd", **
 
 def test_downloads_replace_their_server(folder: Path) -> None:
     with serve_charts(folder) as url:
-        write(folder / "served/pod.yaml", build_pod("k8sfromscratch/busybox:1"))
+        write(folder / "served/pod.yaml", build_pod("localhost/kfs-busybox:1"))
         write(folder / "overlay/kustomization.yaml", {"resources": [f"{url}/pod.yaml"], "namePrefix": "my-"})
         entries = [
             {"chart": "shop", "repository": url, "version": VERSIONS[0], "release": "shop"},
@@ -64,19 +65,25 @@ def test_downloads_replace_their_server(folder: Path) -> None:
     assert images == {"amd64": []}
 
 
-def test_a_kustomization_is_named_by_the_content_of_its_bases(tmp_path: Path) -> None:
+@pytest.mark.parametrize("changed", ["base/text", "overlay/patch.yaml"])
+def test_a_kustomization_is_named_by_the_content_of_its_parts(tmp_path: Path, changed: str) -> None:
     def name(root: str) -> str | None:
         return downloads.name_download(Source(path=str(tmp_path / root / "overlay")))
 
     generator = {"configMapGenerator": [{"name": "a", "files": ["key=text"], "literals": ["a=https://example.org"]}]}
-    write(tmp_path / "a/overlay/kustomization.yaml", {"resources": ["../base"]})
+    write(
+        tmp_path / "a/overlay/kustomization.yaml",
+        {"resources": ["../base"], "commonLabels": {"env": "prod"}, "transformers": ["plugin.yaml"]},
+    )
     write(tmp_path / "a/base/kustomization.yaml", generator)
     write(tmp_path / "a/base/text", "one")
+    write(tmp_path / "a/overlay/plugin.yaml", {"kind": "PatchTransformer", "path": "patch.yaml"})
+    write(tmp_path / "a/overlay/patch.yaml", "one")
     assert name("a") is None
     write(tmp_path / "a/base/kustomization.yaml", generator | {"resources": ["git.example.org/a/b?ref=v1"]})
     shutil.copytree(tmp_path / "a", tmp_path / "moved")
     assert name("a") == name("moved") is not None
-    write(tmp_path / "moved/base/text", "two")
+    write(tmp_path / "moved" / changed, "two")
     assert name("a") != name("moved")
 
 
@@ -85,10 +92,21 @@ def test_a_charts_images_follow_its_values_and_include_hooks(folder: Path) -> No
     more = {"initContainers": [{"image": "init"}], "volumes": [{"image": {"reference": "volume"}}]}
     write(folder / "c/templates/pod.yaml", build_pod("app:{{ .Values.tag }}", **more))
     for hook in ("pre-install", "test"):
-        metadata = {"name": hook, "annotations": {"helm.sh/hook": hook}}
+        metadata = {"generateName": hook, "annotations": {"helm.sh/hook": hook}}
         write(folder / f"c/templates/{hook}.yaml", build_pod(hook) | {"metadata": metadata})
-    found = downloads.list_images(Source(chart=str(folder / "c"), release="a", values={"tag": 7}))
-    assert dict(found).keys() == {"app:7", "init", "volume", "pre-install"}
+    has = ".Capabilities.APIVersions.Has"
+    conditions = {
+        "upgrade": ".Release.IsUpgrade",
+        "built-in": f'{has} "apps/v1/Deployment"',
+        "custom": f'{has} "example.org/v1"',
+    }
+    for name, condition in conditions.items():
+        write(
+            folder / f"c/templates/{name}.yaml",
+            "{{ if " + condition + " }}\n" + yaml.safe_dump(build_pod(name)) + "{{ end }}",
+        )
+    objects = downloads.render_entry(Source(chart=str(folder / "c"), release="a", values={"tag": 7}), [DEFINITION])
+    assert dict(downloads.list_images(objects)).keys() == {"app:7", "init", "volume", "pre-install", *conditions}
 
 
 def test_images_are_pulled_unless_given_or_skipped(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -96,14 +114,17 @@ def test_images_are_pulled_unless_given_or_skipped(folder: Path, capsys: pytest.
     digest, flags = manifest_digest(archive), {"image": [str(archive)], "skip_image": ["inner.example/*"]}
     with serve_image_in_thread(archive) as host:
         write(folder / ".config/containers/registries.conf", f'[[registry]]\nlocation = "{host}"\ninsecure = true')
-        write(folder / "pod.yaml", build_pod(f"{host}/a", f"{host}/b:1@{digest}", "own.example/a:1", "inner.example/a"))
+        write(
+            folder / "pod.yaml",
+            build_pod(f"{host}/a", f"{host}/b:1@{digest}", "own.example/a:1", "inner.example/a", "!*:1"),
+        )
         _, images = collect(folder, ["pod.yaml"], **flags)
         with pytest.raises(LabError, match="Docker cannot load"):
             collect(folder, ["pod.yaml"], runtime="docker", **flags)
     packed = [image.reference for each in images["amd64"] for image in read_images(each.archive)]
     assert packed == ["own.example/a:1", f"{host}/a:latest", f"{host}/b@{digest}"]
     assert f"asks the registry for {host}/a:latest" in capsys.readouterr().err
-    with pytest.raises(LabError, match=f"cannot be downloaded .* --skip-image {host}/a:latest"):
+    with pytest.raises(CommandFailed, match=f"cannot be downloaded .* --skip-image {host}/a:latest"):
         collect(folder, ["pod.yaml"], **flags)
 
 

@@ -152,7 +152,7 @@ class Cluster:
     @property
     def busybox(self) -> str:
         """The name of the image that every machine has."""
-        return "busybox" if self.machines is None else "k8sfromscratch/busybox:1"
+        return "busybox" if self.machines is None else "localhost/kfs-busybox:1"
 
     def kubectl(self, *words: str, **options: Any) -> str:
         return run([str(clients.ensure()), f"--kubeconfig={self.kubeconfig}", *words], **options).stdout

@@ -12,7 +12,7 @@ metadata: {name: mounts}
 spec:
   containers:
     - name: main
-      image: "k8sfromscratch/busybox:1"
+      image: "localhost/kfs-busybox:1"
       imagePullPolicy: IfNotPresent
       command: [sleep, "3600"]
       ports: [{containerPort: 80, hostPort: 8088}]

@@ -133,7 +133,7 @@ def test_the_machines_run_debian_13(own: Own) -> None:
 
 
 def test_a_pod_runs_and_reaches_the_cluster(own: Own) -> None:
-    image = ("--image=k8sfromscratch/busybox:1", "--image-pull-policy=Never", "--restart=Never")
+    image = ("--image=localhost/kfs-busybox:1", "--image-pull-policy=Never", "--restart=Never")
     own.kubectl("run", "asks", *image, "--", "nslookup", "kubernetes.default.svc.cluster.local")
     own.kubectl("wait", "pod/asks", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=90s")
     assert "10.96.0.1" in own.kubectl("logs", "asks")

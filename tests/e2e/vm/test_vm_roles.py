@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.vm, pytest.mark.timeout(1800)]
 
 HERE = "tests/e2e/vm/base_and_runtime"
 
-BUSYBOX = "docker.io/k8sfromscratch/busybox:1"
+BUSYBOX = "localhost/kfs-busybox:1"
 CTR = "ctr --namespace k8s.io"
 
 ASK_CRI = f"""

@@ -36,7 +36,10 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
             for name, needed in (("runc", "libc6, libseccomp2"), ("libc6", ""), ("libseccomp2", ""), ("other", ""))
         ]
         return BundledSystem(
-            "debian 13", Artifacts(replace(environment, architecture=architecture), tuple(images)), packages
+            "debian 13",
+            Artifacts(replace(environment, architecture=architecture), tuple(images)),
+            packages,
+            [write("chart.tgz")],
         )
 
     write_bundle(tmp_path / "cluster.bundle", [describe("amd64"), describe("arm64")])
@@ -52,6 +55,12 @@ def test_each_machine_gets_the_files_of_its_architecture(file: Path, architectur
     assert artifacts.environment.identity == f"d1 {PROJECT.hash}"
     assert [image.archive.read_text() for image in artifacts.images] == [f"content of user-{architecture}"]
     assert system.get_artifacts(monitoring=True).image("prometheus").reference == "prometheus:1"
+
+
+def test_downloads_stay_private(file: Path) -> None:
+    (chart,) = open_bundle(file).select("debian 13", "amd64").downloads
+    assert chart.read_text() == "content of chart.tgz"
+    assert [path.stat().st_mode & 0o77 for path in (file, chart.parent)] == [0, 0]
 
 
 def test_only_packages_that_are_missing_or_older_are_sent(file: Path) -> None:

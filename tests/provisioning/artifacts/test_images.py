@@ -20,7 +20,7 @@ from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, SpecE
 def test_recipes_are_valid_and_have_complete_names(file: Path) -> None:
     recipe = load_recipe(file)
     registry, _, rest = recipe.reference.partition("/")
-    assert "." in registry and ":" in rest
+    assert ("." in registry or registry == "localhost") and ":" in rest
     assert recipe.packages and json.loads(LOCK.read_text())[file.stem]
 
 

@@ -2,7 +2,7 @@
 
 import json
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
@@ -95,10 +95,21 @@ def _render(*words: str, stdin: str = "") -> str:
     return run_program("kubectl", *words, stdin=stdin)
 
 
-def _decode(text: str, namespace: str) -> list[Object]:
-    objects, decoder, position = [], json.JSONDecoder(), 0
+def parse_documents(text: str) -> list[Object]:
+    """Returns the objects as they are, also those without a name, such as some hooks. Raises LabError."""
+    return list(_split(_render(*_CONVERT, "--filename=-", stdin=text)))
+
+
+def _split(text: str) -> Iterator[Object]:
+    decoder, position = json.JSONDecoder(), 0
     while (position := text.find("{", position)) >= 0:
         manifest, position = decoder.raw_decode(text, position)
+        yield manifest
+
+
+def _decode(text: str, namespace: str) -> list[Object]:
+    objects = []
+    for manifest in _split(text):
         metadata = manifest.setdefault("metadata", {})
         if not metadata.get("name") or not manifest.get("apiVersion"):
             raise CommandFailed(f"a {manifest['kind']} lacks apiVersion or metadata.name: add it")

@@ -35,7 +35,7 @@ metadata: {name: second}
 spec:
   runtimeClassName: second
   restartPolicy: Never
-  containers: [{name: main, image: "k8sfromscratch/busybox:1", imagePullPolicy: Never, command: ["true"]}]
+  containers: [{name: main, image: "localhost/kfs-busybox:1", imagePullPolicy: Never, command: ["true"]}]
 """
 EXPIRE = """
 import json, sys

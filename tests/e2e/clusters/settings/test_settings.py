@@ -61,7 +61,7 @@ spec:
       volumes: [{name: data, persistentVolumeClaim: {claimName: data}}]
       containers:
       - name: shop
-        image: "k8sfromscratch/busybox:1"
+        image: "localhost/kfs-busybox:1"
         imagePullPolicy: Never
         command: [sh, -c, "echo {{ .Values.greeting }} > /data/greeting; exec sleep 9999"]
         volumeMounts: [{name: data, mountPath: /data}]

@@ -46,7 +46,7 @@ FOR_ADDONS = """---
 AUTOSCALED = """---
 {apiVersion: apps/v1, kind: Deployment, metadata: {name: scaled}, spec: {selector: {matchLabels: {app: scaled}},
  template: {metadata: {labels: {app: scaled}}, spec: {terminationGracePeriodSeconds: 1,
-  containers: [{name: c, image: "k8sfromscratch/busybox:1", imagePullPolicy: Never, command: [sleep, "9999"]}]}}}}
+  containers: [{name: c, image: "localhost/kfs-busybox:1", imagePullPolicy: Never, command: [sleep, "9999"]}]}}}}
 ---
 {apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: scaled},
  spec: {scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: scaled}, maxReplicas: 2,
@@ -60,7 +60,7 @@ spec:
   nodeName: {node}
   restartPolicy: Never
   containers:
-  - {{name: c, image: "k8sfromscratch/busybox:1", imagePullPolicy: Never, command: [touch, /app/{inner}/file],
+  - {{name: c, image: "localhost/kfs-busybox:1", imagePullPolicy: Never, command: [touch, /app/{inner}/file],
      volumeMounts: [{{name: outer, mountPath: /app, subPath: "{sub_path}"}}, {{name: inner, mountPath: /app/{inner}}}]}}
   volumes: [{{name: outer, configMap: {{name: outer, items: [{{key: a, path: conf/old/a}}]}}}}, {{name: inner, emptyDir: {{}}}}]
 """
@@ -140,7 +140,7 @@ def build_workloads(text: str) -> list[dict[str, object]]:
     def build_pod(node: str, script: str, **container: object) -> dict[str, object]:
         base = {
             "name": "c",
-            "image": "k8sfromscratch/busybox:1",
+            "image": "localhost/kfs-busybox:1",
             "imagePullPolicy": "Never",
             "command": ["sh", "-c", script],
         }
