@@ -83,5 +83,6 @@ def test_a_containers_limit_is_in_its_own_cgroup(machine: VirtualMachine) -> Non
 
 
 def test_cri_works_with_our_client(machine: VirtualMachine) -> None:
-    name, ready, reference = machine.ssh(f"{PYTHON} -c {shlex.quote(ASK_CRI)}").split()
-    assert (name, ready, reference) == ("containerd", "True", BUSYBOX)
+    name, ready, *references = machine.ssh(f"{PYTHON} -c {shlex.quote(ASK_CRI)}").split()
+    assert (name, ready) == ("containerd", "True")
+    assert BUSYBOX in references  # the box also has it under its name for labs
