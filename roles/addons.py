@@ -7,6 +7,7 @@ previous one, which still works.
 """
 
 import base64
+import math
 import shlex
 from collections.abc import Sequence
 from functools import cache
@@ -70,19 +71,19 @@ def render_addons(machine: Machine) -> dict[str, str]:
         "masters": render(
             "manifests/masters.yaml.j2", nodes=[(each.name, each.labels, each.taints) for each in machines]
         ),
-        "dns": render(
-            "manifests/dns.yaml.j2",
-            image=image,
+        "dns": _render_workload(
+            machine,
+            "dns",
             cluster_domain=settings.cluster_domain,
             corefile=build_corefile(settings.cluster_domain),
             dns_address=machine.data.dns_address,
         ),
         "addon-starter": render("manifests/addon-starter.yaml"),
-        "local-path": render("manifests/local-path.yaml.j2", image=image, on_demand=has_starter and is_pinned),
+        "local-path": _render_workload(machine, "local-path", on_demand=has_starter and is_pinned),
         "load-balancer": render("manifests/load-balancer.yaml.j2", addresses=settings.load_balancer_ranges.split(",")),
         "gateway-api": _dump_definitions(),
-        "ingress": gateway_class + render("manifests/ingress.yaml.j2", image=image, on_demand=has_starter),
-        "metrics": _render_metrics(machine, image),
+        "ingress": gateway_class + _render_workload(machine, "ingress", on_demand=has_starter),
+        "metrics": _render_metrics(machine),
         "service-sla": render("manifests/service-sla.yaml"),
         "monitoring": _render_monitoring(machine),
         "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
@@ -92,12 +93,18 @@ def render_addons(machine: Machine) -> dict[str, str]:
     return {name: text if switches.get(name, True) else build_removal(text) for name, text in texts.items()}
 
 
-def _render_metrics(machine: Machine, image: str) -> str:
+def _render_workload(machine: Machine, name: str, **values: object) -> str:
+    """On slow machines, a probe and its event in each second would delay the start for which they wait."""
+    image, period_s = machine.artifacts.image("addons").reference, math.ceil(machine.deployment.data.patience)
+    return render(f"manifests/{name}.yaml.j2", image=image, startup_period_s=period_s, **values)
+
+
+def _render_metrics(machine: Machine) -> str:
     """Returns the objects of the metrics API. Our apiserver answers it itself; with upstream's, a pod does."""
     has_pod = any(each.find_program("kube-apiserver") for each in machine.deployment.masters)
     api, server = (
         render("manifests/metrics.yaml.j2", has_pod=has_pod),
-        render("manifests/metrics-server.yaml.j2", image=image),
+        _render_workload(machine, "metrics-server"),
     )
     return f"{api}---\n{server if has_pod else build_removal(server)}"
 

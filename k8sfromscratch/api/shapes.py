@@ -30,7 +30,6 @@ OWNERSHIP = {
 
 _VERSION = {"groupVersion": Required(str), "version": Required(str)}
 API_GROUP = {"versions": Required([_VERSION]), "preferredVersion": {"version": str}}
-API_GROUP_LIST = {"groups": Required([API_GROUP])}
 API_RESOURCE_LIST = {
     "resources": [
         {

@@ -4,6 +4,7 @@ The list comes from the apiserver's aggregated discovery, so it contains custom 
 """
 
 from collections.abc import Callable, Iterable
+from typing import NamedTuple
 
 from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.resource import Resource
@@ -56,7 +57,7 @@ class Resources:
 
     async def all(self) -> tuple[Resource, ...]:
         """Reads all resources. Those in the preferred version of their group come first."""
-        self._known = (*_parse(await self._read("/api")), *_parse(await self._read("/apis")))
+        self._known = tuple(each for version in await read_versions(self._client) for each in version.resources)
         return self._known
 
     async def list_watchable(self) -> dict[str, Resource]:
@@ -71,21 +72,35 @@ class Resources:
                 return resource
         raise self._error(f"the cluster has {problem}; is its CustomResourceDefinition missing?")
 
-    async def _read(self, path: str) -> Object:
-        return await self._client.get_document(path, _DISCOVERY, headers={"Accept": _ACCEPT})
+
+class ServedVersion(NamedTuple):
+    group_version: str
+    resources: tuple[Resource, ...]
+    is_stale: bool
+    """The apiserver cannot reach the server of this version, so `resources` are the last known ones."""
 
 
-def _parse(document: Object) -> Iterable[Resource]:
-    for group in document["items"]:
-        for version in group.get("versions") or ():
-            for entry in version.get("resources") or ():
-                yield Resource(
-                    group=metadata_of(group).get("name") or "",
-                    version=version["version"],
-                    kind=(entry.get("responseKind") or {}).get("kind") or "",
-                    plural=entry["resource"],
-                    namespaced=entry.get("scope") == "Namespaced",
-                    singular=entry.get("singularResource") or "",
-                    short_names=tuple(entry.get("shortNames") or ()),
-                    verbs=tuple(entry.get("verbs") or ()),
-                )
+async def read_versions(client: Client) -> list[ServedVersion]:
+    """Reads all versions of all groups, the preferred one first, with two requests. Raises ApiError or TransportError."""
+    versions = []
+    for path in ("/api", "/apis"):
+        for item in (await client.get_document(path, _DISCOVERY, headers={"Accept": _ACCEPT}))["items"]:
+            group = metadata_of(item).get("name") or ""
+            for each in item.get("versions") or ():
+                name = f"{group}/{each['version']}".removeprefix("/")
+                versions.append(ServedVersion(name, tuple(_parse(group, each)), each.get("freshness") == "Stale"))
+    return versions
+
+
+def _parse(group: str, version: Object) -> Iterable[Resource]:
+    for entry in version.get("resources") or ():
+        yield Resource(
+            group=group,
+            version=version["version"],
+            kind=(entry.get("responseKind") or {}).get("kind") or "",
+            plural=entry["resource"],
+            namespaced=entry.get("scope") == "Namespaced",
+            singular=entry.get("singularResource") or "",
+            short_names=tuple(entry.get("shortNames") or ()),
+            verbs=tuple(entry.get("verbs") or ()),
+        )

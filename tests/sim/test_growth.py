@@ -44,7 +44,14 @@ EXEMPT = {
     # A new pool of devices is compared with each DeviceTaintRule.
     "core/dra/pools.py:build_pool": ("create Pod",),
     # Discovery lists all kinds.
-    "components/controller_manager/discovery.py:discover": ("create StorageVersionMigration", "delete Namespace"),
+    **dict.fromkeys(
+        (
+            "components/controller_manager/discovery.py:discover",
+            "client/resources.py:read_versions",
+            "client/resources.py:_parse",
+        ),
+        ("create StorageVersionMigration", "delete Namespace"),
+    ),
     f"{CONTROLLERS}namespaces.py:namespace_controller.<locals>.plan": ("delete Namespace",),
     f"{CONTROLLERS}namespaces.py:namespace_controller.<locals>.plan.<locals>.read_content": ("delete Namespace",),
     f"{CONTROLLERS}garbage.py:Watches._follow_discovery": list_events("CustomResourceDefinition"),

@@ -6,8 +6,9 @@ from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.shapes import API_GROUP, API_GROUP_LIST, API_RESOURCE_LIST
+from k8sfromscratch.api.shapes import API_GROUP, API_RESOURCE_LIST
 from k8sfromscratch.client import Client, TransportError
+from k8sfromscratch.client.resources import read_versions
 
 Document: TypeAlias = dict[str, Any]
 
@@ -26,23 +27,23 @@ class Discovered:
 
 async def discover(client: Client) -> Discovered:
     """Reads all groups. Raises ApiError or TransportError if even the list of groups cannot be read."""
-    groups = (await client.get_document("/apis", API_GROUP_LIST))["groups"]
-    versions = ["v1"] + [version["groupVersion"] for group in groups for version in _preferred_first(group)]
     resources: dict[str, Resource] = {}
     failed: list[str] = []
-    for group_version in versions:
+    for group_version, found, is_stale in await read_versions(client):
         try:
-            listed = await client.get_document(
-                f"/apis/{group_version}" if "/" in group_version else f"/api/{group_version}", API_RESOURCE_LIST
-            )
+            current = await _read_version(client, group_version) if is_stale else found
         except (ApiError, TransportError) as error:
             failed.append(f"{group_version}: {error}")
             continue
-        for entry in listed.get("resources") or ():
-            if "/" not in entry["name"]:
-                resource = _build_resource(group_version, entry)
+        for resource in current:
+            if resource.kind:  # otherwise it only has subresources
                 resources.setdefault(resource.group_resource, resource)
     return Discovered(tuple(resources.values()), tuple(failed))
+
+
+async def _read_version(client: Client, group_version: str) -> tuple[Resource, ...]:
+    entries = (await client.get_document(f"/apis/{group_version}", API_RESOURCE_LIST)).get("resources") or ()
+    return tuple(_build_resource(group_version, entry) for entry in entries if "/" not in entry["name"])
 
 
 async def find_by_kind(client: Client, group: str, kind: str) -> Resource | None:
@@ -58,10 +59,9 @@ async def find_by_kind(client: Client, group: str, kind: str) -> Resource | None
     try:
         versions = _preferred_first(await client.get_document(f"/apis/{group}", API_GROUP)) if group else []
         for version in versions:
-            listed = await client.get_document(f"/apis/{version['groupVersion']}", API_RESOURCE_LIST)
-            for entry in listed.get("resources") or ():
-                if entry.get("kind") == kind and "/" not in entry["name"]:
-                    return _build_resource(version["groupVersion"], entry)
+            for resource in await _read_version(client, version["groupVersion"]):
+                if resource.kind == kind:
+                    return resource
     except NotFound:
         pass  # no longer served
     return None
@@ -81,5 +81,6 @@ def _build_resource(group_version: str, entry: Document) -> Resource:
         plural=entry["name"],
         namespaced=bool(entry.get("namespaced")),
         singular=entry.get("singularName") or "",
+        short_names=tuple(entry.get("shortNames") or ()),
         verbs=tuple(entry.get("verbs") or ()),
     )

@@ -37,7 +37,7 @@ def test_garbage_is_collected_while_extensions_answer_oddly(play, caplog, odd_pa
     asked = set()
 
     async def extension(request):
-        if not request.path.endswith(odd_path) or not request.headers:  # the apiserver's own check has no headers
+        if not request.path.endswith(odd_path):
             return Response(200, orjson.dumps({"resources": [THINGS]}))
         asked.add(group := request.path.split("/")[2])
         return Response(*groups[group])

@@ -162,7 +162,10 @@ class AggregationController:
     async def _check_extension(self, remote: Remote, extension: Handler) -> tuple[str, str, str]:
         response = await extension(Request("GET", remote.path))
         assert isinstance(response, Response) and isinstance(response.body, bytes)
-        self._aggregation.store_documents(remote, response.body, None)
+        try:
+            self._aggregation.store_documents(remote, response.body, None)
+        except ValueError as error:
+            return "False", "FailedDiscoveryCheck", f"failing or missing response from {remote.path}: {error}"
         return PASSED
 
     async def _check_discovery(self, remote: Remote) -> tuple[str, str, str]:

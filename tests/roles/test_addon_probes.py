@@ -1,0 +1,18 @@
+"""The startup probes of the add-ons follow `patience`."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch.roles.addons import addons
+from tests.support.deploys.run import build_hosts, cluster_data, run_role
+
+
+@pytest.mark.parametrize(("patience", "period_s"), [(0.5, b"1"), (1, b"1"), (6, b"6")])
+def test_slow_machines_probe_less_often(tmp_path: Path, patience: float, period_s: bytes) -> None:
+    (master,) = build_hosts(cluster_data(tmp_path) | {"patience": patience}, workers=0)
+    run_role(addons, master)
+    assert (
+        re.findall(rb"startupProbe:\n.*\n *periodSeconds: (.*)", b"".join(master.contents.values())) == [period_s] * 3
+    )
