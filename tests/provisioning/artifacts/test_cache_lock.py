@@ -6,8 +6,8 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from filelock import lock_descriptor
 
-from k8sfromscratch.provisioning.artifacts import cache_lock as cache_lock_module
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 
 HOLDER = """
@@ -40,7 +40,7 @@ def test_the_second_process_waits_until_the_part_is_built(tmp_path: Path, monkey
             waited.append(time_s)
             first.communicate("\n")
 
-        monkeypatch.setattr(cache_lock_module, "time", SimpleNamespace(sleep=wait))
+        monkeypatch.setattr(f"{lock_descriptor.__module__}.time", SimpleNamespace(sleep=wait))
         with cache_lock("another", tmp_path), cache_lock("image", tmp_path / "elsewhere"):
             assert waited == []
         with cache_lock("image", tmp_path):

@@ -16,6 +16,7 @@ import yaml
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.machine_tool.api import Object
@@ -133,7 +134,7 @@ def render_entry(source: Source, earlier: Sequence[Object]) -> list[Object]:
     if not source.chart:
         return read_source(source)
     kinds = {f"{each.api_version}/{each.kind}" for each in RESOURCES}
-    for spec in (each.get("spec") or {} for each in (*build_definitions(), *earlier) if each["kind"] == DEFINITION):
+    for spec in (spec_of(each) for each in (*build_definitions(), *earlier) if each["kind"] == DEFINITION):
         with suppress(KeyError, TypeError):  # the apiserver will report an invalid definition
             kinds |= {f"{spec['group']}/{each['name']}/{spec['names']['kind']}" for each in spec["versions"]}
     words = (
