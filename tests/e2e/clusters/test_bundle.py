@@ -67,6 +67,9 @@ def write_with_servers(cluster: Cluster, command: str, environment: dict[str, st
     directory, image = cluster.file.parent, build.ensure().image("busybox")
     with serve_image_in_thread(image.archive) as registry:
         (registries := directory / "registries.conf").write_text(f'[[registry]]\nlocation="{registry}"\ninsecure=true')
+        # skopeo 1.9 has no variable for this file.
+        (directory / "skopeo").write_text(f'#!/bin/sh\nexec /usr/bin/skopeo --registries-conf={registries} "$@"\n')
+        (directory / "skopeo").chmod(0o755)
         names = {"tag": f"{registry}/a:1", "digest": f"{registry}/b:1@{image.digest}"}
         containers = [{"name": name, "image": each, "command": ["true"]} for name, each in names.items()]
         spec = {"template": {"spec": {"restartPolicy": "Never", "containers": containers}}}
@@ -75,7 +78,7 @@ def write_with_servers(cluster: Cluster, command: str, environment: dict[str, st
             (directory / "served/job.json").write_text(json.dumps(job))
             chart = {"chart": "shop", "repository": url, "version": VERSIONS[0], "release": "shop"}
             cluster.write(manifests=[chart, {"path": f"{url}/job.json", "wait": True}])
-            variables = environment | {"CONTAINERS_REGISTRIES_CONF": str(registries)}
+            variables = environment | {"PATH": f"{directory}:{environment['PATH']}"}
             run([*NOBODY, "sh", "-ec", command], cwd=directory, env=variables)
 
 
