@@ -23,7 +23,7 @@ export PATH := $(PATH):$(CURDIR)/.cache/bin
 # Tests start hundreds of Python processes. They start in half the time if Python keeps compiled modules.
 unexport PYTHONDONTWRITEBYTECODE
 # More workers than cores, because many tests wait for other processes.
-PYTEST := $(BIN)/python -m pytest tests --ignore=tests/e2e --ignore=tests/newcomers --dist=loadfile --no-loadscope-reorder
+PYTEST := $(BIN)/python -m pytest tests --ignore=tests/e2e --ignore=tests/newcomers --ignore=tests/repo --dist=loadfile --no-loadscope-reorder
 LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --universal --python-version 3.11 \
 	--generate-hashes --no-annotate --quiet --custom-compile-command 'make lock'
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
@@ -47,7 +47,7 @@ $(VENV)/ready: pyproject.toml development.lock hatch_build.py k8sfromscratch/__i
 
 # The nodes get the releases with which the tests run.
 lock: $(VENV)/ready ## pin new dependencies of pyproject.toml; UPGRADE=all, images or NAME also raises existing pins
-	@$(LOCK) --extra provisioner --group docs --group test --group lock --output-file development.lock \
+	@$(LOCK) --extra provisioner --group docs --group test --group lock --group release --output-file development.lock \
 		$(if $(filter all,$(UPGRADE)),--upgrade,$(UPGRADE:%=--upgrade-package %))
 	@$(LOCK) --constraints development.lock --output-file k8sfromscratch/nodes.lock
 	$(if $(filter all images,$(UPGRADE)),@$(BIN)/python tools/lock_images.py)
@@ -99,11 +99,12 @@ e2e: clients console ## run the tests with real programs, a browser and a lab; n
 	@$(MAKE) --no-print-directory lab
 	$(BIN)/python -m pytest tests/e2e/lab $(TEST_FLAGS)
 
-check: $(VENV)/ready ## check format, lint, types and layers
+check: $(VENV)/ready ## check format, lint, types, layers, conventions and wording
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
+	$(BIN)/python -m pytest --quiet --numprocesses=2 tests/repo
 
 fix: $(VENV)/ready ## format the code and fix lint errors
 	$(BIN)/ruff check --fix .
@@ -135,5 +136,5 @@ bench: $(VENV)/ready ## run all benchmarks, compare with upstream if installed, 
 		echo "== $$each"; $(BIN)/python "$$each"; status=$$?; [ $$status -le $$worst ] || worst=$$status; \
 	done; exit $$worst
 
-release: $(VENV)/ready ## create the release of __version__: changelog, tag, wheel and notes in dist
-	@$(BIN)/python tools/release.py
+release: $(VENV)/ready ## build, check and tag the next version, or VERSION=0.37.4; the files are in dist
+	@$(BIN)/python tools/release.py $(VERSION)

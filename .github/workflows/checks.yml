@@ -4,6 +4,7 @@ on:
   pull_request:
   push:
     branches: [main]
+  workflow_dispatch:
 permissions:
   contents: read
 concurrency:
@@ -16,6 +17,15 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: make check
+      - run: go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+  lab:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: sudo make lab
+      - run: sudo .venv/bin/kfs cluster check --name kfs
+      - run: sudo make lab-down
   docs:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

@@ -3,7 +3,8 @@
 The commands of a page share their working directory and environment, and begin in the checkout. A comment before a
 block changes how it runs:
 
-    <!-- not run: REASON -->    The test skips the block.
+    <!-- run by: PATH -->       The block needs machines. Only this test runs it, and reads it from the page.
+    <!-- not run: REASON -->    No test runs the block. A paragraph that begins with "Untested:" warns the reader.
     <!-- stays open: TEXT -->   The command runs until the next such block, then Ctrl-C ends it. The test continues when
                                 the command prints a line with TEXT. If the line is `export NAME=VALUE`, later blocks
                                 use the variable.
@@ -28,7 +29,7 @@ from markdown_it import MarkdownIt
 
 COMMAND_TIMEOUT_S = 240
 STOP_TIMEOUT_S = 60
-MARK = re.compile(r"<!-- (not run|stays open|file|from)(?:: (.+?))? -->", re.DOTALL)
+MARK = re.compile(r"<!-- (not run|run by|stays open|file|from)(?:: (.+?))? -->", re.DOTALL)
 
 
 @dataclass(frozen=True)
@@ -40,6 +41,10 @@ class Block:
     """Whether it directly follows another block."""
     mark: str = ""
     value: str = ""
+
+    def is_run_by(self, test: str = "") -> bool:
+        """Whether the block has commands that any test may run, or that are reserved for the test with this path."""
+        return self.language == "sh" and self.mark != "not run" and (self.mark != "run by" or self.value == test)
 
 
 def blocks_of(markdown: str) -> Iterator[Block]:
@@ -141,8 +146,11 @@ class Reader:
 OUTPUT = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
 
 
-def follow(page: Path, reader: Reader) -> None:
-    """Runs the commands of the page from top to bottom, and compares their output with the page."""
+def follow(page: Path, reader: Reader, test: str = "") -> None:
+    """Runs the commands of the page from top to bottom, and compares their output with the page.
+
+    `test` is the path of the caller, as the marks `run by` write it.
+    """
     printed: str | None = None
     with ExitStack() as running:
         for block in blocks_of(page.read_text()):
@@ -155,7 +163,7 @@ def follow(page: Path, reader: Reader) -> None:
             elif block.language == "sh" and block.mark == "stays open":
                 running.close()
                 printed = running.enter_context(reader.keep_open(block.text, block.value))
-            elif block.language == "sh" and block.mark != "not run":
+            elif block.is_run_by(test):
                 printed = reader.run(block.text)
 
 

@@ -24,7 +24,7 @@ def page_id(path: Path) -> str:
 
 
 def needs_a_run(path: Path) -> bool:
-    return any(block.language == "sh" and block.mark != "not run" for block in blocks_of(path.read_text()))
+    return any(block.is_run_by() for block in blocks_of(path.read_text()))
 
 
 @pytest.mark.parametrize("page", PAGES, ids=page_id)
@@ -44,15 +44,17 @@ def test_marks_have_a_value(page: Path) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=page_id)
-def test_tests_named_as_a_replacement_exist(page: Path) -> None:
-    """A block that is not run can name the test that does the same."""
-    named = [
-        (block.line, name)
-        for block in blocks_of(page.read_text())
-        if block.mark == "not run"
-        for name in re.findall(r"\btests/[\w/.]*\w", block.value)
-    ]
-    assert [(line, name) for line, name in named if not (ROOT / name).exists()] == []
+def test_the_named_test_reads_the_page(page: Path) -> None:
+    tests = {block.value for block in blocks_of(page.read_text()) if block.mark == "run by"}
+    assert [test for test in tests if f'{page.name}"' not in (ROOT / test).read_text()] == []
+
+
+@pytest.mark.parametrize("page", PAGES, ids=page_id)
+def test_readers_are_warned_of_commands_that_no_test_runs(page: Path) -> None:
+    text = page.read_text()
+    warnings = re.findall(r"^Untested: .+(?:\n.+)*", text, re.MULTILINE)
+    assert bool(warnings) == any(block.mark == "not run" for block in blocks_of(text))
+    assert [name for name in re.findall(r"\btests/[\w/.]*\w", " ".join(warnings)) if not (ROOT / name).exists()] == []
 
 
 @pytest.mark.parametrize("page", [page for page in PAGES if needs_a_run(page)], ids=page_id)

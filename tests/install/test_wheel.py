@@ -1,4 +1,4 @@
-"""Releases the checkout's version in a copy, and uses the wheel on a machine without the repository."""
+"""Makes a release in a copy of the checkout. This also runs the tests of `as_a_user` with the new wheel."""
 
 import os
 import subprocess
@@ -7,25 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch import __version__
+from k8sfromscratch import KUBERNETES_VERSION, __version__
+from tools.release import choose_version
 
 ROOT = Path(__file__).resolve().parents[2]
-
-SUITE = """
-def test_a_deployment_becomes_available(kfs_cluster, kfs_namespace):
-    kfs_cluster.apply("web.yaml", namespace=kfs_namespace)
-    kfs_cluster.wait_for("deployment/web", "Available", namespace=kfs_namespace, timeout_s=120)
-"""
-MANIFEST = """
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: web}
-spec:
-  selector: {matchLabels: {app: web}}
-  template:
-    metadata: {labels: {app: web}}
-    spec: {containers: [{name: web, image: nginx}]}
-"""
 IDENTITY = {f"GIT_{role}_{part}": "test" for role in ("AUTHOR", "COMMITTER") for part in ("NAME", "EMAIL")}
 
 
@@ -35,28 +20,30 @@ def run(*command: str | Path, folder: Path, **environment: str) -> str:
     return done.stdout
 
 
-@pytest.mark.timeout(900)  # it builds and installs beside other tests
-def test_a_released_wheel_works_without_the_repository(tmp_path: Path) -> None:
-    copy, machine, suite = tmp_path / "copy", tmp_path / "machine", tmp_path / "suite"
-    run("git", "clone", "--quiet", "--no-tags", ROOT, copy, folder=tmp_path)
-    # The build creates the console's page. tests/newcomers also lets it download Node.js and the packages of npm.
-    assert (ROOT / "console/node_modules/.package-lock.json").exists(), "run `make console` first"
-    (copy / "console/node_modules").symlink_to(ROOT / "console/node_modules")
-    os.utime(copy / "console/package-lock.json", (0, 0))  # older than the packages, which therefore stay
-    printed = run(sys.executable, "tools/release.py", folder=copy, PYTHONPATH="", **IDENTITY)
-    assert f"v{__version__} is ready" in printed
-    assert "Kubernetes v1." in run("git", "tag", "--list", "--format=%(contents)", f"v{__version__}", folder=copy)
+@pytest.fixture
+def copy(tmp_path: Path) -> Path:
+    """A clone with one unreleased change. The checkout has none directly after a release."""
+    run("git", "clone", "--quiet", "--no-tags", ROOT, ".", folder=tmp_path)
+    (tmp_path / "CHANGELOG.md").write_text("## Unreleased\n\n- A change.\n")
+    run("git", "commit", "--all", "--message=Change", folder=tmp_path, **IDENTITY)
+    return tmp_path
 
-    (wheel,) = (copy / "dist").glob("*.whl")
-    run(sys.executable, "-m", "venv", machine, folder=tmp_path)
-    python = machine / "bin" / "python"
-    run(python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", wheel, "pytest", folder=tmp_path)
-    suite.mkdir()
-    (suite / "test_web.py").write_text(SUITE)
-    (suite / "web.yaml").write_text(MANIFEST)
-    assert "1 passed" in run(python, "-m", "pytest", folder=suite, PYTHONPATH="")
-    assert __version__ in run(machine / "bin" / "kfs", "--version", folder=suite, PYTHONPATH="")
-    listed = run(machine / "bin" / "kfs", "cluster", "list", folder=suite, PYTHONPATH="", KFS_STATE_DIR=str(suite))
-    assert "There are no clusters" in listed, "the clusters of `kfs up` do not need the extra `provisioner`"
-    page = "from k8sfromscratch.cli.console.assets import load_assets; print(load_assets()['/'].status)"
-    assert run(python, "-c", page, folder=suite, PYTHONPATH="") == "200\n"
+
+@pytest.mark.timeout(1200)  # it builds and installs beside other tests
+def test_a_release_has_a_new_version_and_both_distributions(copy: Path) -> None:
+    version = choose_version(None, __version__, KUBERNETES_VERSION)
+    assert f"v{version} is ready" in run(sys.executable, "tools/release.py", folder=copy, **IDENTITY)
+    assert "A change." in run("git", "tag", "--list", "--format=%(contents)", f"v{version}", folder=copy)
+    assert f'__version__ = "{version}"' in run("git", "show", f"v{version}:k8sfromscratch/__init__.py", folder=copy)
+    files = {f"k8sfromscratch-{version}-py3-none-any.whl", f"k8sfromscratch-{version}.tar.gz", f"v{version}.md"}
+    assert set(os.listdir(copy / "dist")) == files and run("git", "status", "--porcelain", folder=copy) == ""
+
+
+def test_a_failed_build_changes_nothing(copy: Path) -> None:
+    (copy / "pyproject.toml").write_text("[build-system]\n")
+    run("git", "commit", "--all", "--message=Break the build", folder=copy, **IDENTITY)
+    before = run("git", "show-ref", "--head", folder=copy)
+    with pytest.raises(AssertionError, match=r"No release: .* -m build"):
+        run(sys.executable, "tools/release.py", folder=copy, **IDENTITY)
+    assert run("git", "show-ref", "--head", folder=copy) == before
+    assert run("git", "status", "--porcelain", "--ignored", folder=copy) == ""

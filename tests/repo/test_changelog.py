@@ -21,3 +21,8 @@ def test_each_entry_is_in_a_known_section_once() -> None:
     assert {line.removeprefix("### ") for line in changelog() if line.startswith("### ")} <= SECTIONS
     entries = re.findall(r"^- .+(?:\n  .+)*", "\n".join(changelog()), re.MULTILINE)
     assert [entry for entry, count in Counter(entries).items() if count > 1] == [], REMEDY
+
+
+def test_a_version_has_at_most_60_lines() -> None:
+    versions = [text.strip().splitlines() for text in "\n".join(changelog()).split("\n## ")[1:]]
+    assert [lines[0] for lines in versions if len(lines) > 60] == [], "summarize, and link to the details"

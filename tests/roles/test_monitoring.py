@@ -32,7 +32,7 @@ def test_the_volume_is_persistent_if_it_has_a_size(disk_gb: int, volume: str, tm
     assert next(item for item in pod["volumes"] if item["name"] == "data").keys() == {"name", volume}
     assert ("PersistentVolumeClaim" in objects) == bool(disk_gb)
     sizes = [argument for argument in pod["containers"][0]["args"] if "retention.size" in argument]
-    assert sizes == (["--storage.tsdb.retention.size=6144MB"] if disk_gb else [])
+    assert sizes == [f"--storage.tsdb.retention.size={6144 if disk_gb else 1536}MB"]
 
 
 def test_the_objects_are_removed_when_monitoring_is_turned_off(tmp_path: Path) -> None:

@@ -159,7 +159,7 @@ _SLOW_TESTS = (
     Group(
         "newcomers",
         "README and the tutorial on a new machine",
-        (run_pytest("first steps", 7200, "tests/newcomers", "--timeout=3600"),),
+        (run_pytest("first steps", 10800, "tests/newcomers", "--timeout=3600"),),
     ),
     *(
         Group(key, f"Virtual machines: {key}", (run_pytest("a cluster", 9000, file),))

@@ -21,10 +21,10 @@ exec chroot "$0" "$@"
 """Runs a program in a root directory. The mounts disappear when it ends."""
 
 
-def make_clean_root(root: Path, packages: str) -> None:
+def make_clean_root(root: Path, packages: str, release: str = DEBIAN) -> None:
     """Installs a minimal system and these packages, which are separated by commas."""
     options = ("--quiet", "--variant=minbase", "--mode=root", '--aptopt=APT::Install-Recommends "false"')
-    subprocess.run(["mmdebstrap", *options, f"--include={packages}", DEBIAN, root], check=True)
+    subprocess.run(["mmdebstrap", *options, f"--include={packages}", release, root], check=True)
     for file in filter(os.path.exists, DOWNLOAD_FILES):
         copy = root / file.lstrip("/")
         copy.parent.mkdir(parents=True, exist_ok=True)

@@ -105,7 +105,7 @@ def _add_snapshot(group: Any) -> None:
     snapshot = _add(group, "snapshot", "", "save the machines of a lab, restore them, or export them to a file")
     actions = snapshot.add_subparsers(required=True, metavar="ACTION")
     for name, function, metavar, summary in (
-        ("save", "save", "NAME", "stop the machines, copy them, and start them again; all pods restart"),
+        ("save", "save", "NAME", "copy the machines; libvirt pauses them, other providers restart them"),
         ("restore", "restore", "NAME|FILE", "replace the cluster with a snapshot, or create it from an exported file"),
         ("export", "export", "NAME", "write a snapshot to a file, which contains the cluster's keys"),
         ("list", "show_list", "", "list the snapshots of the cluster"),

@@ -58,7 +58,7 @@ def follow_as_user(text: str, root: Path, tmp_path: Path, outer: Sequence[str] =
     """`outer` is the start of the command line that enters the root."""
     run(["chown", "--recursive", f"{USER_ID}:{USER_ID}", str(root / HOME.relative_to("/"))])
     page = tmp_path / TUTORIAL.name
-    page.write_text(re.sub(r"<!-- not run: .* -->", "", text))
+    page.write_text(re.sub(r"<!-- run by: .* -->", "", text))
     drop = ("setpriv", f"--reuid={USER_ID}", f"--regid={USER_ID}", "--clear-groups")
     enter = (*outer, "unshare", "--mount", "--propagation=private", "sh", "-ec", ENTER, str(root), *drop)
     environment = {"HOME": str(HOME), "PATH": PATH, **copy_download_settings(root)}

@@ -34,6 +34,8 @@ make conformance E2E_TEST=../kubernetes/_output/bin/e2e.test
 Each spec runs in its own process, with a time limit. Failures run once more, alone. If the lab's machines reach no
 registry, copy the images of the specs to them with `kfs image load`.
 
+Untested: no test runs these commands as written.
+
 ## Results
 
 These are the results of commit `{commit}`, on a lab with one master and two workers.
