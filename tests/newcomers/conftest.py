@@ -7,6 +7,7 @@ and gets the host's settings for package downloads.
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,6 +16,7 @@ import pytest
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.docs.pages import Reader
 from tests.support.clean_root import PATH, copy_download_settings, make_clean_root
+from tests.support.programs import clients
 
 TIMEOUT_S = 3400
 HOLD = """
@@ -41,14 +43,30 @@ class Machine:
         enter = (*self.enter, f"--setuid={user_id}", f"--setgid={user_id}")
         return Reader(Path("/home", name, "checkout"), environment, self.root, enter, TIMEOUT_S)
 
+    @contextmanager
+    def clone_for_lab(self) -> Iterator[Reader]:
+        """Yields a reader that has kubectl, and removes its lab afterward."""
+        assert not Path("/sys/class/net/kfs-br0").exists(), "the test needs the name of your lab: run `make lab-down`"
+        shutil.copy(clients.ensure(), self.root / "usr/local/bin/kubectl")
+        reader = self.clone("lab")
+        try:
+            yield reader
+        finally:
+            reader.run(f"make -C {reader.checkout} lab-down")
 
-@pytest.fixture(params=["bookworm", "trixie"])
-def machine(request: pytest.FixtureRequest, tmp_path: Path, needs: Callable[..., None]) -> Iterator[Machine]:
-    needs("mmdebstrap", "unshare", root=True)
-    root = tmp_path / "machine"
-    make_clean_root(root, "python3,make", request.param)
+
+@contextmanager
+def create_machine(root: Path, release: str, packages: str = "python3,make") -> Iterator[Machine]:
+    make_clean_root(root, packages, release)
     command = ["unshare", "--mount", "--propagation=private", "sh", "-ec", HOLD, str(root)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
         assert holder.stdout is not None and holder.stdout.readline() == "ready\n"
         yield Machine(root, ("nsenter", "--mount", f"--target={holder.pid}"))
     shutil.rmtree(root)  # its mounts are only in the other namespace
+
+
+@pytest.fixture(params=["bookworm", "trixie"])
+def machine(request: pytest.FixtureRequest, tmp_path: Path, needs: Callable[..., None]) -> Iterator[Machine]:
+    needs("mmdebstrap", "unshare", root=True)
+    with create_machine(tmp_path / "machine", request.param) as created:
+        yield created

@@ -158,7 +158,7 @@ _SLOW_TESTS = (
     ),
     Group(
         "newcomers",
-        "README and the tutorial on a new machine",
+        "README, a tutorial and guides on new machines",
         (run_pytest("first steps", 10800, "tests/newcomers", "--timeout=3600"),),
     ),
     *(
