@@ -5,7 +5,7 @@
 # one passes each option with fsconfig(2), which limits its length, and does not fall back to mount(2). Its message says
 # only "wrong fs type, bad option, bad superblock". LIBMOUNT_FORCE_MOUNT2=always restores the old behavior.
 #
-# Seen with util-linux 2.41.5 on Linux 6.18. Output:
+# Seen with util-linux 2.41.5 on Linux 7.3. Output:
 #
 #     255 bytes: mounted
 #     256 bytes: rejected
