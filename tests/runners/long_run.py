@@ -13,6 +13,7 @@ ones: a test is not repeated until it passes. It starts the interrupted groups a
 import argparse
 import hashlib
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -25,6 +26,7 @@ from pathlib import Path
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from pydantic import BaseModel, ValidationError
 
+from k8sfromscratch import __version__
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners.steps import Group, Outcome, run
@@ -72,7 +74,12 @@ def report(name: str, progress: Progress) -> str:
 
 
 def read_version() -> str:
-    """Returns the checkout's commit, followed by a hash of the changes if files differ from it."""
+    """Returns the checkout's commit, followed by a hash of the changes if files differ from it.
+
+    Without git, as in an unpacked archive, it returns the version of the package.
+    """
+    if not (shutil.which("git") and (ROOT / ".git").exists()):
+        return __version__
 
     def git(*words: str) -> bytes:
         return subprocess.run(["git", *words], cwd=ROOT, capture_output=True, check=False).stdout

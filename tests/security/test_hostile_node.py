@@ -5,17 +5,16 @@
 
 import asyncio
 import selectors
-import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from functools import cache
 from pathlib import Path
-from types import FrameType
 from typing import Any
 
 import pytest
 
 from tests.runners.hostile_node import list_cases
+from tests.support.checks.instructions import InstructionCounter
 from tests.support.hostile_node.cases import Case, Cost, Work, compare_costs, find_memory_faults, measure
 
 TURN_INSTRUCTIONS_MAX = 300_000
@@ -27,27 +26,20 @@ class CountingSelector(selectors.DefaultSelector):
 
     def __init__(self) -> None:
         super().__init__()
-        self._count = self._turn_start = self._longest = 0
+        self._counter = InstructionCounter()
+        self._turn_start = self._longest = 0
 
     def select(self, timeout: float | None = None) -> Any:
-        self._longest, self._turn_start = max(self._longest, self._count - self._turn_start), self._count
+        count = self._counter.count
+        self._longest, self._turn_start = max(self._longest, count - self._turn_start), count
         return super().select(timeout)
 
-    def _trace(self, frame: FrameType, event: str, argument: Any) -> Any:
-        frame.f_trace_lines, frame.f_trace_opcodes = False, True
-        self._count += event == "opcode"
-        return self._trace
-
     async def measure(self, work: Work) -> Cost:
-        self._count = self._turn_start = self._longest = 0
-        previous = sys.gettrace()
-        sys.settrace(self._trace)
-        try:
+        self._turn_start = self._longest = 0
+        with self._counter:
             await work()
             await asyncio.sleep(0)
-        finally:
-            sys.settrace(previous)
-        return Cost(self._count, self._longest)
+        return Cost(self._counter.count, self._longest)
 
 
 @cache

@@ -441,6 +441,5 @@ def test_systemd_accepts_the_units(needs: Callable[..., None], tmp_path: Path) -
 def test_an_unknown_group_is_an_error_that_lists_the_known_ones(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         soak.main(["--group", "everything"])
-    assert (
-        "'masters', 'docker', 'native', 'containerd2', 'dual', 'ipv6', 'trixie', 'in-docker'" in capsys.readouterr().err
-    )
+    # Only some releases of Python quote the choices.
+    assert "masters, docker, native, containerd2, dual" in capsys.readouterr().err.replace("'", "")

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch import Cluster
 from k8sfromscratch.cli.console.assets import load_assets
+from k8sfromscratch.embedded.python_api import BlockingCluster
 
 KFS = Path(sys.executable).with_name("kfs")
 
 
-def test_a_deployment_becomes_available(kfs_cluster: Cluster, kfs_namespace: str) -> None:
+def test_a_deployment_becomes_available(kfs_cluster: BlockingCluster, kfs_namespace: str) -> None:
     kfs_cluster.apply("web.yaml", namespace=kfs_namespace)
     kfs_cluster.wait_for("deployment/web", "Available", namespace=kfs_namespace, timeout_s=120)
 

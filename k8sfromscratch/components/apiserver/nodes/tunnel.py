@@ -221,6 +221,7 @@ async def report_errors(client: Connection) -> AsyncIterator[None]:
     try:
         yield
     except ApiError as error:
+        error.__traceback__ = None  # with Python 3.13, it forms a cycle with the frame of `asynccontextmanager`
         body = orjson.dumps(error.status())
         head = (
             f"HTTP/1.1 {error.http_code} {error.status_reason or 'Error'}\r\nContent-Type:"

@@ -71,7 +71,8 @@ def _convert_patch_errors() -> Iterator[None]:
         if error.message.startswith("strict decoding error"):
             raise
         cause = errors.Cause("FieldValueInvalid", f"Invalid value: {error.message}", "patch")
-        raise errors.invalid("", "", "", [cause]) from error
+        # With Python 3.13, the traceback forms a cycle with the frame of `contextmanager`, and keeps the request.
+        raise errors.invalid("", "", "", [cause]) from error.with_traceback(None)
 
 
 class ObjectDecoder:

@@ -2,14 +2,17 @@
 
 import asyncio
 import itertools
+from types import SimpleNamespace
 
 import orjson
 import pytest
 
+from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.audit.auditor import auditor_from_flags
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
+from k8sfromscratch.components.apiserver.nodes.tunnel import report_errors
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.components.apiserver.conftest import Api, RunWithApi, ServeApi
@@ -83,3 +86,14 @@ def test_the_body_of_a_refused_client_is_not_read(with_api: RunWithApi, headers,
         assert response.status in (401, 403)
 
     with_api(story)
+
+
+def test_a_failed_tunnel_needs_no_garbage_collection():
+    async def fail(client):
+        async with report_errors(client):
+            raise BadRequest("no such container")
+
+    client = SimpleNamespace(writer=SimpleNamespace(write=len, drain=lambda: asyncio.sleep(0)))
+    with find_cycles() as cycles:
+        asyncio.run(fail(client))
+    assert "BadRequest" not in cycles

@@ -145,6 +145,8 @@ async def live(api: Api, resource: Resource) -> None:
     async with api.watch(all_paths, labelSelector="test=lifecycle") as events:
         created = await api.json("POST", all_paths, sent, status=201)
         assert (await next_of(events, "ADDED"))["metadata"]["uid"] == created["metadata"]["uid"]
+        if resource.kind == "FlowSchema":  # the server adds the condition Dangling
+            created = await next_of(events, "MODIFIED")
         assert (await api.json("GET", path, status=200))["metadata"] == created["metadata"]
         found = await api.json("GET", resource.path(), status=200, labelSelector="test=lifecycle")
         assert [item["metadata"]["name"] for item in found["items"]] == [sent["metadata"]["name"]]
