@@ -2,7 +2,7 @@
 
     make release [VERSION=0.37.4]
 
-The build runs in a temporary clone, so a failure changes nothing, and ignored files cannot get into the release.
+The build runs in a temporary clone, so its failure changes nothing, and ignored files cannot get into the release.
 The wheel is built from the source distribution, so its check covers both.
 """
 

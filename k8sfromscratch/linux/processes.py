@@ -5,6 +5,7 @@ machine restarts. To send a signal, this module opens a descriptor of the proces
 after that.
 """
 
+import ctypes
 import os
 import signal
 import time
@@ -13,6 +14,9 @@ from typing import NamedTuple
 
 _START_FIELD, _STATE_FIELD = 19, 0
 """Positions in /proc/PID/stat, counted after the name of the program."""
+_SYS_PIDFD_SEND_SIGNAL, _SYS_PIDFD_OPEN = 424, 434
+"""The same on amd64 and arm64. conda-forge's Python is built without its own functions for these calls."""
+_libc = ctypes.CDLL(None, use_errno=True)
 
 
 class ProcessId(NamedTuple):
@@ -37,7 +41,7 @@ class ProcessId(NamedTuple):
 
     def open(self) -> int:
         """Returns a pidfd. Raises ProcessLookupError if the process has ended."""
-        descriptor = os.pidfd_open(self.pid)
+        descriptor = open_pidfd(self.pid)
         if not self.is_alive:
             os.close(descriptor)
             raise ProcessLookupError(self.pid)
@@ -48,7 +52,7 @@ class ProcessId(NamedTuple):
         with suppress(ProcessLookupError):
             descriptor = self.open()
             try:
-                signal.pidfd_send_signal(descriptor, number)
+                _call(_SYS_PIDFD_SEND_SIGNAL, descriptor, number, 0, 0)
             finally:
                 os.close(descriptor)
 
@@ -60,6 +64,17 @@ class ProcessId(NamedTuple):
             if time.monotonic() > deadline_s:
                 raise TimeoutError(f"process {self.pid} did not end within {timeout_s} s")
             time.sleep(0.005)
+
+
+def open_pidfd(pid: int) -> int:
+    """Returns a descriptor that becomes readable when the process ends. Raises ProcessLookupError."""
+    return _call(_SYS_PIDFD_OPEN, pid, 0)
+
+
+def _call(*arguments: int) -> int:
+    if (result := int(_libc.syscall(*map(ctypes.c_long, arguments)))) < 0:
+        raise OSError(number := ctypes.get_errno(), os.strerror(number))
+    return result
 
 
 def _read_stat(pid: int) -> list[str] | None:

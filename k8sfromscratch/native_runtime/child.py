@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
+from k8sfromscratch.linux.processes import open_pidfd
 from k8sfromscratch.native_runtime import program
 from k8sfromscratch.native_runtime.frames import STDERR, STDOUT
 from k8sfromscratch.native_runtime.specification import Process
@@ -32,7 +33,7 @@ class Child:
     pidfd: int = field(init=False)
 
     def __post_init__(self) -> None:
-        self.pidfd = os.pidfd_open(self.pid)
+        self.pidfd = open_pidfd(self.pid)
 
 
 def start_child(process: Process, enter: Callable[[], Terminal | None]) -> Child:

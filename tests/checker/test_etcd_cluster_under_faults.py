@@ -15,6 +15,8 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.linux.processes import open_pidfd
+
 ROUNDS = os.environ.get("KFS_CHECKER_ROUNDS", "1")
 SEEDS = int(os.environ.get("KFS_CHECKER_SEEDS", "1"))
 TRIES_MAX = 5
@@ -86,6 +88,6 @@ def _descendants(pid: int) -> list[int]:
 
 def _opened(pid: int) -> list[int]:
     try:
-        return [os.pidfd_open(pid)]
+        return [open_pidfd(pid)]
     except ProcessLookupError:
         return []

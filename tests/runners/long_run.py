@@ -76,10 +76,10 @@ def report(name: str, progress: Progress) -> str:
 def read_version() -> str:
     """Returns the checkout's commit, followed by a hash of the changes if files differ from it.
 
-    Without git, as in an unpacked archive, it returns the version of the package.
+    Without git, as in an unpacked archive, changes are unknown. The result then differs in each process.
     """
     if not (shutil.which("git") and (ROOT / ".git").exists()):
-        return __version__
+        return f"{__version__}+{os.getpid()}"
 
     def git(*words: str) -> bytes:
         return subprocess.run(["git", *words], cwd=ROOT, capture_output=True, check=False).stdout

@@ -26,6 +26,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import BinaryIO
 
+from k8sfromscratch.linux.processes import open_pidfd
 from k8sfromscratch.provisioning.paths import ROOT
 
 GRACE_S = 60.0
@@ -196,7 +197,7 @@ def _wait(process: subprocess.Popen[bytes], timeout_s: float, grace_s: float, in
 
 def _ends(process: subprocess.Popen[bytes], within_s: float, interrupt: int | None = None) -> bool:
     # Popen.wait is not used, because an interrupt can leave its lock held, and the next call would wait forever.
-    ended = os.pidfd_open(process.pid)
+    ended = open_pidfd(process.pid)
     try:
         readable = select.select([ended] if interrupt is None else [ended, interrupt], [], [], within_s)[0]
         if interrupt in readable:

@@ -19,6 +19,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from k8sfromscratch.linux.processes import open_pidfd
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners import long_run, soak, steps
 from tests.runners.lab_steps import EMULATED
@@ -141,7 +142,7 @@ def test_pytest_finalizes_fixtures_when_its_step_is_stopped(tmp_path: Path) -> N
 def ended(pid: int) -> bool:
     """Waits a while for the end of this process. Returns whether it has ended."""
     try:
-        process = os.pidfd_open(pid)
+        process = open_pidfd(pid)
     except ProcessLookupError:
         return True
     try:

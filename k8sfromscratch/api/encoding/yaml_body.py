@@ -261,14 +261,21 @@ def _format_key(value: Any) -> str:
 
 def _format_float(value: float) -> str:
     """Formats a 32-bit float as Go does, with the fewest digits: `1.5`, `1e+06`."""
-    narrow = struct.unpack("f", struct.pack("f", value))[0]  # infinite if `value` is too large
+    narrow = _round_to_32_bits(value)
     if not math.isfinite(narrow):
         return ".nan" if math.isnan(narrow) else ".inf" if narrow > 0 else "-.inf"
-    digits = next(d for d in range(9) if struct.pack("f", float(f"{narrow:.{d}e}")) == struct.pack("f", narrow))
+    digits = next(d for d in range(9) if _round_to_32_bits(float(f"{narrow:.{d}e}")) == narrow)
     mantissa, _, exponent = f"{narrow:.{digits}e}".partition("e")
     if -4 <= int(exponent) < 6:
         return f"{narrow:.{max(digits - int(exponent), 0)}f}"
     return f"{mantissa}e{exponent}"
+
+
+def _round_to_32_bits(value: float) -> float:
+    try:
+        return float(struct.unpack("<f", struct.pack("<f", value))[0])
+    except OverflowError:
+        return math.copysign(math.inf, value)
 
 
 def _format_value(value: Any) -> str:

@@ -25,6 +25,7 @@ from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http import upgrade
 from k8sfromscratch.component_base.http.answer import answer, error_response
 from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account
+from k8sfromscratch.component_base.http.ended_tasks import drop_cancellation
 from k8sfromscratch.component_base.http.listening import read_client_address
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.http.reader import Exchange, RequestReader
@@ -144,6 +145,7 @@ class HttpConnection(asyncio.Protocol):
         self.is_busy = True
         if self.task is None:
             self.task = self._loop.create_task(self._serve())
+            self.task.add_done_callback(drop_cancellation)
         else:
             self._wake()
 

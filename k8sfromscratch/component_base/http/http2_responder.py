@@ -17,6 +17,7 @@ from k8sfromscratch.api.errors import ApiError, BadRequest, Timeout, from_status
 from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http.answer import answer, error_response
 from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account
+from k8sfromscratch.component_base.http.ended_tasks import drop_cancellation
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.reader import build_body_error
 from k8sfromscratch.component_base.http.shared import BODY_READ_S, LINGER_S, PARSED_FACTOR, STALL_MAX_S, Shared
@@ -163,6 +164,7 @@ class Responder:
         self.abort()
         self._account.release()
         self._connection.forget(self)
+        drop_cancellation(task)
         del self.task  # the traceback of its cancellation refers to this object
 
     async def _answer(self) -> None:
