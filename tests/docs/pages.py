@@ -81,6 +81,8 @@ class Reader:
     ) -> None:
         self.checkout = self.directory = checkout
         self.environment = environment
+        self.typed: str | None = None
+        """The input of each block."""
         self._root, self._enter, self._timeout_s = root, enter, timeout_s
 
     def run(self, commands: str) -> str:
@@ -90,6 +92,7 @@ class Reader:
             done = subprocess.run(
                 self._command("-euo", "pipefail", "-c", f"cd {shlex.quote(str(self.directory))}\n{script}"),
                 env=self.environment,
+                input=self.typed,
                 pass_fds=[state.fileno()],
                 text=True,
                 timeout=self._timeout_s,

@@ -7,6 +7,7 @@ from tests.newcomers.conftest import Machine
 
 def test_readme_leads_to_running_pods(machine: Machine) -> None:
     with machine.clone_for_lab() as reader:
+        reader.typed = "\n"  # for pyinfra's question
         follow(ROOT / "README.md", reader, "tests/newcomers/test_first_steps.py")
     reader.run("test -e k8sfromscratch/cli/console/assets/index.html")  # although the machine has no Node.js
 

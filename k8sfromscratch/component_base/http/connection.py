@@ -25,7 +25,6 @@ from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http import upgrade
 from k8sfromscratch.component_base.http.answer import answer, error_response
 from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account
-from k8sfromscratch.component_base.http.ended_tasks import drop_cancellation
 from k8sfromscratch.component_base.http.listening import read_client_address
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.http.reader import Exchange, RequestReader
@@ -40,6 +39,7 @@ from k8sfromscratch.component_base.http.shared import (
     UNREAD_BYTES,
     UNSENT_BYTES,
     Shared,
+    drop_cancellation,
 )
 from k8sfromscratch.component_base.http.sockets import limit_buffers, watch_peer
 from k8sfromscratch.component_base.http.writer import ResponseWriter

@@ -17,10 +17,16 @@ from k8sfromscratch.api.errors import ApiError, BadRequest, Timeout, from_status
 from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http.answer import answer, error_response
 from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account
-from k8sfromscratch.component_base.http.ended_tasks import drop_cancellation
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.reader import build_body_error
-from k8sfromscratch.component_base.http.shared import BODY_READ_S, LINGER_S, PARSED_FACTOR, STALL_MAX_S, Shared
+from k8sfromscratch.component_base.http.shared import (
+    BODY_READ_S,
+    LINGER_S,
+    PARSED_FACTOR,
+    STALL_MAX_S,
+    Shared,
+    drop_cancellation,
+)
 from k8sfromscratch.component_base.http.writer import SLICE_BYTES
 from k8sfromscratch.component_base.long_work import Pace
 from k8sfromscratch.core.protocols.rpc import frames, http2

@@ -3,6 +3,7 @@
 import asyncio
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import field
 from email.utils import formatdate
 from typing import Protocol, get_args
@@ -120,3 +121,13 @@ class Shared:
         if int(now_s) != self._date[0]:
             self.date(now_s)
         return self._date[2]
+
+
+def drop_cancellation(task: asyncio.Task[None]) -> None:
+    """Lets an ended task forget its CancelledError, which it keeps until a caller reads it.
+
+    Since Python 3.14, the frame of `asyncio.wait` refers to its task, so the error's traceback forms a cycle.
+    """
+    if task.cancelled():
+        with suppress(asyncio.CancelledError):
+            task.result()
