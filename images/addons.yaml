@@ -30,7 +30,7 @@ files:
   etc/passwd: "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n"
   etc/group: "root:x:0:\nnogroup:x:65534:\n"
 wheels: true
-without: ["grpc*", "cryptography*", "cffi*", "_cffi*", "pyroute2*", "lmdb*", "google", "protobuf*", "hpack*", "jwt*", "pyjwt*", "wsproto*", "docker*", "requests*", "urllib3*", "charset_normalizer*"]
+without: ["grpc*", "cryptography*", "cffi*", "_cffi*", "lmdb*", "google", "protobuf*", "hpack*", "jwt*", "pyjwt*", "wsproto*", "docker*", "requests*", "urllib3*", "charset_normalizer*"]
 entrypoint: [/opt/k8sfromscratch/bin/python, -m]
 env:
   PATH: /usr/local/bin:/usr/bin:/bin

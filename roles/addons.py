@@ -96,7 +96,8 @@ def render_addons(machine: Machine) -> dict[str, str]:
 def _render_workload(machine: Machine, name: str, **values: object) -> str:
     """On slow machines, a probe and its event in each second would delay the start for which they wait."""
     image, period_s = machine.artifacts.image("addons").reference, math.ceil(machine.deployment.data.patience)
-    return render(f"manifests/{name}.yaml.j2", image=image, startup_period_s=period_s, **values)
+    replicas = 1 if len(machine.deployment.machines) == 1 and machine.is_tiny_master else 2
+    return render(f"manifests/{name}.yaml.j2", image=image, replicas=replicas, startup_period_s=period_s, **values)
 
 
 def _render_metrics(machine: Machine) -> str:

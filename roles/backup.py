@@ -7,6 +7,7 @@ import json
 import shlex
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from pyinfra.context import host
 
@@ -50,15 +51,14 @@ def backup(machine: Machine) -> None:
         **{name: Path(file).read_text() for name, file in s3_files.items() if file},
     }
     inputs = {f"{name}_file": File(f"{DIRECTORY}/{name}", text) for name, text in texts.items() if text}
-    flags = BackupFlags.model_validate(
-        {
-            "node_name": machine.name,
-            "keys_file": KEYS,
-            "s3_endpoint": setting.s3.endpoint,
-            "s3_region": setting.s3.region,
-        }
-        | setting.model_dump(include={"recipients", "destination", "keep"})
-        | {flag: file.path for flag, file in inputs.items()}
+    paths: dict[str, Any] = {flag: file.path for flag, file in inputs.items()}
+    flags = BackupFlags(
+        node_name=machine.name,
+        keys_file=KEYS,
+        s3_endpoint=setting.s3.endpoint,
+        s3_region=setting.s3.region,
+        **setting.model_dump(include={"recipients", "destination", "keep"}),
+        **paths,
     )
     # Each backup reads the files again, so they are no inputs of the unit.
     writing = replace(

@@ -7,6 +7,7 @@ writes the annotations of its own node as the kubelet. With `control_plane: comp
 
 import json
 import math
+from dataclasses import replace
 from typing import Any
 
 from k8sfromscratch.components.balancer.config import BalancerFlags
@@ -14,7 +15,7 @@ from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from k8sfromscratch.core.lifecycle.reserves import select_memory_reserve_mib, select_protected_mib
+from k8sfromscratch.core.lifecycle.reserves import TINY_THRESHOLD_MIB, select_memory_reserve_mib, select_protected_mib
 from k8sfromscratch.machine_tool.layout import (
     API_PORT,
     BALANCER_PORT,
@@ -104,6 +105,8 @@ def _kubelet(machine: Machine) -> Part:
         **_select_runtime(machine),
         **(shared_disk if machine.data.shares_disk else {}),
     )
+    if machine.is_tiny_master:
+        flags = replace(flags, eviction_hard=flags.eviction_hard.replace("<100Mi", f"<{TINY_THRESHOLD_MIB}Mi"))
     flags, protection = _reserve_memory(machine, flags)
     inputs = [machine.pki.authority(), *machine.pki.certificate(f"kubelet-server-{machine.name}", "root", at="kubelet")]
     if machine.find_program("kubelet"):  # upstream's kubelet has some settings only in a file
@@ -121,7 +124,7 @@ def _reserve_memory(machine: Machine, flags: KubeletFlags) -> tuple[KubeletFlags
     if unused and "memory" not in users.kube_reserved | users.system_reserved and not users.reserved_memory:
         memory_mib = min(facts.memory_mb, facts.memory_limit_mb or facts.memory_mb)
         reserve_mib = select_memory_reserve_mib(memory_mib, machine.settings.control_plane, is_master=machine.is_master)
-        flags = flags.model_copy(update={unused[0]: {"memory": f"{reserve_mib}Mi"}})
+        flags = replace(flags, **{unused[0]: {"memory": f"{reserve_mib}Mi"}})
     return flags, File(PROTECTED_MEMORY, f"[Slice]\nMemoryMin={select_protected_mib(reserve_mib)}M\n", PUBLIC)
 
 
@@ -146,7 +149,7 @@ def _flannel(machine: Machine) -> Part:
         backend=machine.settings.backend,
         direct_routing=machine.settings.direct_routing,
         # A check after a change starts seven programs.
-        iptables_resync=FlannelFlags.model_fields["iptables_resync"].default * max(machine.data.patience, 1),
+        iptables_resync=FlannelFlags.iptables_resync * max(machine.data.patience, 1),
         **_select_runtime(machine),
     )
     return flags, [machine.pki.authority(), reader, writer]

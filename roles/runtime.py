@@ -47,9 +47,7 @@ def runtime(machine: Machine) -> None:
         _read_registries(machine),
     )
     packages("The runtime's packages", *system.list_runtime_packages(settings.runtime, machine.facts.release))
-    plugins = PACKAGED_PLUGINS if settings.cni == "flannel" else USERS_PLUGINS
-    if plugins == USERS_PLUGINS:
-        _copy_plugins("The reference plugins of CNI")
+    _provide_plugins("The reference plugins of CNI")
     directory = (
         f"/etc/containerd/registries-{hashlib.sha256(repr(sorted(registries.items())).encode()).hexdigest()[:12]}"
     )
@@ -64,7 +62,7 @@ def runtime(machine: Machine) -> None:
         patience=machine.data.patience,
         registries=f"{directory}:{CERTIFICATES}" if registries else CERTIFICATES,
         cgroup_driver=settings.cgroup_driver,
-        plugins=plugins,
+        plugins=USERS_PLUGINS,
     )
     try:
         text = merge_config(text, machine.containerd_configs)
@@ -74,17 +72,17 @@ def runtime(machine: Machine) -> None:
     services("containerd", service("containerd", [config, *proxy], proxy=proxy, start_s=find_start_s(machine)))
     healthy("containerd is healthy", *select_checks(machine, "containerd"))
     if settings.runtime == "docker":
-        _docker(machine, registries, plugins, proxy)
+        _docker(machine, registries, proxy)
     else:
         containerd_images("Images", machine.artifacts.images)
 
 
-def _docker(machine: Machine, registries: Mapping[str, str], plugins: str, proxy: Sequence[File]) -> None:
+def _docker(machine: Machine, registries: Mapping[str, str], proxy: Sequence[File]) -> None:
     found = convert_for_docker(registries)
     files("Docker's registries", [File(f"/etc/docker/certs.d/{name}", text) for name, text in found.files.items()])
     driver = machine.settings.cgroup_driver
     text = render("docker/daemon.json.j2", python=PYTHON, mirrors=list(found.mirrors), cgroup_driver=driver)
-    flags = DockerFlags(pod_infra_container_image=PAUSE_IMAGE, cni_bin_dir=plugins)
+    flags = DockerFlags(pod_infra_container_image=PAUSE_IMAGE, cni_bin_dir=USERS_PLUGINS)
     services(
         "Docker",
         service("docker", [File("/etc/docker/daemon.json", text), *proxy], proxy=proxy, start_s=find_start_s(machine)),
@@ -102,9 +100,13 @@ def _read_registries(machine: Machine) -> dict[str, str]:
 
 
 @machine_operation()
-def _copy_plugins(machine: Machine) -> Commands:
-    """Copies the plugins that are missing. A network plugin would write through a link into the package's file."""
-    each = f'for plugin in {PACKAGED_PLUGINS}/*; do copy="{USERS_PLUGINS}/${{plugin##*/}}"; test -e "$copy" ||'
+def _provide_plugins(machine: Machine) -> Commands:
+    """Adds the plugins that are missing. Links get the package's updates, and `/./` marks them as ours for the reset.
+
+    Without flannel they are copies, because a network plugin would write through a link into the package's file.
+    """
+    add = "ln -sf" if machine.settings.cni == "flannel" else "cp"
+    each = f'for plugin in {PACKAGED_PLUGINS}/./*; do copy="{USERS_PLUGINS}/${{plugin##*/}}"; test -e "$copy" ||'
     if not host.get_fact(CommandSucceeds, check=f"{each} exit 1; done"):
         machine.announce("create", USERS_PLUGINS, "the reference plugins")
-        yield f'mkdir -p {USERS_PLUGINS} && {each} {{ cp "$plugin" "$copy.new" && mv "$copy.new" "$copy"; }} || exit 1; done'
+        yield f'mkdir -p {USERS_PLUGINS} && {each} {{ {add} "$plugin" "$copy.new" && mv "$copy.new" "$copy"; }} || exit 1; done'

@@ -1,4 +1,4 @@
-"""Parses command-line flags into pydantic models. Each field is a flag: `cluster_cidr` is `--cluster-cidr`.
+"""Parses command-line flags into dataclasses. Each field is a flag: `cluster_cidr` is `--cluster-cidr`.
 
 The syntax is that of upstream's components (pflag): `--name value` or `--name=value`. A boolean flag without a value is
 true, and its value must follow `=`. A flag with a list or with `key=value` pairs can be repeated, or its values
@@ -8,14 +8,16 @@ This module must not import modules that start threads or event loops, because p
 """
 
 import re
-import types
 import typing
 from collections.abc import Container, Iterator, Mapping, Sequence
-from typing import Annotated, Any, ClassVar, Self
+from dataclasses import Field, dataclass, fields
+from typing import Annotated, Any, ClassVar, Self, dataclass_transform
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, ValidationError
+from pydantic_core import ValidationError
 
 from k8sfromscratch.api.times import parse_duration_s
+from k8sfromscratch.component_base.flag_fields import REQUIRED, build_validator, strip_optional
+from k8sfromscratch.component_base.flag_fields import flag as flag
 
 
 def duration_s(value: object) -> object:
@@ -25,17 +27,17 @@ def duration_s(value: object) -> object:
     return parse_duration_s(value)
 
 
-Duration = Annotated[float, BeforeValidator(duration_s)]
+Duration = Annotated[float, duration_s]
 """Seconds. Command lines can also use Go's format."""
 
 
-def _check_unix_endpoint(value: str) -> str:
-    if value and not value.startswith("unix:///"):
+def _check_unix_endpoint(value: object) -> object:
+    if value and not str(value).startswith("unix:///"):
         raise ValueError("only unix:///PATH is supported")
     return value
 
 
-UnixEndpoint = Annotated[str, AfterValidator(_check_unix_endpoint)]
+UnixEndpoint = Annotated[str, _check_unix_endpoint]
 """The URL of a Unix socket, or empty."""
 
 
@@ -43,17 +45,35 @@ class FlagError(Exception):
     """A flag is invalid. The message is one line that names the flag and states what is wrong."""
 
 
-class Flags(BaseModel):
-    model_config = ConfigDict(extra="forbid", frozen=True, validate_default=True)
+@dataclass_transform(kw_only_default=True)
+class Flags:
+    """Each subclass is a frozen dataclass whose fields `flag` describes. `dataclasses.replace` returns a changed copy."""
+
+    __dataclass_fields__: ClassVar[dict[str, Field[Any]]]
+    fields: ClassVar[Mapping[str, Field[Any]]] = {}
+    given: frozenset[str]
+    """The fields that the caller has set."""
     accepts_one_dash: ClassVar[bool] = False
     """Whether `-name` means the same as `--name`, as in programs that use Go's package flag."""
+
+    def __init_subclass__(cls) -> None:
+        dataclass(init=False, frozen=True, kw_only=True)(cls)
+        cls.fields = {field.name: field for field in fields(cls)}
+
+    def __init__(self, **values: Any) -> None:
+        """Raises pydantic's ValidationError for an invalid value, and ValueError for a contradiction."""
+        vars(self).update(build_validator(*self.fields.values()).validate_python(values), given=frozenset(values))
+        self.check()
+
+    def check(self) -> None:
+        """Raises ValueError if flags contradict each other."""
 
     def argv(self, always: Container[str] = ()) -> list[str]:
         """Returns a command line with the flags that differ from their defaults, and with the fields in `always`."""
         words: list[str] = []
-        for name, field in type(self).model_fields.items():
+        for name, field in self.fields.items():
             value = getattr(self, name)
-            if name in always or value != field.get_default(call_default_factory=True):
+            if name in always or value != field.metadata["default"]:
                 words.append(f"--{name.replace('_', '-')}={_text(value)}")
         return words
 
@@ -65,7 +85,7 @@ class Flags(BaseModel):
 
     @classmethod
     def _is_duration(cls, name: str) -> bool:
-        return any(getattr(each, "func", None) is duration_s for each in cls.model_fields[name].metadata)
+        return cls.fields[name].type == Duration
 
     @classmethod
     def parse(cls, argv: Sequence[str]) -> Self:
@@ -87,7 +107,7 @@ class Flags(BaseModel):
             name, equals, value = cls._split(word)
             field = cls._field(name)
             if not equals:
-                if _kind(cls.model_fields[field].annotation) is bool:
+                if _kind(cls.fields[field].type) is bool:
                     value = "true"
                 elif words:
                     value = words.pop(0)
@@ -101,7 +121,7 @@ class Flags(BaseModel):
         """Builds the flags from the result of `read`. Raises FlagError."""
         return cls._build(
             {
-                field: _value(cls.model_fields[field].annotation, f"--{field.replace('_', '-')}", texts)
+                field: _value(cls.fields[field].type, f"--{field.replace('_', '-')}", texts)
                 for field, texts in given.items()
             }
         )
@@ -109,19 +129,19 @@ class Flags(BaseModel):
     @classmethod
     def help(cls) -> str:
         lines = [(cls.__doc__ or "").strip(), "", "Flags:"]
-        for flag, description, default in cls.describe():
+        for name, description, default in cls.describe():
             note = "(required)" if default is None else f"(default {default!r})"
-            lines.append(f"  {flag}\n        {description} {note}")
+            lines.append(f"  {name}\n        {description} {note}")
         return "\n".join(lines)
 
     @classmethod
     def describe(cls) -> Iterator[tuple[str, str, str | None]]:
         """Yields each flag with its description and its default as text. The default of a required flag is None."""
-        for name, field in cls.model_fields.items():
-            default = None if field.is_required() else _text(field.get_default(call_default_factory=True))
+        for name, field in cls.fields.items():
+            default = None if field.metadata["default"] is REQUIRED else _text(field.metadata["default"])
             if default and cls._is_duration(name):
                 default = f"{float(default):g}s"
-            yield f"--{name.replace('_', '-')}", field.description or "", default
+            yield f"--{name.replace('_', '-')}", field.metadata["description"], default
 
     @classmethod
     def _split(cls, word: str) -> tuple[str, str, str]:
@@ -130,40 +150,38 @@ class Flags(BaseModel):
             name, equals, value = word.removeprefix("-").removeprefix("-").partition("=")
             return name, equals, value
         letter, rest = word[1:2], word[2:]
-        if word.startswith("-") and letter in cls.model_fields:
+        if word.startswith("-") and letter in cls.fields:
             return letter, "=" if rest else "", rest.removeprefix("=")
         raise FlagError(f"unexpected argument {word!r}: flags start with --")
 
     @classmethod
     def _field(cls, flag: str) -> str:
         field = flag.replace("-", "_")
-        if field not in cls.model_fields or "_" in flag:
+        if field not in cls.fields or "_" in flag:
             raise FlagError(f"unknown flag: --{flag}")
         return field
 
     @classmethod
     def _build(cls, values: Mapping[str, Any]) -> Self:
         try:
-            return cls.model_validate(dict(values))
+            return cls(**values)
         except ValidationError as error:
             first = error.errors()[0]
             message = first["msg"].removeprefix("Value error, ")
-            if not first["loc"]:  # a contradiction between flags, and the input is all of them
-                raise FlagError(message) from error
             flag = "--" + str(first["loc"][0]).replace("_", "-")
             if first["type"] == "missing":
                 raise FlagError(f"{flag} is required") from error
             raise FlagError(f"invalid value for {flag}: {message} (given: {first['input']!r})") from error
+        except ValueError as error:
+            raise FlagError(str(error)) from error
 
 
 def _kind(annotation: Any) -> Any:
     """Returns the type that decides how the text is parsed: bool, list, dict, or another type that pydantic parses. For
     an optional type, returns the type of its value.
     """
-    origin = typing.get_origin(annotation)
-    if origin in (typing.Union, types.UnionType):
-        return _kind(next(a for a in typing.get_args(annotation) if a is not type(None)))
-    return origin or annotation
+    annotation = strip_optional(annotation)
+    return typing.get_origin(annotation) or annotation
 
 
 def _value(annotation: Any, flag: str, texts: list[str]) -> Any:

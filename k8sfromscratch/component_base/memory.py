@@ -9,9 +9,12 @@ then needs new pages, which the kernel must clear. That took a third of the time
 of 1 KiB.
 """
 
+import asyncio.sslproto
 import ctypes
 import gc
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 YOUNG_MAX = 50_000
 """Number of new objects that starts a search for cycles. They use a few MB at most."""
@@ -20,6 +23,20 @@ KEPT_BYTES = 32 * 1024**2
 """Freed memory that the process keeps. This is the largest value that glibc accepts for M_MMAP_THRESHOLD."""
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8
 _trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
+
+
+@contextmanager
+def loading() -> Iterator[None]:
+    """Searches only new objects for cycles while a service imports its modules. Nearly all of them remain for good."""
+    before = gc.get_threshold()
+    gc.set_threshold(5000, 10**6)
+    own = gc.get_threshold()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        if gc.get_threshold() == own:  # `tune` has not run
+            gc.set_threshold(*before)
 
 
 def tune(*, collects: bool = True) -> None:
@@ -36,6 +53,11 @@ def tune(*, collects: bool = True) -> None:
         mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES)
         mallopt(_M_MMAP_THRESHOLD, KEPT_BYTES)
         mallopt(_M_ARENA_MAX, 1)  # otherwise, each thread keeps its own freed memory, although one runs at a time
+
+
+def shrink_tls_buffers() -> None:
+    """Lets asyncio's own event loop read TLS connections in parts of 32 KiB. It would fill 256 KiB for each watch."""
+    asyncio.sslproto.SSLProtocol.max_size = 32 * 1024
 
 
 def release_free_pages() -> None:

@@ -7,7 +7,6 @@ traceback. `component_base.watchdog` ends a process whose event loop stands stil
 """
 
 import asyncio
-import gc
 import importlib
 import logging
 import signal
@@ -18,7 +17,7 @@ from typing import Protocol, Self, TypeVar
 import uvloop
 
 from k8sfromscratch import KUBERNETES_VERSION, __version__
-from k8sfromscratch.component_base import logs, watchdog
+from k8sfromscratch.component_base import logs, memory, watchdog
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import Fatal
 from k8sfromscratch.component_base.errors import StartError as StartError
@@ -56,8 +55,8 @@ def run_service(
     *,
     new_event_loop: Callable[[], asyncio.AbstractEventLoop] = uvloop.new_event_loop,
 ) -> int:
-    """Runs the process and returns its exit code. uvloop does not support netlink sockets, so components that need them
-    pass asyncio's own event loop.
+    """Runs the process and returns its exit code. uvloop copies the process for each program that it starts, so
+    components that start many pass asyncio's own event loop.
     """
     words = list(sys.argv[1:] if argv is None else argv)
     if words in (["--version"], ["version"]):
@@ -70,9 +69,9 @@ def run_service(
         return 2
     logs.setup()
     try:
-        gc.disable()  # `run` imports the component, and nearly all objects of an import remain
-        work = run(flags, Env())
-        gc.enable()
+        with memory.loading():
+            work = run(flags, Env())
+        memory.shrink_tls_buffers()
         with asyncio.Runner(loop_factory=new_event_loop) as runner:
             return runner.run(_until_signalled(name, work))
     except Exception as error:

@@ -4,7 +4,6 @@
     nftables, also through iptables-nft   each transaction increases one number, the generation
 
 Subscribing to the changes of nftables would let the kernel build a message for each element that kube-proxy writes.
-The messages are not parsed with pyroute2, because most are about neighbors of other devices, and parsing is its main cost.
 """
 
 import errno

@@ -60,8 +60,11 @@ def prepare_host(hostname: str, sysctls: Mapping[str, str], own: Iterable[str]) 
         socket.sethostname(hostname)
     if "net" in own:
         _start_loopback()
-        # As in containerd and Docker, programs without root's rights may use port 80.
+        # As in containerd and Docker, programs without root's rights may use port 80, and send pings.
         Path("/proc/sys/net/ipv4/ip_unprivileged_port_start").write_text("0")
+        # The kernel rejects groups that the user namespace lacks.
+        first, _, count = map(int, Path("/proc/self/gid_map").read_text().split()[:3])
+        Path("/proc/sys/net/ipv4/ping_group_range").write_text(f"{first} {min(first + count, 2**31) - 1}")
     for name, value in sysctls.items():
         Path("/proc/sys", name.replace(".", "/")).write_text(value)
 

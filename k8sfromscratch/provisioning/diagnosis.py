@@ -135,7 +135,7 @@ def _name_traffic(master: Machine) -> str:
     if settings.cni != "flannel" or settings.backend == "host-gw" or settings.direct_routing:
         return "the pods' traffic"
     name = f"{settings.backend}_port"
-    return f"UDP {master.read_flag('flannel_flags', name) or FlannelFlags.model_fields[name].default}"
+    return f"UDP {master.read_flag('flannel_flags', name) or getattr(FlannelFlags, name)}"
 
 
 def list_causes(deployment: Deployment, *, with_pods: bool) -> list[Finding]:

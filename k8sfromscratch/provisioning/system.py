@@ -105,6 +105,7 @@ RESET = {
         *(f"/etc/{name}" for name in ("sysusers.d", "modules-load.d", "sysctl.d", "docker", "cni/net.d")),
         *(f"/etc/systemd/system/{name}" for name in ("timers.target.wants", "system.slice.d")),
         "/usr/local/lib",
+        "/opt/cni/bin",
         "/opt",
     ),
     # Shell patterns. A package is removed only if the machine did not have it, and no other package needs it.

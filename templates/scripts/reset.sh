@@ -128,6 +128,7 @@ remove() {
 }
 
 remove_data() {
+    [ ! -d /opt/cni/bin ] || find /opt/cni/bin/ -maxdepth 1 -lname '/usr/lib/cni/./*' -delete
     for entry in $DATA; do
         path=${entry#*:}
         is_ours "${entry%%:*}" || continue

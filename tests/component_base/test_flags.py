@@ -1,29 +1,30 @@
-import pytest
-from pydantic import Field, field_validator
+from importlib import import_module
+from pathlib import Path
 
-from k8sfromscratch.component_base.flags import Duration, FlagError, Flags
+import pytest
+
+from k8sfromscratch.component_base.flags import Duration, FlagError, Flags, flag
+from k8sfromscratch.provisioning.paths import ROOT
+
+
+def _check_no_spaces(value: str) -> None:
+    if " " in value:
+        raise ValueError("has a space in it")
 
 
 class Example(Flags):
     """An example of flags."""
 
-    name: str = Field(description="a name")
-    count: int = Field(3, ge=1, description="a number")
-    leader_elect: bool = Field(True, description="a switch")
-    urls: list[str] = Field(default_factory=list, description="a list")
-    node_labels: dict[str, str] = Field(default_factory=dict, description="pairs")
-    limit: int | None = Field(None, description="an optional number")
-
-    @field_validator("name")
-    @classmethod
-    def _no_spaces(cls, value: str) -> str:
-        if " " in value:
-            raise ValueError("has a space in it")
-        return value
+    name: str = flag(check=_check_no_spaces, description="a name")
+    count: int = flag(3, ge=1, description="a number")
+    leader_elect: bool = flag(True, description="a switch")
+    urls: list[str] = flag([], description="a list")
+    node_labels: dict[str, str] = flag({}, description="pairs")
+    limit: int | None = flag(None, description="an optional number")
 
 
 class Timed(Flags):
-    period: Duration = Field(1.0, description="a time")
+    period: Duration = flag(1.0, description="a time")
 
 
 def test_flags_have_the_forms_of_upstream() -> None:
@@ -99,7 +100,7 @@ def test_help_shows_durations_with_their_unit() -> None:
 
 
 class Verbose(Flags):
-    v: int = Field(0, description="a level")
+    v: int = flag(0, description="a level")
 
 
 @pytest.mark.parametrize("argv", [["-v=4"], ["-v", "4"], ["-v4"], ["--v=4"]])
@@ -118,3 +119,19 @@ def test_one_dash_is_enough_for_programs_that_use_gos_package_flag() -> None:
     with pytest.raises(SystemExit) as ended:
         OneDash.parse(["-help"])
     assert ended.value.code == 0
+
+
+@pytest.mark.parametrize(
+    "path", sorted((ROOT / "k8sfromscratch/components").rglob("config.py")), ids=lambda path: path.parent.name
+)
+def test_each_type_of_a_flag_has_a_validator(path: Path) -> None:
+    module = import_module(".".join(path.relative_to(ROOT).with_suffix("").parts))
+    for each in vars(module).values():
+        if isinstance(each, type) and issubclass(each, Flags):
+            with pytest.raises(ValueError, match="unknown"):
+                each(unknown=1)
+
+
+def test_objects_share_no_default() -> None:
+    Example(name="a").urls.append("x")
+    assert Example(name="b").urls == []

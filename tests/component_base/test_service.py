@@ -13,11 +13,11 @@ from k8sfromscratch import KUBERNETES_VERSION
 PROGRAM = """
 import asyncio, sys
 from k8sfromscratch.component_base.errors import Fatal
-from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.component_base.flags import Flags, flag
 from k8sfromscratch.component_base.service import StartError, run_service
 
 class Example(Flags):
-    mode: str = "serve"
+    mode: str = flag("serve", description="what the program does")
 
 async def run(flags, env):
     match flags.mode:

@@ -5,16 +5,17 @@ import sys
 
 import pytest
 
+SMALL = ("numpy", "grpc", "cryptography", "google.protobuf")
 UNUSED = {
-    "kubelet": ("numpy", "pyroute2", "lmdb"),
-    "flannel": ("numpy", "grpc", "cryptography", "google.protobuf"),
-    "proxy": ("numpy", "grpc", "cryptography", "google.protobuf", "pyroute2"),
-    "local_volumes": ("numpy", "grpc", "cryptography", "google.protobuf", "pyroute2"),
+    "components.kubelet": ("numpy", "lmdb"),
+    "embedded.node": ("numpy", "lmdb"),
+    "components.etcd": ("numpy", "grpc", "aiohttp"),
+    **{f"components.{name}": SMALL for name in ("flannel", "proxy", "local_volumes", "dns")},
 }
 
 
-@pytest.mark.parametrize("component", UNUSED)
-def test_a_program_loads_only_what_it_needs(component: str) -> None:
-    code = f"import sys, k8sfromscratch.components.{component}.app; print(*sys.modules)"
+@pytest.mark.parametrize("package", UNUSED)
+def test_a_program_loads_only_what_it_needs(package: str) -> None:
+    code = f"import sys; from k8sfromscratch.{package} import __main__, app; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert {*UNUSED[component]} & {*loaded} == set()
+    assert {"pydantic", *UNUSED[package]} & {*loaded} == set()

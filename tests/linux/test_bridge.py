@@ -8,13 +8,13 @@ from collections.abc import Callable
 NAMESPACE = f"kfs-test-bridge-{os.getpid()}"
 SCRIPT = """
 import asyncio
-from k8sfromscratch.linux.bridge import read_bridge_addresses, remove_bridge
+from k8sfromscratch.linux.iproute import read_addresses, remove_device
 
 async def main():
-    print(*await read_bridge_addresses("cni0"), await read_bridge_addresses("v0"), await read_bridge_addresses("absent"))
-    await remove_bridge("cni0")
-    await remove_bridge("cni0")
-    print(await read_bridge_addresses("cni0"))
+    print(*await read_addresses("cni0"), await read_addresses("v0"), await read_addresses("absent"))
+    await remove_device("cni0")
+    await remove_device("cni0")
+    print(await read_addresses("cni0"))
 
 asyncio.run(main())
 """

@@ -9,7 +9,9 @@ from collections.abc import Callable
 
 import pytest
 
+from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.linux.host_routes import DeviceError, HostRoutes
+from k8sfromscratch.linux.iproute import run_batch
 
 NAMESPACE = f"kfs-test-vxlan-{os.getpid()}"
 
@@ -22,26 +24,26 @@ from k8sfromscratch.linux.vxlan import VxlanDevice
 version, name, CIDR, subnets, nodes = json.loads(sys.argv[1])
 
 async def main():
-    async with VxlanDevice(name, version) as device, HostRoutes(version) as routes:
-        found = await routes.find_uplink(nodes[0])
-        uplink, mtu = found.index, found.mtu
-        address = subnets[0].partition("/")[0]
-        settings = dict(vni=1, port=8472, local_ip=nodes[0], uplink=uplink, mtu=mtu - 70, address=address)
-        await device.ensure(**settings)
-        first = build_entries([Peer("b", subnets[1], nodes[1], "aa:bb:cc:dd:ee:02"), Peer("c", subnets[2], nodes[2], "aa:bb:cc:dd:ee:03")])
-        await device.apply(compute_changes(await device.present(CIDR), first))
-        assert compute_changes(await device.present(CIDR), first).empty
-        mac = device.mac
-        await device.ensure(**settings)
-        assert device.mac == mac, "a second ensure made the device anew"
-        assert compute_changes(await device.present(CIDR), first).empty
-        second = build_entries([Peer("b", subnets[1], nodes[3], "aa:bb:cc:dd:ee:09")])
-        await device.apply(compute_changes(await device.present(CIDR), second))
-        assert compute_changes(await device.present(CIDR), second).empty
-        await device.ensure(**{**settings, "vni": 1, "port": 4789})
-        assert (await device.present(CIDR)).fdb == {}
-        await device.apply(compute_changes(await device.present(CIDR), second))
-        print(json.dumps({"mtu": mtu}))
+    device, routes = VxlanDevice(name, version), HostRoutes(version)
+    found = await routes.find_uplink(nodes[0])
+    uplink, mtu = found.device, found.mtu
+    address = subnets[0].partition("/")[0]
+    settings = dict(vni=1, port=8472, local_ip=nodes[0], uplink=uplink, mtu=mtu - 70, address=address)
+    await device.ensure(**settings)
+    first = build_entries([Peer("b", subnets[1], nodes[1], "aa:bb:cc:dd:ee:02"), Peer("c", subnets[2], nodes[2], "aa:bb:cc:dd:ee:03")])
+    await device.apply(compute_changes(await device.present(CIDR), first))
+    assert compute_changes(await device.present(CIDR), first).empty
+    mac = device.mac
+    await device.ensure(**settings)
+    assert device.mac == mac, "a second ensure made the device anew"
+    assert compute_changes(await device.present(CIDR), first).empty
+    second = build_entries([Peer("b", subnets[1], nodes[3], "aa:bb:cc:dd:ee:09")])
+    await device.apply(compute_changes(await device.present(CIDR), second))
+    assert compute_changes(await device.present(CIDR), second).empty
+    await device.ensure(**{**settings, "vni": 1, "port": 4789})
+    assert (await device.present(CIDR)).fdb == {}
+    await device.apply(compute_changes(await device.present(CIDR), second))
+    print(json.dumps({"mtu": mtu}))
 
 asyncio.run(main())
 """
@@ -99,9 +101,11 @@ def test_the_kernel_has_the_device_and_its_entries(
 
 
 def test_the_error_contains_an_address_without_an_interface() -> None:
-    async def main() -> None:
-        async with HostRoutes() as routes:
-            await routes.find_uplink("203.0.113.77")
-
     with pytest.raises(DeviceError, match=r"203\.0\.113\.77"):
-        asyncio.run(main())
+        asyncio.run(HostRoutes().find_uplink("203.0.113.77"))
+
+
+@pytest.mark.parametrize("word", ["lo\nlink", "lo up", "#", ""])
+def test_a_word_in_a_batch_remains_one_word(word: str) -> None:
+    with pytest.raises(CommandError, match="cannot read this command"):
+        asyncio.run(run_batch("ip", [["link", "show", word]]))

@@ -72,7 +72,7 @@ def test_the_data_of_the_roles_are_valid_settings_again(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("setting", COMPONENTS)
 def test_reserved_flags_exist(setting: str) -> None:
-    assert COMPONENTS[setting].reserved.keys() <= COMPONENTS[setting].load().model_fields.keys()
+    assert COMPONENTS[setting].reserved.keys() <= COMPONENTS[setting].load().fields.keys()
 
 
 def test_later_flags_replace_earlier_ones_but_no_admission_plugin() -> None:

@@ -5,7 +5,7 @@ import sys
 
 PROGRAM = """
 import importlib, pkgutil, sys
-sys.modules.update(grpc=None, pyroute2=None)
+sys.modules.update(grpc=None)
 for package in ("k8sfromscratch.roles", "k8sfromscratch.provisioning.procedures", "k8sfromscratch.cli.cluster"):
     for found in pkgutil.walk_packages(importlib.import_module(package).__path__, package + "."):
         importlib.import_module(found.name)

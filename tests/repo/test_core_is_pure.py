@@ -15,7 +15,7 @@ PURE = [ROOT / "k8sfromscratch" / "core", ROOT / "k8sfromscratch" / "api"]
 
 FORBIDDEN_MODULES = {
     "aiohttp", "asyncio", "concurrent", "ctypes", "docker", "grpc", "http", "importlib", "io", "lmdb", "logging", "mmap", "multiprocessing", "os", "pathlib",
-    "pyroute2", "random", "sched", "secrets", "selectors", "shutil", "signal", "socket", "sqlite3", "ssl", "subprocess", "sys", "tempfile", "threading", "time",
+    "random", "sched", "secrets", "selectors", "shutil", "signal", "socket", "sqlite3", "ssl", "subprocess", "sys", "tempfile", "threading", "time",
     "urllib.request", "uvloop",
 }  # fmt: skip
 FORBIDDEN_CALLS = {"open", "__import__", "exec", "eval", "input", "print", "breakpoint"}

@@ -7,8 +7,10 @@ from pathlib import Path
 from tests.runners.steps import Step
 
 KILLED = "tests/e2e/lab/test_lab_killed.py"
-SLOW_CLUSTERS = {key: f"tests/e2e/vm/test_vm_{key.replace('-', '_')}.py" for key in ("fresh-host", "arm64", "day-two")}
-"""Each takes almost an hour on emulated machines, which is too long for `make nightly`."""
+SLOW_CLUSTERS = {
+    key: f"tests/e2e/vm/test_vm_{key.replace('-', '_')}.py" for key in ("fresh-host", "arm64", "day-two", "tiny")
+}
+"""Each takes half an hour or more on emulated machines, which is too long for `make nightly`."""
 EMULATED = "machine and not workers"
 """Selects the tests whose result depends on the machine's kernel, disk or network, and that need only one worker. An
 emulated machine would need hours for the others, which have the same result on nspawn machines.

@@ -18,6 +18,7 @@ import socket
 import subprocess
 import sys
 from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
 from pathlib import Path
 
 from k8sfromscratch.component_base import watchdog
@@ -62,7 +63,7 @@ async def _run_first(flags: ApiServerFlags, env: Env, folder: Path) -> None:
 
 async def _start(flags: ApiServerFlags, number: int, folder: Path, descriptor: int) -> asyncio.subprocess.Process:
     # Only the first worker is an endpoint of the Service `kubernetes`, because all have the same address.
-    argv = flags.model_copy(update={"endpoint_reconciler_type": "none"}).argv()
+    argv = replace(flags, endpoint_reconciler_type="none").argv()
     return await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "k8sfromscratch.components.apiserver", *argv),
         stdin=subprocess.PIPE,

@@ -3,10 +3,10 @@
 import logging
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.dns.message import NOERROR, NXDOMAIN, RCODE_NAMES, Answer, Query
 from k8sfromscratch.core.dns.names import find_zone, format_name
@@ -18,7 +18,7 @@ log = logging.getLogger(__name__)
 _PLACEHOLDER = re.compile(r"\{(>?\w+)\}")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class LoggedQuery:
     """One query with its answer, for the log."""
 

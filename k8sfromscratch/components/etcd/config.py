@@ -1,16 +1,23 @@
 """The command line flags of etcd. Flags of upstream that are not supported here are rejected, not ignored."""
 
 import re
-from typing import ClassVar, Literal, Self
+from typing import ClassVar, Literal
 
-from pydantic import Field, field_validator, model_validator
-
-from k8sfromscratch.component_base.flags import Duration, Flags, duration_s
+from k8sfromscratch.component_base.flags import Duration, Flags, duration_s, flag
 from k8sfromscratch.components.etcd.initial import Urls, check_url, parse_initial_cluster
 
 ELECTION_MAX_MS = 50_000
 ELECTION_HEARTBEATS_MIN = 5
 """Upstream's limits. With fewer heartbeats per election timeout, a single late heartbeat could cause an election."""
+
+
+def _check_urls(value: list[str]) -> list[str]:
+    return [check_url(url) for url in value]
+
+
+def _check_tokens(value: str) -> None:
+    if value != "simple":
+        raise ValueError("only simple tokens are supported")
 
 
 class EtcdFlags(Flags):
@@ -21,67 +28,70 @@ class EtcdFlags(Flags):
     accepts_one_dash: ClassVar[bool] = True
 
     # The member
-    name: str = Field("default", description="name of this member")
-    data_dir: str = Field("default.etcd", description="directory of the write-ahead log and the database")
-    wal_dir: str = Field("", description="directory of the write-ahead log, if it is not in --data-dir")
-    listen_peer_urls: list[str] = Field(
-        default_factory=lambda: ["http://localhost:2380"], description="addresses for connections from other members"
+    name: str = flag("default", description="name of this member")
+    data_dir: str = flag("default.etcd", description="directory of the write-ahead log and the database")
+    wal_dir: str = flag("", description="directory of the write-ahead log, if it is not in --data-dir")
+    listen_peer_urls: list[str] = flag(
+        ["http://localhost:2380"], convert=_check_urls, description="addresses for connections from other members"
     )
-    listen_client_urls: list[str] = Field(
-        default_factory=lambda: ["http://localhost:2379"], description="addresses for connections from clients"
+    listen_client_urls: list[str] = flag(
+        ["http://localhost:2379"], convert=_check_urls, description="addresses for connections from clients"
     )
-    listen_metrics_urls: list[str] = Field(
-        default_factory=list, description="additional addresses for /metrics and /health, with HTTP/1 and without TLS"
+    listen_metrics_urls: list[str] = flag(
+        [],
+        convert=_check_urls,
+        description="additional addresses for /metrics and /health, with HTTP/1 and without TLS",
     )
-    heartbeat_interval: int = Field(100, gt=0, description="milliseconds between two heartbeats of a leader")
-    election_timeout: int = Field(
+    heartbeat_interval: int = flag(100, gt=0, description="milliseconds between two heartbeats of a leader")
+    election_timeout: int = flag(
         1000, gt=0, description="milliseconds without a heartbeat after which a member starts an election"
     )
-    snapshot_count: int = Field(
+    snapshot_count: int = flag(
         5000,
         gt=0,
         description="number of log entries that are kept for slow members; slower members receive a snapshot",
     )
-    quota_backend_bytes: int = Field(
+    quota_backend_bytes: int = flag(
         2 * 1024**3, ge=0, description="size of the database from which writes are rejected; 0 means 2 GiB"
     )
-    reserved_disk_bytes: int = Field(
+    reserved_disk_bytes: int = flag(
         0,
         ge=0,
         description="disk space that is allocated in advance, so that writes continue on a full disk; needs Linux",
     )
-    max_txn_ops: int = Field(128, gt=0, description="largest number of operations in a transaction")
-    max_request_bytes: int = Field(1_572_864, gt=0, le=64 * 1024**2, description="largest size of a client's request")
+    max_txn_ops: int = flag(128, gt=0, description="largest number of operations in a transaction")
+    max_request_bytes: int = flag(1_572_864, gt=0, le=64 * 1024**2, description="largest size of a client's request")
     # The cluster
-    initial_advertise_peer_urls: list[str] = Field(
-        default_factory=lambda: ["http://localhost:2380"], description="addresses of this member for other members"
+    initial_advertise_peer_urls: list[str] = flag(
+        ["http://localhost:2380"], convert=_check_urls, description="addresses of this member for other members"
     )
-    advertise_client_urls: list[str] = Field(
-        default_factory=lambda: ["http://localhost:2379"],
+    advertise_client_urls: list[str] = flag(
+        ["http://localhost:2379"],
+        convert=_check_urls,
         description="addresses of this member for clients, which `etcdctl member list` shows",
     )
-    initial_cluster: str = Field(
+    initial_cluster: str = flag(
         "", description="the first members of the cluster, as name=url,…; by default only this one"
     )
-    initial_cluster_state: Literal["new", "existing"] = Field(
+    initial_cluster_state: Literal["new", "existing"] = flag(
         "new", description="new to start a cluster; existing if this member was added to a running one"
     )
-    initial_cluster_token: str = Field(
+    initial_cluster_token: str = flag(
         "etcd-cluster", description="distinguishes clusters that start with the same members"
     )
-    force_new_cluster: bool = Field(
+    force_new_cluster: bool = flag(
         False,
         description="continue as the only member with the committed data, after a permanent loss of the others",
     )
-    strict_reconfig_check: bool = Field(
+    strict_reconfig_check: bool = flag(
         True, description="reject a change of members that would leave the cluster without a quorum"
     )
-    enable_grpc_gateway: bool = Field(True, description="also serve the API as JSON below /v3/, with HTTP/1.1")
-    pre_vote: bool = Field(True, description="before a member starts an election, it checks whether it can win")
-    auto_compaction_mode: Literal["periodic", "revision"] = Field(
+    enable_grpc_gateway: bool = flag(True, description="also serve the API as JSON below /v3/, with HTTP/1.1")
+    pre_vote: bool = flag(True, description="before a member starts an election, it checks whether it can win")
+    auto_compaction_mode: Literal["periodic", "revision"] = flag(
         "periodic", description="unit of --auto-compaction-retention: periodic (time) or revision"
     )
-    auto_compaction_retention: str = Field(
+    auto_compaction_retention: str = flag(
         "0",
         description=(
             "history that is kept: a duration or a number of hours in the mode periodic, a number of revisions in the"
@@ -89,70 +99,53 @@ class EtcdFlags(Flags):
         ),
     )
     # Security
-    cert_file: str = Field("", description="certificate of the client port")
-    key_file: str = Field("", description="key of --cert-file")
-    trusted_ca_file: str = Field("", description="CA of client certificates")
-    client_cert_auth: bool = Field(False, description="reject clients without a certificate of --trusted-ca-file")
-    peer_cert_file: str = Field("", description="certificate of this member for connections with other members")
-    peer_key_file: str = Field("", description="key of --peer-cert-file")
-    peer_trusted_ca_file: str = Field("", description="CA of the other members' certificates")
-    peer_client_cert_auth: bool = Field(
+    cert_file: str = flag("", description="certificate of the client port")
+    key_file: str = flag("", description="key of --cert-file")
+    trusted_ca_file: str = flag("", description="CA of client certificates")
+    client_cert_auth: bool = flag(False, description="reject clients without a certificate of --trusted-ca-file")
+    peer_cert_file: str = flag("", description="certificate of this member for connections with other members")
+    peer_key_file: str = flag("", description="key of --peer-cert-file")
+    peer_trusted_ca_file: str = flag("", description="CA of the other members' certificates")
+    peer_client_cert_auth: bool = flag(
         False, description="reject members without a certificate of --peer-trusted-ca-file"
     )
-    peer_cert_allowed_cn: str = Field("", description="reject members whose certificate has another common name")
-    auth_token: str = Field(
-        "simple", description="type of the tokens that clients receive for their password; only simple is supported"
+    peer_cert_allowed_cn: str = flag("", description="reject members whose certificate has another common name")
+    auth_token: str = flag(
+        "simple",
+        check=_check_tokens,
+        description="type of the tokens that clients receive for their password; only simple is supported",
     )
-    auth_token_ttl: int = Field(300, gt=0, description="seconds after which an unused token becomes invalid")
-    bcrypt_cost: int = Field(10, ge=4, le=31, description="cost of hashing a password; each step doubles it")
+    auth_token_ttl: int = flag(300, gt=0, description="seconds after which an unused token becomes invalid")
+    bcrypt_cost: int = flag(10, ge=4, le=31, description="cost of hashing a password; each step doubles it")
     # Operation
-    log_level: Literal["debug", "info", "warn", "error", "panic", "fatal"] = Field(
+    log_level: Literal["debug", "info", "warn", "error", "panic", "fatal"] = flag(
         "info", description="lowest level of logged messages"
     )
-    config_file: str = Field(
+    config_file: str = flag(
         "", description="YAML file with all flags; other flags and the environment have no effect then"
     )
-    unsafe_no_fsync: bool = Field(
+    unsafe_no_fsync: bool = flag(
         False, description="do not sync writes to the disk: fast, but a power failure can destroy the data"
     )
-    experimental_enable_lease_checkpoint: bool = Field(
+    experimental_enable_lease_checkpoint: bool = flag(
         False, description="store the remaining time of leases, so that a new leader does not restart it"
     )
-    experimental_enable_lease_checkpoint_persist: bool = Field(
+    experimental_enable_lease_checkpoint_persist: bool = flag(
         False,
         description="keep the stored times after a restart; always done with --experimental-enable-lease-checkpoint",
     )
-    experimental_initial_corrupt_check: bool = Field(
+    experimental_initial_corrupt_check: bool = flag(
         False, description="before this member serves clients, compare its data with the other members"
     )
-    experimental_corrupt_check_time: Duration = Field(
+    experimental_corrupt_check_time: Duration = flag(
         0.0, ge=0, description="time between comparisons of the members' data by the leader; 0 turns them off"
     )
-    experimental_watch_progress_notify_interval: Duration = Field(
+    experimental_watch_progress_notify_interval: Duration = flag(
         600.0, gt=0, description="time between progress notifications on watches that request them"
     )
-    experimental_max_learners: int = Field(1, gt=0, description="largest number of learners in the cluster")
+    experimental_max_learners: int = flag(1, gt=0, description="largest number of learners in the cluster")
 
-    @field_validator(
-        "listen_client_urls",
-        "advertise_client_urls",
-        "listen_peer_urls",
-        "initial_advertise_peer_urls",
-        "listen_metrics_urls",
-    )
-    @classmethod
-    def _urls(cls, value: list[str]) -> list[str]:
-        return [check_url(url) for url in value]
-
-    @field_validator("auth_token")
-    @classmethod
-    def _tokens(cls, value: str) -> str:
-        if value != "simple":
-            raise ValueError("only simple tokens are supported")
-        return value
-
-    @model_validator(mode="after")
-    def _fits_together(self) -> Self:
+    def check(self) -> None:
         if self.retention < 0:
             raise ValueError("--auto-compaction-retention must not be negative")
         for prefix, urls in (
@@ -190,7 +183,6 @@ class EtcdFlags(Flags):
                 "--experimental-enable-lease-checkpoint-persist needs --experimental-enable-lease-checkpoint"
             )
         parse_initial_cluster(self.initial_cluster)
-        return self
 
     @property
     def members(self) -> dict[str, Urls]:

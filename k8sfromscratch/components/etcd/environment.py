@@ -24,7 +24,7 @@ SECTIONS = {"client-transport-security": "", "peer-transport-security": "peer-"}
 
 def read_flags(argv: Sequence[str], environ: Mapping[str, str]) -> tuple[EtcdFlags, list[str]]:
     """Returns the flags and warnings to log. Raises FlagError."""
-    known = {PREFIX + field.upper(): field for field in EtcdFlags.model_fields}
+    known = {PREFIX + field.upper(): field for field in EtcdFlags.fields}
     given = EtcdFlags.read(argv)
     warnings = [
         f"unrecognized environment variable {name}={value}"

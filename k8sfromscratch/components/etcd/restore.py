@@ -17,11 +17,8 @@ import tempfile
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Self
 
-from pydantic import Field, model_validator
-
-from k8sfromscratch.component_base.flags import FlagError, Flags
+from k8sfromscratch.component_base.flags import FlagError, Flags, flag
 from k8sfromscratch.components.etcd.initial import Urls, check_own_part, cluster_id, member_id, parse_initial_cluster
 from k8sfromscratch.storage.disk.folders import sync_folders
 from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend
@@ -31,26 +28,24 @@ from k8sfromscratch.storage.engine.snapshot import SnapshotError, read_snapshot
 
 
 class RestoreFlags(Flags):
-    data_dir: str = Field("", description="directory to create; by default NAME.etcd")
-    name: str = Field("default", description="name of the member that uses the directory")
-    initial_cluster: str = Field("", description="members of the new cluster, as name=url,…; by default only this one")
-    initial_advertise_peer_urls: list[str] = Field(
-        default_factory=lambda: ["http://localhost:2380"], description="addresses of this member for other members"
+    data_dir: str = flag("", description="directory to create; by default NAME.etcd")
+    name: str = flag("default", description="name of the member that uses the directory")
+    initial_cluster: str = flag("", description="members of the new cluster, as name=url,…; by default only this one")
+    initial_advertise_peer_urls: list[str] = flag(
+        ["http://localhost:2380"], description="addresses of this member for other members"
     )
-    initial_cluster_token: str = Field(
+    initial_cluster_token: str = flag(
         "etcd-cluster", description="distinguishes clusters that start with the same members"
     )
-    skip_hash_check: bool = Field(False, description="accept a copy of a database without a checksum")
-    bump_revision: int = Field(0, ge=0, description="amount by which the revision is raised; needs --mark-compacted")
-    mark_compacted: bool = Field(False, description="compact up to the raised revision, so that watchers list again")
-    quota_backend_bytes: int = Field(QUOTA_BYTES, gt=0, description="largest size of the database")
+    skip_hash_check: bool = flag(False, description="accept a copy of a database without a checksum")
+    bump_revision: int = flag(0, ge=0, description="amount by which the revision is raised; needs --mark-compacted")
+    mark_compacted: bool = flag(False, description="compact up to the raised revision, so that watchers list again")
+    quota_backend_bytes: int = flag(QUOTA_BYTES, gt=0, description="largest size of the database")
 
-    @model_validator(mode="after")
-    def _member_of_it(self) -> Self:
+    def check(self) -> None:
         check_own_part(self.name, self.initial_advertise_peer_urls, self.members)
         if bool(self.bump_revision) != self.mark_compacted:
             raise ValueError("--mark-compacted required if --bump-revision > 0, and the reverse")
-        return self
 
     @property
     def members(self) -> dict[str, Urls]:

@@ -6,12 +6,11 @@
 Each pass computes the required entries from all nodes and compares them with those in the kernel. It does not depend on
 the event that triggered it. Each IP family of the cluster has its own device.
 
-A pass starts seven programs. So the regular check runs one only if the kernel or a file has changed.
+A pass starts about 15 programs. So the regular check runs one only if the kernel or a file has changed.
 """
 
 import asyncio
 import contextlib
-import json
 import logging
 import os
 from collections.abc import Mapping
@@ -19,7 +18,6 @@ from pathlib import Path
 from typing import Any
 
 from prometheus_client import CollectorRegistry
-from pyroute2.netlink.exceptions import NetlinkError
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.nodes import node_addresses, pod_cidrs
@@ -40,6 +38,7 @@ from k8sfromscratch.components.flannel.policies import RESULTS, PolicyEnforcer, 
 from k8sfromscratch.components.flannel.subnet_change import finish_change
 from k8sfromscratch.core.network.families import select_family
 from k8sfromscratch.core.network.overlay import entries as overlay
+from k8sfromscratch.core.network.overlay.chained_plugins import merge_plugins
 from k8sfromscratch.core.network.overlay.subnet import build_subnet_file
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.host_routes import HostRoutes
@@ -62,7 +61,7 @@ class Flannel:
         """The cluster's range of each family."""
         self._backends: dict[overlay.Family, Backend] = {}
         self._routes: dict[overlay.Family, HostRoutes] = {}
-        self._devices: list[VxlanDevice] = []
+        self._devices: dict[overlay.Family, VxlanDevice] = {}
         self._files: dict[Path, str] = {}
         self._host_ports = HostPorts(RESULTS, Path(flags.cni_bin_dir))
         self._nodes = informers.get(NODES)
@@ -80,20 +79,16 @@ class Flannel:
         The device and its entries stay, so that a restart interrupts no connections.
         """
         await self._nodes.wait_synced()
-        async with contextlib.AsyncExitStack() as stack:
-            for family in self._ranges:
-                name = f"{family.device}.{self._flags.vni}"
-                device = await stack.enter_async_context(VxlanDevice(name, family.version))
-                routes = await stack.enter_async_context(HostRoutes(family.version))
-                self._routes[family] = routes
-                self._devices.append(device)
-                self._backends[family] = build_backend(family, device, routes, self._flags)
-            changes = stack.enter_context(contextlib.closing(NetworkChanges()))
+        for family in self._ranges:
+            self._devices[family] = device = VxlanDevice(f"{family.device}.{self._flags.vni}", family.version)
+            self._routes[family] = routes = HostRoutes(family.version)
+            self._backends[family] = build_backend(family, device, routes, self._flags)
+        with contextlib.closing(NetworkChanges()) as changes:
             while True:
                 self._wake.clear()
                 try:
                     self.is_joined = await self._update()
-                except (ApiError, TransportError, CommandError, RuntimeFailure, NetlinkError, OSError) as error:
+                except (ApiError, TransportError, CommandError, RuntimeFailure, OSError) as error:
                     log.warning("cannot join the overlay: %s; retrying", error)
                     self.is_joined = False
                     await self._wait_for_nodes(RETRY_S)
@@ -110,8 +105,8 @@ class Flannel:
     async def _wait_for_change(self, changes: NetworkChanges) -> None:
         """Returns when another pass may have work. The kernel reports no changes of WireGuard's peers."""
         while not await self._wait_for_nodes(self._flags.iptables_resync):
-            has_changed = changes.take([device.index for device in self._devices])
-            has_changed |= not all(_has_text(path, text) for path, text in self._files.items())
+            has_changed = changes.take([device.index for device in self._devices.values()])
+            has_changed |= any(_read_text(path) != text for path, text in self._files.items())
             if has_changed or not self.is_joined or self._flags.backend == overlay.WIREGUARD or has_legacy_filter():
                 return
 
@@ -155,8 +150,8 @@ class Flannel:
             await self._update_firewall(family, place.cluster_cidr)
         await self._host_ports.restore()
         mtu = min(mtus)
-        conflist = json.dumps(overlay.build_cni_config(subnets, mtu), indent=2) + "\n"
-        self._write(Path(self._flags.cni_conf_file), conflist)
+        conflist = Path(self._flags.cni_conf_file)
+        self._write(conflist, merge_plugins(overlay.build_cni_config(subnets, mtu), _read_text(conflist)))
         is_finished = await self._finish_subnet_change(subnets, mtu)
         if unreachable is not None:
             raise unreachable
@@ -223,7 +218,7 @@ class Flannel:
     def _write(self, path: Path, text: str) -> None:
         """Replaces the file atomically if it differs, so that readers never see an incomplete one."""
         self._files[path] = text
-        if not _has_text(path, text):
+        if _read_text(path) != text:
             path.parent.mkdir(parents=True, exist_ok=True)
             draft = path.with_name(f".{path.name}.new")
             draft.write_text(text)
@@ -237,10 +232,10 @@ class Flannel:
             log.warning("%s", text)
 
 
-def _has_text(path: Path, text: str) -> bool:
-    with contextlib.suppress(OSError):
-        return path.read_bytes() == text.encode()
-    return False
+def _read_text(path: Path) -> str:
+    with contextlib.suppress(OSError, UnicodeDecodeError):
+        return path.read_text()
+    return ""
 
 
 async def run(flags: FlannelFlags, env: Env) -> None:

@@ -10,17 +10,16 @@ Each IP family has its own backend object.
 import logging
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
-from pyroute2.netlink.exceptions import NetlinkError
-
+from k8sfromscratch.api.records import record
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.core.network.overlay import entries as overlay
 from k8sfromscratch.core.network.overlay.wireguard import build_commands, build_tunnels, parse_dump
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.host_routes import DeviceError, HostRoutes, Uplink
+from k8sfromscratch.linux.iproute import find_device
 from k8sfromscratch.linux.vxlan import VxlanDevice
 
 log = logging.getLogger(__name__)
@@ -33,7 +32,7 @@ class UnreachablePeers(DeviceError):
     """Some nodes cannot be reached. The entries for all others are complete."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Place:
     """This node in the overlay of one IP family."""
 
@@ -72,7 +71,7 @@ class VxlanBackend:
             vni=self._flags.vni,
             port=self._flags.vxlan_port,
             local_ip=place.public_ip,
-            uplink=place.uplink.index,
+            uplink=place.uplink.device,
             mtu=mtu,
             address=place.first_address,
         )
@@ -93,7 +92,7 @@ class VxlanBackend:
                 list(changes.put.routes),
                 list(changes.remove.routes),
             )
-        await self._routes.remove(place.uplink.index, stale)
+        await self._routes.remove(place.uplink.device, stale)
 
 
 class HostGatewayBackend:
@@ -107,7 +106,7 @@ class HostGatewayBackend:
     async def connect(self, place: Place, peers: Sequence[overlay.Peer]) -> None:
         direct, others = overlay.split_peers(peers, place.uplink.networks)
         stale = await _put_direct_routes(self._routes, place, direct)
-        await self._routes.remove(place.uplink.index, stale)
+        await self._routes.remove(place.uplink.device, stale)
         if others:
             names = ", ".join(f"{peer.node} ({peer.public_ip})" for peer in others)
             raise UnreachablePeers(
@@ -124,18 +123,13 @@ class WireguardBackend:
         self._port = flags.wireguard_port + (family is overlay.IPV6)
         self._routes = routes
         self._key_file = Path(flags.subnet_file).with_name("wgkey")
-        self._index = 0
 
     async def prepare(self, place: Place, mtu: int) -> Mapping[str, Any]:
-        index = await self._routes.find_device(self._device)
-        if index is None:
+        if not find_device(self._device):
             try:
                 await run_command("ip", "link", "add", self._device, "type", "wireguard")
             except CommandError as error:
                 raise DeviceError(f"the kernel does not support the backend wireguard: {error}") from error
-            index = await self._routes.find_device(self._device)
-        assert index is not None
-        self._index = index
         if not self._key_file.exists():
             key = (await run_command("wg", "genkey")).stdout
             self._key_file.parent.mkdir(parents=True, exist_ok=True)
@@ -152,9 +146,9 @@ class WireguardBackend:
         present = parse_dump((await run_command("wg", "show", self._device, "dump")).stdout.decode())
         for words in build_commands(self._device, present, build_tunnels(peers, self._port)):
             await run_command("wg", *words)
-        there, wanted = await self._routes.read(self._index, place.cluster_cidr), {peer.subnet for peer in peers}
-        await self._routes.put(self._index, {subnet: "" for subnet in wanted if subnet not in there})
-        await self._routes.remove(self._index, {subnet: "" for subnet in there if subnet not in wanted})
+        there, wanted = await self._routes.read(self._device, place.cluster_cidr), {peer.subnet for peer in peers}
+        await self._routes.put(self._device, {subnet: "" for subnet in wanted if subnet not in there})
+        await self._routes.remove(self._device, {subnet: "" for subnet in there if subnet not in wanted})
 
 
 def build_backend(
@@ -170,12 +164,12 @@ def build_backend(
 
 async def _put_direct_routes(routes: HostRoutes, place: Place, peers: Sequence[overlay.Peer]) -> dict[str, str]:
     """Adds routes to these peers. Returns the routes that are no longer needed."""
-    present, wanted = await routes.read(place.uplink.index, place.cluster_cidr), {p.subnet: p.public_ip for p in peers}
+    present, wanted = await routes.read(place.uplink.device, place.cluster_cidr), {p.subnet: p.public_ip for p in peers}
     changed = {subnet: gateway for subnet, gateway in wanted.items() if present.get(subnet) != gateway}
     for subnet, gateway in changed.items():
         try:
-            await routes.put(place.uplink.index, {subnet: gateway})
+            await routes.put(place.uplink.device, {subnet: gateway})
             log.info("added a direct route to %s through %s", subnet, gateway)
-        except NetlinkError as error:  # each node chooses its own address, so this must not affect other routes
+        except CommandError as error:  # each node chooses its own address, so this must not affect other routes
             log.error("cannot add a direct route to %s through %s: %s", subnet, gateway, error)
     return {subnet: gateway for subnet, gateway in present.items() if subnet not in wanted}

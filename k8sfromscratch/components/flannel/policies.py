@@ -13,6 +13,8 @@ import asyncio
 import contextlib
 import json
 import logging
+from collections.abc import Mapping
+from functools import lru_cache
 from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
@@ -215,8 +217,15 @@ def _read_results(directory: Path) -> dict[str, str]:
     for path in sorted(directory.iterdir(), key=_modified_at_s):
         # A file can be incomplete or deleted. In both cases, the directory changes again.
         with contextlib.suppress(FileNotFoundError, ValueError):
-            found |= read_result(path.read_bytes())
+            status = path.stat()
+            found |= _read_result_file(path, status.st_mtime_ns, status.st_size)
     return found
+
+
+@lru_cache(1024)
+def _read_result_file(path: Path, modified_at_ns: int, size_bytes: int) -> Mapping[str, str]:
+    """Without the cache, the start of each pod would decode the files of all others."""
+    return read_result(path.read_bytes())
 
 
 def _modified_at_s(path: Path) -> float:

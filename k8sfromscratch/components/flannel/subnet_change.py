@@ -18,7 +18,7 @@ from pathlib import Path
 
 from k8sfromscratch.core.network.overlay.entries import BRIDGE
 from k8sfromscratch.core.network.overlay.subnet import has_changed, is_outside, read_subnet_file
-from k8sfromscratch.linux.bridge import read_bridge_addresses, remove_bridge
+from k8sfromscratch.linux.iproute import read_addresses, remove_device
 from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime
 
 log = logging.getLogger(__name__)
@@ -35,7 +35,7 @@ async def finish_change(subnets: Mapping[str, str], subnet_file: Path, runtime_e
     `subnets` maps the cluster's range of each family to the node's. Returns True if there was nothing to do. After
     False, the caller must call it again. Raises RuntimeFailure if the container runtime does not respond.
     """
-    bridge = await read_bridge_addresses(BRIDGE)
+    bridge = await read_addresses(BRIDGE)
     settled = read_subnet_file(subnet_file.read_text()) if subnet_file.exists() else []
     if not has_changed(subnets.values(), [*bridge, *settled]):
         return True
@@ -47,7 +47,7 @@ async def finish_change(subnets: Mapping[str, str], subnet_file: Path, runtime_e
             BRIDGE,
             ", ".join(bridge),
         )
-        await remove_bridge(BRIDGE)
+        await remove_device(BRIDGE)
     stopped = await _stop_sandboxes(subnets, runtime_endpoint)
     return not is_old_bridge and stopped == 0
 

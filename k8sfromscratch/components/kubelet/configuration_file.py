@@ -18,7 +18,6 @@ from k8sfromscratch.component_base.configuration_file import decode_yaml, read_c
 from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.kubelet.kubelet_configuration import KubeletConfiguration
 
 API_VERSION, KIND = "kubelet.config.k8s.io/v1beta1", "KubeletConfiguration"
 
@@ -118,6 +117,8 @@ class KubeletCommandLine(KubeletFlags):
 
 def read_configuration(document: object, file: Path) -> dict[str, list[str]]:
     """Converts a KubeletConfiguration to the texts of flags. `file` is its path. Raises FlagError."""
+    from k8sfromscratch.core.kubelet.kubelet_configuration import KubeletConfiguration  # loads pydantic
+
     if not isinstance(document, dict) or (document.get("apiVersion"), document.get("kind")) != (API_VERSION, KIND):
         raise FlagError(f"--config={file} contains no {KIND} of {API_VERSION}")
     try:

@@ -2,12 +2,13 @@
 
 import socket
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import datetime
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.api.quantity import parse_bytes
+from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.kubelet.config import KubeletFlags, parse_taint
@@ -33,12 +34,14 @@ from k8sfromscratch.core.kubelet.node_resources.memory_policy import parse_reser
 from k8sfromscratch.core.kubelet.node_resources.topology_options import parse_topology_options
 from k8sfromscratch.core.kubelet.pressure.shutdown import ShutdownPeriods
 from k8sfromscratch.core.kubelet.pressure.thresholds import parse_minimums
-from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
+
+if TYPE_CHECKING:
+    from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
 
 TRACING_TYPE = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "TracingConfiguration"}
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class KubeletOptions:
     """Options for `run_kubelet`. If `tls` is None, there is no HTTPS server."""
 
@@ -73,7 +76,7 @@ class KubeletOptions:
     """The response of /configz."""
     node_logs: NodeLogs = field(default_factory=NodeLogs)
     managers: ManagerSettings = field(default_factory=ManagerSettings)
-    tracing: TracingConfiguration | None = None
+    tracing: "TracingConfiguration | None" = None
     log_links: Path | None = None
     """The directory of the links to the logs of containers, or None for no links."""
 
@@ -85,8 +88,10 @@ def _find_node_ips(flags: KubeletFlags) -> tuple[str, ...]:
     return tuple(flags.node_ip)
 
 
-def _read_tracing(file: Path) -> TracingConfiguration:
+def _read_tracing(file: Path) -> "TracingConfiguration":
     """Reads a TracingConfiguration, or the field `tracing` of a KubeletConfiguration. Raises ConfigurationError."""
+    from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration  # loads pydantic
+
     try:
         document = decode_yaml(read_content(file))
         if isinstance(document, dict) and document.get("kind") == KIND:

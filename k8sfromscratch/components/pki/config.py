@@ -18,7 +18,7 @@ from typing import Annotated, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints, field_validator, model_validator
 
-from k8sfromscratch.component_base.flags import Duration, Flags
+from k8sfromscratch.component_base.flags import Duration, Flags, flag
 from k8sfromscratch.core.lifecycle.rotation import Condition
 
 AUTHORITY_DAYS = 3650
@@ -33,18 +33,18 @@ class PkiFlags(Flags):
     Valid ones do not change. Prints the changes as JSON.
     """
 
-    dir: str = Field(description="directory of the certificates and keys; created if it does not exist")
-    spec: str = Field(description="JSON file with the specification")
-    dry_run: bool = Field(False, description="only print what would change")
+    dir: str = flag(description="directory of the certificates and keys; created if it does not exist")
+    spec: str = flag(description="JSON file with the specification")
+    dry_run: bool = flag(False, description="only print what would change")
 
 
 class RenewFlags(Flags):
     """Renews the certificates of this machine that have less than a third of their lifetime left."""
 
-    node_name: str = Field(description="name of this machine's Node")
-    dir: str = Field("/etc/kubernetes", description="directory of the kubeconfigs, with the certificates in pki/")
-    lifetime: Duration = Field(365 * 24 * 3600.0, gt=0, description="time for which a renewed certificate is valid")
-    interval: Duration = Field(3600.0, gt=0, description="time between two runs on the masters")
+    node_name: str = flag(description="name of this machine's Node")
+    dir: str = flag("/etc/kubernetes", description="directory of the kubeconfigs, with the certificates in pki/")
+    lifetime: Duration = flag(365 * 24 * 3600.0, gt=0, description="time for which a renewed certificate is valid")
+    interval: Duration = flag(3600.0, gt=0, description="time between two runs on the masters")
 
 
 class _Model(BaseModel):

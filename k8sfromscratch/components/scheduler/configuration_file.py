@@ -1,5 +1,6 @@
 """Reads a KubeSchedulerConfiguration file, and combines it with the flags of the command line."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +30,7 @@ def apply_file(flags: SchedulerFlags) -> tuple[SchedulerFlags, SchedulerOptions]
 
     Raises StartError.
     """
-    if "scheduler_name" in flags.model_fields_set:
+    if "scheduler_name" in flags.given:
         raise StartError("--scheduler-name and --config exclude each other: the file's profiles have names")
     found = read_file(Path(flags.config))
     election = found.leader_election
@@ -43,7 +44,5 @@ def apply_file(flags: SchedulerFlags) -> tuple[SchedulerFlags, SchedulerOptions]
         "leader_elect_resource_name": election.resource_name,
         "leader_elect_resource_namespace": election.resource_namespace,
     }
-    update = {
-        name: value for name, value in of_file.items() if value is not None and name not in flags.model_fields_set
-    }
-    return flags.model_copy(update=update), build_options(found)
+    update = {name: value for name, value in of_file.items() if value is not None and name not in flags.given}
+    return replace(flags, **update), build_options(found)

@@ -15,17 +15,17 @@ the write in the cache.
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 
 CREATED_NAME = "{name}"
 ERROR_TEXT = "{error}"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Emit:
     """Emits an event for the object `about`.
 
@@ -44,7 +44,7 @@ class Emit:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Create:
     resource: Resource
     source: Object | Callable[[], Object]
@@ -64,7 +64,7 @@ class Create:
         return self.source() if callable(self.source) else self.source
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Update:
     """Replaces the object. If it has a resourceVersion, the update fails if the object has changed since then."""
 
@@ -80,7 +80,7 @@ class Update:
     """
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Patch:
     """Patches the object.
 
@@ -98,7 +98,7 @@ class Patch:
     ignore: frozenset[str] = frozenset()
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Delete:
     """Deletes the object if its uid and resource version match. A missing object counts as success."""
 
@@ -114,7 +114,7 @@ class Delete:
     ignore: frozenset[str] = frozenset({"NotFound"})
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class DeleteCollection:
     resource: Resource
     namespace: str
@@ -123,7 +123,7 @@ class DeleteCollection:
     ignore: frozenset[str] = frozenset({"NotFound"})
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Confirm:
     """Ends the plan unless a live read finds the object with this uid, not being deleted.
 
@@ -136,7 +136,7 @@ class Confirm:
     uid: str
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Together:
     """Executes independent steps in parallel. A failure does not stop the others.
 
@@ -152,7 +152,7 @@ Write: TypeAlias = Create | Update | Patch | Delete | DeleteCollection
 Step: TypeAlias = Write | Confirm | Emit | Together
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Plan:
     steps: tuple[Step, ...] = ()
     conclude: Callable[[tuple[str, ...]], tuple[Step, ...]] | None = None

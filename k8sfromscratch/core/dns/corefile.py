@@ -18,13 +18,15 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from k8sfromscratch.api.records import record
+
 IMPORTS_MAX = 1_000
 """Limits files and snippets that import each other."""
 
 _ENVIRONMENT = re.compile(r"\{\$([^{}$]+)\}|\{%([^{}%]+)%\}")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Position:
     file: str
     line: int
@@ -37,7 +39,7 @@ class CorefileError(ValueError):
         super().__init__(f"{position.file}:{position.line} - Error during parsing: {message}")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Line:
     """The words of one line. A quoted word can contain line breaks."""
 
@@ -56,7 +58,7 @@ class Line:
         return CorefileError(self.position, message)
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Directive:
     """One directive with the options in its braces."""
 
@@ -64,7 +66,7 @@ class Directive:
     options: tuple[Line, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ServerBlock:
     keys: tuple[str, ...]
     position: Position

@@ -8,9 +8,10 @@ forward . tls://9.9.9.9 192.0.2.1:5353 /etc/resolv.conf {
 
 import ipaddress
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TypeVar
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.dns.corefile import Directive, Line
 from k8sfromscratch.core.dns.message import NOERROR, RCODES
 from k8sfromscratch.core.dns.names import Name, find_zone, is_below, parse_name
@@ -27,7 +28,7 @@ POLICIES = ("random", "round_robin", "sequential")
 T = TypeVar("T")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Upstream:
     """Another name server."""
 
@@ -43,7 +44,7 @@ class Upstream:
         return f"{'tls://' if self.is_tls else ''}{address}:{self.port}"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ForwardSettings:
     zone: Name
     upstreams: tuple[Upstream, ...]

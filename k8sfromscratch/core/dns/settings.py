@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from k8sfromscratch.api.errors import BadRequest
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.selectors.labels import parse as parse_selector
 from k8sfromscratch.core.dns.cache import CacheSettings, parse_cache
 from k8sfromscratch.core.dns.corefile import (
@@ -54,7 +55,7 @@ UNSUPPORTED = frozenset(
 """Plugins that CoreDNS has and this server does not."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class LogRule:
     """Queries for these zones with an answer of these classes are logged."""
 
@@ -63,7 +64,7 @@ class LogRule:
     classes: frozenset[str] = frozenset(("all",))
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Consolidation:
     """Errors whose text matches are counted for some time, and then logged in one line."""
 
@@ -72,7 +73,7 @@ class Consolidation:
     level: str = "error"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Address:
     """Address of an HTTP endpoint. An empty host means all addresses."""
 
@@ -80,7 +81,7 @@ class Address:
     port: int
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Server:
     """One server block: zones, and what answers their queries. The fields have the order in which queries pass them."""
 
@@ -108,7 +109,7 @@ class Server:
         return tuple(dict.fromkeys(zone for zone, _ in self.listeners))
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Configuration:
     """All servers of a Corefile, and the settings of the process."""
 

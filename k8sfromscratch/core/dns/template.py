@@ -12,9 +12,10 @@ Records are Go templates. These actions are supported: the fields Name, Zone, Cl
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.dns.corefile import Directive, Line
 from k8sfromscratch.core.dns.message import NOERROR, RCODES, SERVFAIL, Answer, Query
 from k8sfromscratch.core.dns.names import Name, find_zone, format_name, is_below
@@ -31,7 +32,7 @@ _ACTION = re.compile(r"(\s*\{\{-\s|\{\{)(.*?)(\s-\}\}\s*|\}\})", re.DOTALL)
 _FIELDS = ("Name", "Zone", "Class", "Type", "Remote")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class MatchedQuery:
     """The data of a template."""
 
@@ -43,7 +44,7 @@ class MatchedQuery:
 Part = str | Callable[[MatchedQuery], str]
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class TemplateSettings:
     klass: int
     type: int

@@ -11,13 +11,13 @@ containers that start after it, and requests only what these lack.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, annotations_of, controller_uid_of, status_of
 from k8sfromscratch.api.pods.resources import amounts_of, is_extended
 from k8sfromscratch.api.pods.spec import is_sidecar
 from k8sfromscratch.api.quantity import parse_quantity
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
 
 CLASS_PREFIX = "deviceclass.resource.kubernetes.io/"
@@ -27,7 +27,7 @@ TEMPORARY_NAME = "<extended-resources>"
 """The name of a claim that is not created yet, for messages."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ResourceUse:
     """An extended resource that a container requests."""
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.dra.claims import find_claim_names
 from k8sfromscratch.core.dra.extended import find_extended_claim
 
@@ -23,7 +24,7 @@ class InvalidCheckpoint(ValueError):
     """The file is damaged or has another format."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PreparedDevice:
     """A device as its driver reports it.
 

@@ -9,10 +9,11 @@ taints, only NoExecute matters: NoSchedule applies to the scheduler, not to pods
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods.spec import has_strict_groups
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.dra.extended import is_device_resource
 from k8sfromscratch.core.kubelet.containers.app_armor import requires_app_armor
 from k8sfromscratch.core.kubelet.containers.sysctls import forbidden_sysctl
@@ -27,7 +28,7 @@ from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
 OS_LABEL = "kubernetes.io/os"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class NodePolicy:
     """What the node allows and can enforce.
 

@@ -9,12 +9,12 @@ Parameters and messages are upstream's.
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime
 
 import orjson
 
 from k8sfromscratch.api.errors import BadRequest, NotAcceptable
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.regexes import BadPattern, compile_pattern
 from k8sfromscratch.api.times import parse_time
 
@@ -26,7 +26,7 @@ _RFC_3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)
 _INTEGER = re.compile(r"[+-]?[0-9]+")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class LogQuery:
     """A valid query: either services, or the path of one file below /var/log."""
 

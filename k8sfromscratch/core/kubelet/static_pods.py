@@ -17,7 +17,6 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.static_pods import HASH_ANNOTATION, MIRROR_ANNOTATION, SOURCE_ANNOTATION
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.schema.decode import check
-from k8sfromscratch.api.validation import validate_create
 from k8sfromscratch.core.pods.references import list_pod_references
 
 CRITICAL_CLASSES = {"system-node-critical": 2_000_001_000, "system-cluster-critical": 2_000_000_000}
@@ -59,6 +58,8 @@ def _hash(manifest: Object, path: str, node: str) -> str:
 
 
 def _check(pod: Object) -> None:
+    from k8sfromscratch.api.validation import validate_create  # 26 modules, and few nodes have static pods
+
     problems = [f"{cause.field}: {cause.message}" for cause in validate_create(PODS, pod)]
     problems += [f"static pods may not reference {plural}" for plural, _, _ in list_pod_references(pod)]
     if problems:

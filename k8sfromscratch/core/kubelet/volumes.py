@@ -10,11 +10,12 @@ import math
 import re
 from base64 import b64decode
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from textwrap import wrap
 
 from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.pods.spec import find_container, init_containers, regular_containers
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.containers.environment import (
     ConfigError,
     Reference,
@@ -33,7 +34,7 @@ TOKEN_EXPIRATION_S = 3600
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----(.*?)-----END CERTIFICATE-----", re.DOTALL)
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class File:
     content: bytes
     mode: int
@@ -41,7 +42,7 @@ class File:
     """The owner, or None for root."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class TokenRequest:
     """A request for a service account token. If `audience` is empty, the token is for the apiserver."""
 
@@ -49,7 +50,7 @@ class TokenRequest:
     expiration_s: int
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class TrustReference:
     """The ClusterTrustBundle with this name, or all of a signer that the label selector (as JSON) selects."""
 
@@ -58,7 +59,7 @@ class TrustReference:
     selector: str = "null"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Credentials:
     """A private key and its certificate chain, both in PEM format."""
 
@@ -66,7 +67,7 @@ class Credentials:
     certificates: bytes
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class VolumeSources:
     """The objects, tokens and certificates from which the files are built.
 

@@ -14,6 +14,10 @@ STEP_MIB = 256
 """The kernel reports a little less than the machine has, and not the same after each update."""
 PODS_MIN_MIB = 448
 """For the add-ons, a small application, and the threshold of evictions. A small machine thus reserves too little."""
+MASTER_MIN_MIB = 900
+"""A smaller master must be compact."""
+TINY_THRESHOLD_MIB = 20
+"""Such a master evicts pods below this. The files of running programs count as used, so it never has the usual 100 MiB."""
 
 
 def select_memory_reserve_mib(memory_mib: int, layout: str, *, is_master: bool) -> int:

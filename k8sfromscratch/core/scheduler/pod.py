@@ -6,7 +6,6 @@ its overhead.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 import orjson
@@ -16,6 +15,7 @@ from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.pods.label_keys import read_selector
 from k8sfromscratch.api.pods.resources import build_reserved_spec
 from k8sfromscratch.api.pods.spec import long_running_containers
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.volume_fields import claim_names
 from k8sfromscratch.core.dra.claims import find_claim_names, is_template_used
 from k8sfromscratch.core.dra.extended import ResourceUse, read_uses
@@ -39,7 +39,7 @@ class ManyLabels(tuple[tuple[str, str], ...]):
         return self._hash
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class AffinityTerm:
     """One pod affinity or anti-affinity term. If `selector` is None, the term matches no pod."""
 
@@ -52,7 +52,7 @@ class AffinityTerm:
     """Equal for terms that select the same pods and have the same topology key."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class SpreadConstraint:
     """One topology spread constraint."""
 
@@ -68,7 +68,7 @@ class SpreadConstraint:
     """Equal for constraints that select the same pods of a namespace and have the same topology key."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ClaimReference:
     """A ResourceClaim of a pod."""
 
@@ -77,7 +77,7 @@ class ClaimReference:
     """True if it was created for this pod from a template."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PodInfo:
     """The fields of a pod that the scheduler needs.
 

@@ -9,10 +9,11 @@ Schedulers, provisioners and attachers read these objects. The kubelet writes th
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, annotations_of, labels_of, spec_of
+from k8sfromscratch.api.records import record
 
 NODE_IDS = "csi.volume.kubernetes.io/nodeid"
 COUNT_MAX = 2**31 - 1
@@ -22,7 +23,7 @@ class TopologyCollision(ValueError):
     """A driver reports another value for a label that the node has."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class DriverOnNode:
     """What a driver reports about its node. `volumes_max` is 0 if the driver has no limit."""
 

@@ -11,6 +11,7 @@ certificates of this CA and of --client-ca-file.
 """
 
 import asyncio
+from dataclasses import replace
 from pathlib import Path
 
 from k8sfromscratch.component_base.clock import Env
@@ -36,7 +37,7 @@ async def run(flags: ApiServerFlags, env: Env) -> None:
     with temporary_folder() as folder:
         keys = Keys.ensure(folder, LOCALHOST)
         own_ca = keys.ca_files.cert_file
-        flags = flags.model_copy(update={"client_ca_file": _join_files(folder, flags.client_ca_file, own_ca)})
+        flags = replace(flags, client_ca_file=_join_files(folder, flags.client_ca_file, own_ca))
         kubelet_port = KubeletPort(env, keys.kubelet_client_der)
         listener = await serve(kubelet_port.handle, host=LOCALHOST, port=0, tls=keys.server, client_ca_file=own_ca)
         kubelets = Kubelets(

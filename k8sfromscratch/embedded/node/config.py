@@ -1,9 +1,9 @@
 """The command line of a node in one process: the name of each part, followed by its flags."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Self
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.kubelet.configuration_file import KubeletCommandLine
@@ -19,7 +19,7 @@ Usage: node kubelet FLAGS kube-proxy FLAGS [flanneld FLAGS]
 `node kubelet --help` lists the flags of the kubelet."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class NodeFlags:
     """The flags of all parts. `flannel` is None if the user installs a network plugin."""
 

@@ -11,10 +11,11 @@ interface for containerd and all other CRI runtimes. `core.kubelet.containers.ru
 """
 
 from collections.abc import AsyncIterator, Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import datetime
 from typing import Protocol
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerConfig, Resources, SandboxConfig
 from k8sfromscratch.core.kubelet.containers.runtime_features import RuntimeFeatures
 from k8sfromscratch.core.kubelet.images.registry_credentials import RegistryCredentials
@@ -37,7 +38,7 @@ class NotInRuntime(RuntimeFailure):
     pass
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class RuntimeVersion:
     name: str
     version: str
@@ -46,7 +47,7 @@ class RuntimeVersion:
         return f"{self.name}://{self.version}"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class RuntimeReadiness:
     """Whether the runtime and its network are ready. `problems` contains the reasons if they are not."""
 
@@ -56,7 +57,7 @@ class RuntimeReadiness:
     features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PodIdentity:
     """The pod to which a sandbox or container belongs."""
 
@@ -65,7 +66,7 @@ class PodIdentity:
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Image:
     """An image on the node. `uid` or `username` is the user that it specifies. At most one of them is set."""
 
@@ -77,14 +78,14 @@ class Image:
     username: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ExecResult:
     stdout: bytes
     stderr: bytes
     exit_code: int
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ContainerUsage:
     """Resource usage of a container. `cpu_total_ns` is the cpu time since its start."""
 

@@ -11,13 +11,14 @@ import asyncio
 import base64
 import json
 import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from ipaddress import ip_interface
 from pathlib import Path
 from typing import Any
 
 from grpc import StatusCode
 
+from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.linux.network_namespaces import entered
 from k8sfromscratch.node_interfaces.cni_plugin import Fields, PluginFailed, read_network, run_plugin
@@ -60,11 +61,9 @@ class PodNetwork:
             for port in config.port_mappings
             if port.host_port
         ]
-        await self.add(sandbox_id, namespace, arguments, ports)
+        await self.add(sandbox_id, namespace, arguments, {"portMappings": ports, **read_bandwidth(config.annotations)})
 
-    async def add(
-        self, sandbox_id: str, namespace: str, arguments: Mapping[str, str], ports: Sequence[Mapping[str, Any]]
-    ) -> None:
+    async def add(self, sandbox_id: str, namespace: str, arguments: Mapping[str, str], capabilities: Fields) -> None:
         """Connects the network namespace (`/proc/PID/ns/net`). Raises Rejected."""
         config = self.find_config()
         if config is None:
@@ -76,7 +75,7 @@ class PodNetwork:
             "ifName": INTERFACE,
             "networkName": config["name"],
             "cniArgs": [list(pair) for pair in arguments.items()],
-            "capabilityArgs": {"portMappings": list(ports)},
+            "capabilityArgs": capabilities,
         }
         path = self._results / f"{config['name']}-{sandbox_id}-{INTERFACE}"
         # Written before the first plugin runs, so that an interrupted change is removed.
@@ -111,6 +110,20 @@ class PodNetwork:
             return await run_plugin(self._bin_dir, command, plugin, cached, namespace, previous)
         except PluginFailed as error:
             raise Rejected(StatusCode.UNKNOWN, str(error)) from error
+
+
+def read_bandwidth(annotations: Mapping[str, str]) -> Fields:
+    """Returns the argument of the plugin `bandwidth` as containerd builds it, if the pod has a limit. Raises Rejected."""
+    limits = {}
+    for direction in ("ingress", "egress"):
+        if (key := f"kubernetes.io/{direction}-bandwidth") in annotations:
+            try:
+                if not 10**3 <= (rate := parse_quantity(annotations[key])) <= 10**15:
+                    raise ValueError("must be between 1k and 1P bits per second")
+            except ValueError as error:
+                raise Rejected(StatusCode.INVALID_ARGUMENT, f"annotation {key}: {error}") from error
+            limits |= {f"{direction}Rate": int(rate), f"{direction}Burst": 2**32 - 1}
+    return {"bandwidth": limits} if limits else {}
 
 
 def _write(path: Path, content: Fields) -> None:

@@ -25,7 +25,7 @@ from pathlib import Path
 from k8sfromscratch import __version__
 from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, PROGRAM_NAMES, VENV
 from k8sfromscratch.provisioning.artifacts import elf, layers
-from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
+from k8sfromscratch.provisioning.artifacts.bytecode import OPTIONS, Compiler, compile_files, find_compiler
 from k8sfromscratch.provisioning.artifacts.cache_lock import UNFINISHED, new_directory, new_file
 from k8sfromscratch.provisioning.artifacts.project import Project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
@@ -105,7 +105,7 @@ def ensure(wheels: Wheelhouse, code: Project) -> Environment:
     # The name states whether a part has bytecode, because the user can install the machines' Python later.
     label = wheels.python if compiler else f"source-{wheels.python}"
     architecture = "" if wheels.architecture == "amd64" else f"{wheels.architecture}-"
-    digest = hashlib.sha256(repr((wheels.hash, FOR_MASTERS, UNUSED, PROGRAM_NAMES)).encode()).hexdigest()[:16]
+    digest = hashlib.sha256(repr((wheels.hash, FOR_MASTERS, UNUSED, PROGRAM_NAMES, OPTIONS)).encode()).hexdigest()[:16]
     dependencies = directory / f"dependencies-{architecture}{label}-{digest}"
     for_masters = directory / f"masters-{architecture}{label}-{digest}"
     project = directory / f"project-{label}-{code.hash}"

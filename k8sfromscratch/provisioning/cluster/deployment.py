@@ -17,6 +17,7 @@ from gevent.lock import Semaphore
 
 from k8sfromscratch import DATA_FORMAT
 from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.core.lifecycle.reserves import MASTER_MIN_MIB
 from k8sfromscratch.core.lifecycle.rollout import ETCD, KUBELET, Release
 from k8sfromscratch.core.lifecycle.topology import QUOTA_BYTES
 from k8sfromscratch.machine_tool import layout
@@ -208,6 +209,10 @@ class Machine(Node):
     def taints(self) -> list[dict[str, str]]:
         role = [f"{MASTER_ROLE}:NoSchedule"] if self.is_master else []
         return parse_taints([*role, *self.settings.node_taints, *self._own_settings.taints])
+
+    @property
+    def is_tiny_master(self) -> bool:
+        return self.is_master and 0 < self.facts.memory_mb < MASTER_MIN_MIB
 
     @property
     def containerd_configs(self) -> list[str]:

@@ -25,18 +25,18 @@ flags = FlannelFlags(kubeconfig_file="x", node_name="x", subnet_file=given["file
 family = family_of(given["cidr"])
 
 async def main():
-    async with VxlanDevice("flannel.1", family.version) as device, HostRoutes(family.version) as routes:
-        backend = build_backend(family, device, routes, flags)
-        for line in sys.stdin:  # the node's address, and then the data of the other node
-            public_ip = json.loads(line)
-            uplink = await routes.find_uplink(public_ip)
-            place = Place(given["cidr"], given["subnet"], public_ip, uplink)
-            data = await backend.prepare(place, uplink.mtu - backend.overhead_bytes)
-            print(json.dumps(data), flush=True)
-            # The kernel rejects the broadcast address as a gateway.
-            odd = [Peer("odd", "10.244.7.0/24", "192.0.2.255", "aa:00:00:00:00:07", "B" * 42 + "A=")] * (family.version == 4)
-            await backend.connect(place, [*odd, Peer("other", *json.loads(sys.stdin.readline()))])
-            print("connected", flush=True)
+    device, routes = VxlanDevice("flannel.1", family.version), HostRoutes(family.version)
+    backend = build_backend(family, device, routes, flags)
+    for line in sys.stdin:  # the node's address, and then the data of the other node
+        public_ip = json.loads(line)
+        uplink = await routes.find_uplink(public_ip)
+        place = Place(given["cidr"], given["subnet"], public_ip, uplink)
+        data = await backend.prepare(place, uplink.mtu - backend.overhead_bytes)
+        print(json.dumps(data), flush=True)
+        # The kernel rejects the broadcast address as a gateway.
+        odd = [Peer("odd", "10.244.7.0/24", "192.0.2.255", "aa:00:00:00:00:07", "B" * 42 + "A=")] * (family.version == 4)
+        await backend.connect(place, [*odd, Peer("other", *json.loads(sys.stdin.readline()))])
+        print("connected", flush=True)
 
 is_wireguard = flags.backend == "wireguard"
 if is_wireguard:  # This kernel may not have it. The program continues in the background until its device is deleted.

@@ -1,3 +1,5 @@
+from dataclasses import asdict
+
 import pytest
 import yaml
 
@@ -132,7 +134,7 @@ def test_the_configuration_of_kubeadm_is_accepted(tmp_path):
             f"--pod-manifest-path={tmp_path / 'manifests'}",
         ]
     )
-    assert flags.model_dump() == expected.model_dump()
+    assert asdict(flags) == asdict(expected)
 
 
 def test_configz_and_the_configuration_file_are_inverse(tmp_path):
@@ -153,7 +155,7 @@ def test_configz_and_the_configuration_file_are_inverse(tmp_path):
     found = KubeletCommandLine.parse(["--kubeconfig=k", f"--config={file}"])
     paths = {name: str(tmp_path / getattr(flags, name)) for name in ("client_ca_file", "tls_cert_file")}
     changed = {**paths, "tls_private_key_file": str(tmp_path / "p"), "config": str(file)}
-    assert found.model_dump() == flags.model_dump() | changed
+    assert asdict(found) == asdict(flags) | changed
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,6 @@
 """Scheduled backups go to a real server for S3, expire there, and come back. It needs no machine."""
 
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -22,7 +23,7 @@ def test_backups_in_a_bucket(source: Source, tmp_path: Path) -> None:
     with serve_bucket("127.0.0.1", tmp_path / "minio") as endpoint:
         s3 = {"endpoint": endpoint, "credentials_file": str(credentials)}
         place = {"destination": "s3://backups/a/shop", "keep": 2}
-        flags = source.flags.model_copy(update=place | {f"s3_{name}": value for name, value in s3.items()})
+        flags = replace(source.flags, **place | {f"s3_{name}": value for name, value in s3.items()})
         names = [back_up(flags, datetime(2027, 1, day, tzinfo=UTC)) for day in (1, 2, 3)]
         found = list_bucket(Backups.model_validate(place | {"recipients": flags.recipients, "s3": s3}).model_dump())
         assert sorted(found) == names[1:]
@@ -31,7 +32,7 @@ def test_backups_in_a_bucket(source: Source, tmp_path: Path) -> None:
             assert backup.manifest.created.day == 3
 
         with pytest.raises(BackupError, match="NoSuchBucket"):
-            back_up(flags.model_copy(update={"destination": "s3://missing"}), datetime.now(UTC))
+            back_up(replace(flags, destination="s3://missing"), datetime.now(UTC))
         credentials.write_text("AWS_ACCESS_KEY_ID=cluster\nAWS_SECRET_ACCESS_KEY=a-wrong-secret\n")
         with pytest.raises(BackupError, match="SignatureDoesNotMatch") as refusal:
             back_up(flags, datetime.now(UTC))

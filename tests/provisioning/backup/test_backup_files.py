@@ -7,6 +7,7 @@ import json
 import shutil
 import subprocess
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -129,11 +130,11 @@ def test_the_programs_age_and_tar_open_a_backup(source: Source, needs: Callable[
 
 
 def test_old_backups_expire_only_after_a_new_one_is_stored(source: Source, tmp_path: Path) -> None:
-    flags = source.flags.model_copy(update={"destination": str(tmp_path), "keep": 2})
+    flags = replace(source.flags, destination=str(tmp_path), keep=2)
     names = [back_up(flags, datetime(2027, 1, day, tzinfo=UTC)) for day in (1, 2, 3)]
     assert sorted(path.name for path in tmp_path.iterdir()) == names[1:]
-    assert back_up_now(flags.model_copy(update={"keep": 1, "keys_file": "/missing"}).argv()) == 1
-    assert back_up_now(flags.model_copy(update={"keep": 1, "keys_file": "/dev/null"}).argv()) == 1
+    assert back_up_now(replace(flags, keep=1, keys_file="/missing").argv()) == 1
+    assert back_up_now(replace(flags, keep=1, keys_file="/dev/null").argv()) == 1
     assert sorted(path.name for path in tmp_path.iterdir()) == names[1:]
 
 

@@ -71,7 +71,7 @@ def test_allowed_swap_and_a_sysctl_with_the_required_value_are_no_problem() -> N
             {"release": "ubuntu 22.04", "missing_packages": ("python3.11",)},
             "python3.11 are neither installed nor in apt's lists: enable the component universe",
         ),
-        ({"memory_mb": 800}, "memory is 800 MB: at least 900 MB are needed"),
+        ({"memory_mb": 800}, "memory is 800 MB: at least 900 MB are needed, or `control_plane: compact`"),
         (
             {"disk_mb": {"/opt": 100, "/var/lib": 9000}, "deployed": False},
             "/opt has 100 MB free: at least 1500 MB are needed",

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from ipaddress import ip_network
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
 import pytest
 from prometheus_client import CollectorRegistry
@@ -80,19 +80,13 @@ class _Device:
     def __init__(self, *arguments: object) -> None:
         pass
 
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *error: object) -> None:
-        pass
-
     async def find_uplink(self, address: str) -> Uplink:
-        return Uplink(1, 1500, ("192.0.2.0/24",))
+        return Uplink("eth0", 1500, ("192.0.2.0/24",))
 
     async def read(self, *arguments: object) -> dict[str, str]:
         return {}
 
-    put = remove = find_device = read
+    put = remove = read
 
 
 class _Changes:

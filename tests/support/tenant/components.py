@@ -11,7 +11,7 @@ import os
 import socket
 import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
 from unittest.mock import patch
@@ -119,7 +119,7 @@ class Process:
     def relax(self, flags: F, *more: str) -> F:
         """Returns the flags with `patience` times the duration of the lease, and of the flags in `more`."""
         names = ("leader_elect_lease_duration", "leader_elect_renew_deadline", "leader_elect_retry_period", *more)
-        return flags.model_copy(update={name: getattr(flags, name) * self.patience for name in names})
+        return replace(flags, **{name: getattr(flags, name) * self.patience for name in names})
 
     def find_certificate(self, name: str) -> TlsFiles:
         """Returns files that `embedded.keys.Keys` has created."""
@@ -131,7 +131,7 @@ class _LimitedStorage(LocalStorage):
 
     async def txn(self, compare: Sequence[Compare], success: Sequence[Op], failure: Sequence[Op] = ()) -> TxnResult:
         size_bytes = sum(len(op.value) for op in success if isinstance(op, PutOp))
-        if size_bytes > EtcdFlags.model_fields["max_request_bytes"].default:
+        if size_bytes > EtcdFlags.max_request_bytes:
             raise TooLarge("etcdserver: request is too large")
         return await super().txn(compare, success, failure)
 

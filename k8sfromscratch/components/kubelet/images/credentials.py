@@ -6,11 +6,11 @@ credential providers           programs, for all pods of the node
 """
 
 import logging
-from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.images.credential_plugins import CredentialPlugins
@@ -26,7 +26,7 @@ from k8sfromscratch.core.kubelet.images.registry_credentials import (
 log = logging.getLogger(__name__)
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class FoundCredentials:
     """Credentials of the pod and of the node for one image. `problems` are the errors of credential providers."""
 

@@ -4,13 +4,13 @@ Its server can differ from the container runtime (`--image-service-endpoint`).
 """
 
 import json
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import grpc
 import grpc.aio
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
@@ -22,7 +22,7 @@ _messages = load_proto("cri_images")
 _containerd = load_proto("containerd_images")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ImageDisk:
     """A directory on the file system of the images, and what they use."""
 

@@ -9,12 +9,13 @@ needs no pull must be allowed to use the image (`core.kubelet.images.access`). E
 """
 
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Literal, NoReturn
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_duration
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.component_base.clock import Env
@@ -41,7 +42,7 @@ class ImageProblem(Exception):
         self.retry_at = retry_at
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class FoundImage:
     """An image on the node, and the user that it specifies."""
 
@@ -49,7 +50,7 @@ class FoundImage:
     user: ImageUser
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class _Backoff:
     delay_s: float
     until: datetime
@@ -57,7 +58,7 @@ class _Backoff:
     """The error of the last attempt."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class _Request:
     """An image that a container runs or mounts. `text` is the name in the pod, `name` the normalized one."""
 

@@ -12,13 +12,14 @@ serving certificates need the approval of an administrator, as in upstream's clu
 
 import asyncio
 import logging
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
 
 from cryptography import x509
 
 from k8sfromscratch.api.errors import ApiError, NotFound
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import Access
@@ -50,7 +51,7 @@ UNSIGNED = timedelta(minutes=15)
 """A request that is not signed after this time counts as a failed renewal."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class RotatedCertificate:
     """A certificate to renew.
 

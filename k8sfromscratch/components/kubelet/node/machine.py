@@ -7,10 +7,11 @@ import os
 import platform
 import socket
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import UTC, datetime
 from pathlib import Path
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.containers.names import parse_resolv_conf
 from k8sfromscratch.core.kubelet.containers.runtime_config import Dns
 from k8sfromscratch.linux.cgroup_usage import GroupReader, GroupUsage
@@ -32,7 +33,7 @@ RESOLVED_STUBS = frozenset({"127.0.0.53", "127.0.0.54"})
 RESOLVED_FILE = Path("/run/systemd/resolve/resolv.conf")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Identity:
     """Properties that do not change while the machine runs."""
 
@@ -44,7 +45,7 @@ class Identity:
     architecture: str
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Capacity:
     """Size and usage of the machine's resources."""
 

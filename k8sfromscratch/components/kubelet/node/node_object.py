@@ -1,7 +1,7 @@
 """Builds the Node object of this kubelet and its status from the properties of the machine."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import datetime
 
 from k8sfromscratch import KUBERNETES_VERSION
@@ -9,6 +9,7 @@ from k8sfromscratch.api.conditions import conditions_by_type
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.resources import is_extended
 from k8sfromscratch.api.quantity import format_milli, format_quantity
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.components.kubelet.node.machine import Capacity, Identity
 from k8sfromscratch.core.kubelet.containers.huge_pages import name_resource
@@ -48,7 +49,7 @@ _PRESSURE_TEXTS = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class NodeSettings:
     """Settings from the flags. `taints` and `labels` apply only when the node is registered.
 
@@ -71,7 +72,7 @@ class NodeSettings:
         return self.reserved.get("memory", 0) + self.minimums.get("memory.available", Amount()).of(capacity_bytes)
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class NodeFindings:
     """The observed state of the machine and the runtime. `runtime_error` is set if the runtime does not respond.
 

@@ -11,10 +11,10 @@ import asyncio
 import logging
 from collections.abc import Collection, Sequence, Set
 from contextlib import nullcontext
-from dataclasses import dataclass
 
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.records import record
 from k8sfromscratch.components.kubelet.devices.manager import DeviceManager
 from k8sfromscratch.components.kubelet.devices.plugin_client import PluginFailed
 from k8sfromscratch.components.kubelet.measurements import Measurements
@@ -33,7 +33,7 @@ NUMA = "numa_node"
 """The boundary in the metrics for resources of a single NUMA node."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Alignment:
     """The policy that selects common NUMA nodes for all resources, or `none`.
 

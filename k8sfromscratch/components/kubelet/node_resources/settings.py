@@ -2,9 +2,10 @@
 
 import logging
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node_resources.cpu_manager import CPU_STATE, CpuManager
@@ -24,7 +25,7 @@ from k8sfromscratch.linux.numa_memory import read_numa_distances, read_numa_memo
 log = logging.getLogger(__name__)
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ManagerSettings:
     """Policies of the resource managers.
 

@@ -1,8 +1,8 @@
 """Objects that the workers of all pods share: the clients, the node's properties, volumes, images and probes."""
 
-from dataclasses import dataclass
 from pathlib import Path
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.client import Client, EventRecorder, Informer
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.telemetry.tracing import Tracer
@@ -21,7 +21,7 @@ from k8sfromscratch.core.kubelet.containers.container_config import NodeFacts
 from k8sfromscratch.node_interfaces.cri.interface import Runtime
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Context:
     """Dependencies of the pod workers."""
 

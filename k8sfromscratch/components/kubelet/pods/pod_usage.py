@@ -8,11 +8,11 @@ Reading these files costs about a tenth of the same request to the runtime, whic
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.kubelet.node.pod_groups import locate_container_group, locate_pod_group
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, PodRuntime
@@ -20,7 +20,7 @@ from k8sfromscratch.linux.cgroup_usage import GroupReader, GroupUsage
 from k8sfromscratch.linux.interface_usage import Interface, read_interfaces
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class MeasuredContainer:
     """`group` is the path of its cgroup."""
 
@@ -29,7 +29,7 @@ class MeasuredContainer:
     group: str
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class MeasuredPod:
     """`interfaces` is empty for pods on the host's network, which have none of their own."""
 

@@ -12,13 +12,13 @@ by a new worker.
 import asyncio
 import logging
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import is_static_pod
+from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.long_work import measure_json, run_sized, set_owner
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed
 from k8sfromscratch.components.kubelet.log_links import LogLinks
@@ -69,7 +69,7 @@ name.
 """
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class _Failure:
     until: datetime
     delay_s: float

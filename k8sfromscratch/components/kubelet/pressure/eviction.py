@@ -13,10 +13,10 @@ import asyncio
 import logging
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.api.objects import Object, key_of
+from k8sfromscratch.api.records import record
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.node import machine
@@ -47,7 +47,7 @@ END_TIMEOUT_S = 30.0
 END_CHECK_S = 0.5
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class EvictionSettings:
     """`soft_grace_s` limits the grace period of pods after a soft threshold was met; 0 for no limit."""
 

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any
 
 import aiohttp
@@ -10,6 +9,7 @@ import aiohttp
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import port_number
+from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.http.sockets import create_tenant_socket
 from k8sfromscratch.components.kubelet.probes.grpc_health import check_health
 from k8sfromscratch.components.kubelet.probes.http_get import NoResponse, describe_dial_error, fetch
@@ -28,7 +28,7 @@ USER_AGENT = f"kube-probe/{KUBERNETES_VERSION.removeprefix('v').rpartition('.')[
 HOOK_USER_AGENT = USER_AGENT.replace("kube-probe", "kube-lifecycle")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class HandlerResult:
     """The result of a handler. `message` contains the reason for a failure, and `warning` a doubt about a success.
 
@@ -41,7 +41,7 @@ class HandlerResult:
     is_error: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Target:
     """A running container, and the address of its pod."""
 

@@ -6,10 +6,10 @@ machine. The labels `container`, `image` and `name` are empty for all but contai
 
 import os
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.components.kubelet.node.machine import Capacity, Identity, read_machine_usage
 from k8sfromscratch.components.kubelet.pods.pod_usage import MeasuredPod
 from k8sfromscratch.core.kubelet.containers.cgroup_tree import BEST_EFFORT, BURSTABLE, ROOT, locate_slice
@@ -23,7 +23,7 @@ PARENTS = ("/", *(place(group) for place in (str, locate_slice) for group in (RO
 _NAMES = ("container", "id", "image", "name", "namespace", "pod")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Row:
     """A cgroup with the labels of its series. `started_at` is None for groups that are no containers."""
 

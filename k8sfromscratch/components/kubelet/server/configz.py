@@ -1,12 +1,17 @@
 """Converts the flags to upstream's KubeletConfiguration (kubelet.config.k8s.io/v1beta1), for `/configz`."""
 
+from dataclasses import asdict
+from typing import TYPE_CHECKING
+
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import format_quantity
 from k8sfromscratch.api.times import format_duration
 from k8sfromscratch.components.kubelet.config import KubeletFlags, parse_taint
 from k8sfromscratch.components.kubelet.configuration_file import API_VERSION, FIELDS, KIND
 from k8sfromscratch.core.kubelet.node_resources.memory_policy import parse_reserved_memory
-from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
+
+if TYPE_CHECKING:
+    from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
 
 _DURATIONS = (
     "cpu_manager_reconcile_period",
@@ -17,9 +22,9 @@ _DURATIONS = (
 )
 
 
-def kubelet_configuration(flags: KubeletFlags, tracing: TracingConfiguration | None = None) -> Object:
+def kubelet_configuration(flags: KubeletFlags, tracing: "TracingConfiguration | None" = None) -> Object:
     values = {
-        **flags.model_dump(),
+        **asdict(flags),
         **{flag: format_duration(getattr(flags, flag)) for flag in _DURATIONS},
         "eviction_hard": _split_thresholds(flags.eviction_hard),
         "eviction_soft": _split_thresholds(flags.eviction_soft),

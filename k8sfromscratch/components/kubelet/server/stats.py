@@ -8,10 +8,10 @@ pods takes long, so the result is used for a minute. `summary` builds the object
 import asyncio
 import logging
 from collections.abc import Mapping
-from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.images.image_service import ImageService
@@ -34,7 +34,7 @@ STORAGE_AGE_S = 60.0
 """Upstream measures the directories of pods in the same interval."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class _Storage:
     """What each pod has on the disk, by its UID."""
 

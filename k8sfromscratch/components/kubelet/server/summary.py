@@ -1,10 +1,11 @@
 """Builds the parts of /stats/summary: objects with the names of upstream's Summary API."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.components.kubelet.node.machine import (
     Capacity,
@@ -97,7 +98,7 @@ def build_network(interfaces: Mapping[str, Interface], moment: str) -> Object:
     return {"time": moment, **(listed[0] if listed else {}), "interfaces": listed}
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Measurement:
     """The processor time of a group at one time."""
 

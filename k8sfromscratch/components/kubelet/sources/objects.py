@@ -9,13 +9,13 @@ import asyncio
 import json
 from collections.abc import Iterable
 from contextlib import nullcontext
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 from weakref import WeakValueDictionary
 
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object, metadata_of, spec_of
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CLUSTER_TRUST_BUNDLES, CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.api.times import parse_optional_time
@@ -39,13 +39,13 @@ KEY_BYTES = 128
 TOKEN_LIFE_USED = 0.8
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class _CachedObject:
     moment: datetime
     object: Object | None
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Token:
     value: str
     expiration: str

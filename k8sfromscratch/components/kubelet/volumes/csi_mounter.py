@@ -13,11 +13,12 @@ with the pod.
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from typing import Any
 from weakref import WeakValueDictionary
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.components.kubelet.volumes.csi_drivers import CsiDrivers
 from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiLayout, CsiVolume
 from k8sfromscratch.components.kubelet.volumes.group_ownership import set_group
@@ -32,7 +33,7 @@ RELEASE_CHECK_S = 30.0
 """Interval in which volumes without pods are unstaged. It is also the pause after a failure."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class MountRequest:
     """A volume for one pod, with the fields of the driver's requests."""
 

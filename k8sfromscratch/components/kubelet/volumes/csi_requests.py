@@ -2,10 +2,10 @@
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.objects import Object, spec_of
+from k8sfromscratch.api.records import record
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes.csi_drivers import CsiDrivers
@@ -20,7 +20,7 @@ from k8sfromscratch.node_interfaces.csi.messages import messages
 _RPC = messages.NodeServiceCapability.RPC
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class VolumeUse:
     """A CSI volume in a pod. `source` is its `csi` field, in the persistent volume or in the pod's spec."""
 

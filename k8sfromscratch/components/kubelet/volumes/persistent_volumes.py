@@ -9,12 +9,12 @@ defined in the pod's spec. After a volume is set up, a pod keeps it even if its 
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, is_deleting
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
@@ -37,7 +37,7 @@ Plugin = Callable[[Object, Object], Awaitable[Path]]
 DRIVER = "csi"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ReadyVolume:
     path: Path
     is_block_device: bool

@@ -15,13 +15,13 @@ import os
 import re
 import stat
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
 import grpc.aio
 
 from k8sfromscratch.api.errors import ApiError
+from k8sfromscratch.api.records import record
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.core.backoff import backoff_s
@@ -43,7 +43,7 @@ class RegistrationFailed(Exception):
     """The node cannot use the plugin. The plugin receives the message."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PluginInfo:
     """What a plugin reports about itself. `endpoint` is the path of the socket with its own service."""
 

@@ -13,8 +13,8 @@ A subPath may contain links within the volume. For example, each key of a Config
 import errno
 import os
 import stat
-from dataclasses import dataclass
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
@@ -26,7 +26,7 @@ _PROBLEMS = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class SubPath:
     """The subPath of one volume mount. `position` is its index in the container's list."""
 

@@ -9,13 +9,13 @@ import logging
 import os
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from datetime import datetime
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from k8sfromscratch.api.objects import Object, spec_of
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import Usage
@@ -32,7 +32,7 @@ THREADS = 4
 LABELS = ("namespace", "persistentvolumeclaim")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Space:
     """Bytes or inodes of a volume. A block device has only a total."""
 
@@ -41,7 +41,7 @@ class Space:
     used: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class VolumeUsage:
     uid: str
     name: str

@@ -6,10 +6,11 @@ the functions raise ConfigError, so that the runtime never receives it.
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.containers.app_armor import profile_of
 from k8sfromscratch.core.kubelet.containers.cgroup_tree import pod_group
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand_words
@@ -42,7 +43,7 @@ HOSTNAME_LENGTH_MAX = 64
 """The kernel's limit, which also limits setHostnameAsFQDN."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class NodeFacts:
     """Properties of the node that all of its pods share.
 
@@ -61,7 +62,7 @@ class NodeFacts:
     """In bytes. Empty if the node has reserved none."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ImageUser:
     """The user that the image specifies: a number, or a name that was not resolved."""
 

@@ -8,12 +8,13 @@ value may refer to all earlier ones.
 import re
 from base64 import b64decode
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from decimal import ROUND_CEILING, Decimal
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.quantity import parse_quantity
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.containers.env_file import find_variable
 
 EXPANDED_MAX = 128 * 1024
@@ -29,7 +30,7 @@ class ConfigError(Exception):
     """The container cannot be created as specified (CreateContainerConfigError). The messages are upstream's."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Reference:
     """A ConfigMap or Secret (`kind`) in the pod's namespace."""
 
@@ -38,7 +39,7 @@ class Reference:
     optional: bool
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Sources:
     """The objects and addresses from which variables get their values. Objects that do not exist are absent.
 

@@ -1,10 +1,11 @@
 """Host name, /etc/hosts and resolv.conf of a pod."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.containers.runtime_config import Dns
 
 HOSTNAME_LENGTH_MAX = 63
@@ -14,7 +15,7 @@ SEARCHES_MAX, SEARCH_CHARACTERS_MAX, SERVERS_MAX = 32, 2048, 3
 DEFAULT_OPTIONS = ("ndots:5",)
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ClusterDns:
     """DNS settings of the node.
 

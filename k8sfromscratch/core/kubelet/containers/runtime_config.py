@@ -4,10 +4,12 @@ The types follow CRI v1, but contain only what the kubelet uses on Linux. `runti
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
+
+from k8sfromscratch.api.records import record
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class SeccompProfile:
     """A seccomp profile.
 
@@ -18,7 +20,7 @@ class SeccompProfile:
     path: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class AppArmorProfile:
     """An AppArmor profile.
 
@@ -29,7 +31,7 @@ class AppArmorProfile:
     name: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Namespaces:
     """Which of the host's namespaces the pod uses.
 
@@ -44,7 +46,7 @@ class Namespaces:
     root_id: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Security:
     """Security settings of one container. If a value is None, the image or the runtime decides.
 
@@ -66,7 +68,7 @@ class Security:
     run_as_username: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Resources:
     """Limits and priorities for CPU and memory.
 
@@ -85,7 +87,7 @@ class Resources:
     """The processors and NUMA nodes that the container can use, such as `0-3,8`. If empty, they are not limited."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Dns:
     """The content of resolv.conf."""
 
@@ -94,7 +96,7 @@ class Dns:
     options: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PortMapping:
     container_port: int
     host_port: int
@@ -102,7 +104,7 @@ class PortMapping:
     host_ip: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class SandboxConfig:
     """Configuration of a pod's sandbox.
 
@@ -127,7 +129,7 @@ class SandboxConfig:
     runtime_handler: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Mount:
     """A mount in a container. `propagation` is None, HostToContainer or Bidirectional, like in a volume mount.
 
@@ -141,7 +143,7 @@ class Mount:
     is_recursive: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Device:
     """A device of the node in a container.
 
@@ -153,7 +155,7 @@ class Device:
     permissions: str = "mrw"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Placement:
     """The processors and NUMA nodes that the node has assigned to a container, such as `0-3,8`, or empty for all.
 
@@ -165,7 +167,7 @@ class Placement:
     has_exclusive_cpus: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ContainerDevices:
     """What a container needs for the devices of device plugins.
 
@@ -182,7 +184,7 @@ class ContainerDevices:
     """Groups that the container's user needs for the devices."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ContainerConfig:
     """Configuration of one container.
 

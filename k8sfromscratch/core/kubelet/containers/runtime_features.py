@@ -10,14 +10,15 @@ Older runtimes ignore the fields of CRI that they do not know, so the kubelet mu
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.containers.environment import ConfigError
 from k8sfromscratch.core.kubelet.containers.runtime_config import Mount
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class HandlerFeatures:
     """Features of one configuration of the runtime, which a RuntimeClass selects."""
 
@@ -25,7 +26,7 @@ class HandlerFeatures:
     has_user_namespaces: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class RuntimeFeatures:
     """`handlers` contains the configurations by name. The name of the default one is empty."""
 

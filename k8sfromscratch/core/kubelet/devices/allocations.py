@@ -7,19 +7,19 @@ start the container again without the plugin.
 """
 
 from collections.abc import Collection, Mapping, Set
-from dataclasses import dataclass
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import parse_bytes
+from k8sfromscratch.api.records import record
 
 
 class DevicesUnavailable(Exception):
     """The node cannot allocate the devices. The text is that of upstream's kubelet."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Device:
     """`numa_nodes` are the numbers of the memory nodes that are close to the device."""
 
@@ -28,7 +28,7 @@ class Device:
     numa_nodes: tuple[int, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class DeviceCount:
     """The number of devices in the node's capacity, and of the healthy ones in its allocatable resources."""
 
@@ -36,7 +36,7 @@ class DeviceCount:
     allocatable: int
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Owner:
     """A container and one of its resources."""
 
@@ -45,7 +45,7 @@ class Owner:
     resource: str
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Allocation:
     """The devices of an owner with their NUMA nodes, and the plugin's encoded answer (ContainerAllocateResponse)."""
 
@@ -53,7 +53,7 @@ class Allocation:
     answer: bytes
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Choice:
     """The devices from which `size` must be selected.
 

@@ -18,7 +18,7 @@ from its output.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
 import orjson
@@ -26,6 +26,7 @@ import orjson
 from k8sfromscratch.api.encoding import yaml_body
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import parse_duration_s
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.core.kubelet.images.registry_credentials import Entry, parse_location
@@ -39,7 +40,7 @@ class InvalidProviderConfig(ValueError):
     """The configuration of the credential providers is not valid."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Provider:
     """One program. `cache_s` is how long its answers are valid if they do not define it."""
 
@@ -51,7 +52,7 @@ class Provider:
     environment: Mapping[str, str] = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ProviderAnswer:
     """Credentials by location. They are valid for `cache_s` seconds, for all images with the same `cache_key`."""
 

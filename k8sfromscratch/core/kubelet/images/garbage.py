@@ -6,13 +6,15 @@ them.
 """
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime, timedelta
+
+from k8sfromscratch.api.records import record
 
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class GarbageLimits:
     """If `high_percent` of the disk are used, images are deleted until only `low_percent` are. 100 disables this."""
 
@@ -21,7 +23,7 @@ class GarbageLimits:
     age_min_s: float = 120.0
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class UnusedImage:
     id: str
     size_bytes: int

@@ -4,7 +4,8 @@ Source: the grammar and defaults of distribution's reference package.
 """
 
 import re
-from dataclasses import dataclass
+
+from k8sfromscratch.api.records import record
 
 _HOST = re.compile(
     r"(?:[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?(?:\.[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)*|\[[0-9a-fA-F:]+\])(?::[0-9]+)?"
@@ -18,7 +19,7 @@ DEFAULT_TAG = "latest"
 PATH_CHARACTERS_MAX = 255
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ImageName:
     """A normalized image name. `tag` is empty only if there is a digest."""
 

@@ -16,12 +16,13 @@ image's:
 import binascii
 from base64 import b64decode
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from fnmatch import fnmatchcase
 
 import orjson
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.images.names import DEFAULT_HOST, ImageName, parse_image_name
 
 _KEYS = {"kubernetes.io/dockerconfigjson": ".dockerconfigjson", "kubernetes.io/dockercfg": ".dockercfg"}
@@ -32,7 +33,7 @@ class InvalidPullSecret(Exception):
     """The secret is not valid. The message contains its name, but none of its contents."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class RegistryCredentials:
     """User name and password for a registry."""
 

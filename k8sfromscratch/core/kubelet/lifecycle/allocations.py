@@ -5,10 +5,10 @@ simulated nodes use it.
 """
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 from typing import Literal
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.lifecycle.resize import (
     PendingResize,
     PodResources,
@@ -21,7 +21,7 @@ from k8sfromscratch.core.kubelet.lifecycle.resize import (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ResizeEvent:
     """An event for a pod whose resize was allocated, or is pending for a new reason."""
 

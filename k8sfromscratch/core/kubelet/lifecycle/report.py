@@ -1,14 +1,15 @@
 """The observed state of a pod, from which the kubelet builds its status."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.lifecycle.resize import PendingResize, PodResources
 from k8sfromscratch.core.kubelet.runtime_state import Ending, Health, PodRuntime, Waiting
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Report:
     """The observed state of a pod, from which its status is built.
 

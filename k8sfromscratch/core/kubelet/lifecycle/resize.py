@@ -16,7 +16,6 @@ that a restarted kubelet continues with them.
 
 import json
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any, Literal, TypeAlias
 
@@ -25,6 +24,7 @@ from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.quantity import parse_quantity
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.kubelet.runtime_state import ContainerState, PodRuntime
 from k8sfromscratch.core.pods.requests import amount_of, pod_requests
@@ -42,7 +42,7 @@ PodResources: TypeAlias = Mapping[str, Object]
 Amounts: TypeAlias = dict[tuple[str, str], Decimal]
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PendingResize:
     """Why the node has not allocated the desired resources. `reason` is Deferred or Infeasible."""
 

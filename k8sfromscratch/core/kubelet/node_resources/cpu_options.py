@@ -1,8 +1,8 @@
 """Options of the kubelet's static CPU policy (`--cpu-manager-policy-options`), and the processors of the system."""
 
 from collections.abc import Mapping, Set
-from dataclasses import dataclass
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.node_resources.cpu_distribution import distribute_cpus
 from k8sfromscratch.core.kubelet.node_resources.cpu_lists import CpuSet, format_cpu_list, parse_cpu_list
 from k8sfromscratch.core.kubelet.node_resources.cpu_selection import select_cpus
@@ -17,7 +17,7 @@ _BOOLEANS = dict.fromkeys(("1", "t", "T", "TRUE", "true", "True"), True) | dict.
 )
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class CpuOptions:
     """With `full_cores_only`, containers get complete cores. With `has_strict_reservation`, pods never run on the
     processors of the system.

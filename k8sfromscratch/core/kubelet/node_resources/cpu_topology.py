@@ -5,12 +5,12 @@ and hyper-threading has the processors 0 and 2 in one core, and 1 and 3 in the o
 """
 
 from collections.abc import Collection, Mapping, Set
-from dataclasses import dataclass
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.node_resources.cpu_lists import CpuSet
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Cpu:
     """The place of a processor.
 
@@ -24,7 +24,7 @@ class Cpu:
     cache: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class CpuTopology:
     """All processors that containers can use, by number."""
 

@@ -12,11 +12,11 @@ The merged hint is preferred only if all its hints are preferred and equal. `bes
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import combinations
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.node_resources.errors import TopologyAffinityError
 
 Nodes = frozenset[int]
@@ -25,7 +25,7 @@ Distances = Mapping[int, Mapping[int, int]]
 """The kernel's distances between NUMA nodes. A node has the distance 10 to itself."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Hint:
     """`nodes` is None if the NUMA nodes do not matter."""
 

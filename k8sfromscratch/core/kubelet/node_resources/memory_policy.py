@@ -15,6 +15,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import amounts_of, compute_qos_class
 from k8sfromscratch.api.quantity import format_quantity, parse_bytes
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.containers.huge_pages import PREFIX
 from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed
 from k8sfromscratch.core.kubelet.node_resources.hints import Hint, Hints, Nodes, list_sets, sum_requests
@@ -24,7 +25,7 @@ Owner = tuple[str, str]
 """The UID of a pod, and the name of one of its containers."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class MemorySize:
     """Memory of one type in one NUMA node, in bytes. Containers can use `allocatable`."""
 
@@ -37,7 +38,7 @@ Machine = Mapping[int, Mapping[str, MemorySize]]
 """Memory by NUMA node and type: `memory` and `hugepages-2Mi`."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Block:
     """Memory of one type that a container can use in these NUMA nodes together."""
 

@@ -1,8 +1,8 @@
 """Options of the kubelet's topology manager (`--topology-manager-policy-options`)."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.node_resources.cpu_options import parse_boolean
 
 CLOSEST, NODES = "prefer-closest-numa-nodes", "max-allowable-numa-nodes"
@@ -10,7 +10,7 @@ NODES_MAX = 8
 """Upstream's default. The number of possible hints doubles with each NUMA node."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class TopologyOptions:
     """With `prefers_closest`, a container that needs several NUMA nodes gets those with the shortest distances."""
 

@@ -11,12 +11,13 @@ priority are never evicted.
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import format_quantity
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.pressure.signals import Observation, is_critical
 from k8sfromscratch.core.kubelet.pressure.thresholds import SIGNALS, Threshold
 from k8sfromscratch.core.kubelet.runtime_state import Ending
@@ -27,7 +28,7 @@ IMMEDIATE_GRACE_S = 1.0
 """Grace period of a pod that is evicted because of a hard threshold or an exceeded limit."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PodUsage:
     """What a running pod uses, by resource: `memory` and `ephemeral-storage` in bytes, `inodes`, `pids`.
 

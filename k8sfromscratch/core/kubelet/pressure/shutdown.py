@@ -1,16 +1,16 @@
 """Decides in which order pods end before their node stops, and how much time each has."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.pressure.signals import is_critical
 from k8sfromscratch.core.kubelet.runtime_state import Ending
 
 REASON, MESSAGE = "Terminated", "Pod was terminated in response to imminent node shutdown."
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ShutdownPeriods:
     """The time for all pods, and the part of it at the end that only critical pods have. Raises ValueError."""
 

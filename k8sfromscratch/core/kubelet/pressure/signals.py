@@ -10,12 +10,12 @@ pod to evict.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.pods.static_pods import is_static_pod
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.containers.resources import CRITICAL_PRIORITY
 from k8sfromscratch.core.kubelet.pressure.thresholds import CONDITIONS, SIGNALS, Amount, Threshold
 from k8sfromscratch.core.pods.tolerations import tolerates
@@ -23,7 +23,7 @@ from k8sfromscratch.core.pods.tolerations import tolerates
 MEMORY_TAINT = ("node.kubernetes.io/memory-pressure", "", "NoSchedule")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Observation:
     """Available amount and capacity of one resource. A capacity of 0 means that it is unknown: some file systems do not
     count inodes.

@@ -4,12 +4,13 @@ The kernel does not enforce these limits, so the kubelet evicts a pod that excee
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import amounts_of
 from k8sfromscratch.api.quantity import format_quantity, parse_bytes
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.kubelet.pressure.eviction import EVICTED, IMMEDIATE_GRACE_S
 from k8sfromscratch.core.kubelet.pressure.signals import is_critical
 from k8sfromscratch.core.kubelet.runtime_state import Ending
@@ -17,7 +18,7 @@ from k8sfromscratch.core.kubelet.runtime_state import Ending
 STORAGE = "ephemeral-storage"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PodStorage:
     """Bytes or inodes on the disk: of each container's writable layer and logs, by its name, and of each volume there.
 

@@ -9,9 +9,9 @@
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from k8sfromscratch.api.quantity import parse_bytes
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import parse_duration_s
 
 DEFAULT_HARD = (
@@ -20,7 +20,7 @@ DEFAULT_HARD = (
 """Upstream's default. It contains no threshold for processes."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Signal:
     """`condition` is the node's condition while the resource is scarce, `resource` its name in events."""
 
@@ -42,7 +42,7 @@ SIGNALS = {
 CONDITIONS = tuple(dict.fromkeys(signal.condition for signal in SIGNALS.values()))
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Amount:
     """An amount of a resource, or a share of its capacity."""
 
@@ -53,7 +53,7 @@ class Amount:
         return self.number or int(capacity * self.share)
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Threshold:
     """The kubelet evicts pods if less than `minimum` of the resource is available.
 

@@ -24,6 +24,7 @@ from dataclasses import dataclass, field
 import orjson
 
 from k8sfromscratch.api.bounded_cache import cached
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import parse_address
 
 HEARTBEAT_S = 0.25
@@ -37,7 +38,7 @@ ADDRESSES_PER_PACKET = 18
 """Keeps a heartbeat smaller than the smallest usual MTU (1280 bytes), with a node name of 253 characters."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Heartbeat:
     """A message of a holder to all nodes: its addresses with their generations, and those that it has just released."""
 

@@ -4,8 +4,9 @@ Ethernet: destination 6, source 6, type 0x0806 â”‚ 1, 0x0800, 6, 4, operation â”
 """
 
 import struct
-from dataclasses import dataclass
 from ipaddress import IPv4Address
+
+from k8sfromscratch.api.records import record
 
 ETHERNET_TYPE = 0x0806
 REQUEST, REPLY = 1, 2
@@ -13,7 +14,7 @@ BROADCAST = b"\xff" * 6
 _PACKET = struct.Struct("!6s6sHHHBBH6s4s6s4s")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ArpRequest:
     """A question for the hardware address of `target`. Hardware addresses have 6 bytes."""
 

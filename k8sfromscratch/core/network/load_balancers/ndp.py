@@ -6,8 +6,9 @@ The option "link-layer address" contains the hardware address: type 1 (source) o
 """
 
 import struct
-from dataclasses import dataclass
 from ipaddress import IPv6Address
+
+from k8sfromscratch.api.records import record
 
 ETHERNET_TYPE = 0x86DD
 ICMPV6 = 58
@@ -22,7 +23,7 @@ _HEADER = struct.Struct("!6s6sHIHBB16s16s")
 _MESSAGE = struct.Struct("!BBHI16s")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Solicitation:
     """A question for the hardware address of `target`. `sender` is `::` if the sender looks for a duplicate address."""
 

@@ -15,11 +15,11 @@ import base64
 import json
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from k8sfromscratch.api.nodes import pod_cidrs
 from k8sfromscratch.api.objects import annotations_of
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import parse_address, parse_network, read_addresses
 
 PREFIX = "flannel.alpha.coreos.com"
@@ -58,7 +58,7 @@ BRIDGE = "cni0"
 """The bridge to which the pods of a node are connected."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Peer:
     """The tunnel endpoint of another node. The backend `host-gw` needs no tunnel, so its peers have no keys."""
 
@@ -74,7 +74,7 @@ class Peer:
         return self.subnet.split("/", 1)[0]
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Entries:
     """The kernel's entries for one VXLAN device."""
 
@@ -86,7 +86,7 @@ class Entries:
     """MAC address -> public IP."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Changes:
     """Entries to remove, and entries to add or replace afterwards."""
 
@@ -231,7 +231,7 @@ def compute_changes(present: Entries, target: Entries) -> Changes:
 def build_cni_config(
     subnets: Mapping[str, str], mtu: int, *, bridge: str = BRIDGE, name: str = "cbr0"
 ) -> dict[str, Any]:
-    """Returns the node's CNI configuration: `bridge`, with `host-local` addresses of its subnets, and `portmap`.
+    """Returns the node's CNI configuration: `bridge` with `host-local` addresses, `portmap` and `bandwidth`.
 
     `subnets` maps the cluster's range of each family to the node's. Pods get an address of each, in this order.
 
@@ -256,6 +256,7 @@ def build_cni_config(
                 },
             },
             {"type": "portmap", "capabilities": {"portMappings": True}, "snat": True},
+            {"type": "bandwidth", "capabilities": {"bandwidth": True}},
         ],
     }
 

@@ -1,12 +1,12 @@
 """Peers of a WireGuard device: compares those that `wg` shows with the nodes, and returns the commands that update them."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.overlay.entries import Peer
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Tunnel:
     """The tunnel to one node."""
 

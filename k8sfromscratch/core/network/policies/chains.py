@@ -17,10 +17,10 @@ client, and `reply saddr` is the server that kube-proxy has selected, not the Se
 import base64
 import hashlib
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from itertools import groupby
 from typing import NamedTuple
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.nft_table import Family
 from k8sfromscratch.core.network.policies.objects import Labels, Peers, PodSelector, PolicyPod, PortName
 from k8sfromscratch.core.network.policies.ranges import merge_ranges
@@ -40,7 +40,7 @@ class Direction(NamedTuple):
 INGRESS, EGRESS = Direction("ingress", "reply", "original"), Direction("egress", "original", "reply")
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PodSet:
     """The addresses of the selected pods."""
 
@@ -53,7 +53,7 @@ class PodSet:
         return f"type {family.address} ;"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class NamedPortSet:
     """The addresses of pods with the numbers of their named ports."""
 
@@ -76,7 +76,7 @@ class NamedPortSet:
         return f"type {family.address} . inet_proto . inet_service ;"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Chains:
     """The chains of a pod in one direction. `verdict` leads to them."""
 

@@ -4,12 +4,12 @@ The API has validated the objects and set their defaults, for example `policyTyp
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from k8sfromscratch.api.objects import spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal, long_running_containers
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION
+from k8sfromscratch.api.records import record
 from k8sfromscratch.api.selectors.labels import EVERYTHING, Selector, parse_object
 from k8sfromscratch.core.network.families import parse_address, read_addresses
 from k8sfromscratch.core.network.policies.ranges import AddressRange, read_block
@@ -37,7 +37,7 @@ class PortName(NamedTuple):
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PolicyPod:
     """A pod with its own network."""
 
@@ -53,7 +53,7 @@ class PolicyPod:
     """For a mirror pod, the uid by which the container runtime knows it. Anyone can write any uid here."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class PodSelector:
     """Selects pods by their namespace and their labels."""
 
@@ -71,7 +71,7 @@ class PodSelector:
         return f"{self.namespace or _describe(self.namespaces)}/{_describe(self.pods)}"
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Peers:
     """The pods and addresses to which a rule applies."""
 
@@ -102,7 +102,7 @@ class Rule(NamedTuple):
     """None if the rule allows all traffic, also that of protocols without ports."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Policy:
     namespace: str
     name: str

@@ -13,9 +13,9 @@ Such rules are not merged, and nftables checks one after the other.
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from itertools import pairwise
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.policies.objects import EVERYONE, Peers, PortName, PortRange, Rule
 
 REPETITIONS_MAX = 8
@@ -23,7 +23,7 @@ SPARE_PEERS = 2000
 """The merged rules can have REPETITIONS_MAX times as many peers and ports as the policies, plus this number."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Allowed:
     """What a pod's policies allow in one direction."""
 

@@ -22,8 +22,8 @@ import base64
 import hashlib
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import get_version, select_family
 from k8sfromscratch.core.network.nft_table import IPV4, IPV6, Family, Table
 from k8sfromscratch.core.network.proxy.services import Endpoint, ServicePort
@@ -35,7 +35,7 @@ RULES_MAX = 16
 """Up to this number, each endpoint has a rule. More endpoints are in a map, whose lookup takes constant time."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ProxySettings:
     """Settings of kube-proxy that affect the rules."""
 

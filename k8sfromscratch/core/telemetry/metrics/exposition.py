@@ -7,9 +7,10 @@ container_memory_working_set_bytes{container="web",namespace="default",pod="web-
 
 import re
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Literal
+
+from k8sfromscratch.api.records import record
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -19,7 +20,7 @@ _LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _ESCAPED = {"\\\\": "\\", '\\"': '"', "\\n": "\n"}
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Sample:
     """A value with its labels. Without `at`, the time of the request counts."""
 
@@ -28,7 +29,7 @@ class Sample:
     at: datetime | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Family:
     """All samples of one metric."""
 

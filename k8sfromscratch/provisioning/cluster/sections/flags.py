@@ -109,9 +109,9 @@ def check_flags(setting: str, text: str) -> str:
         try:
             COMPONENTS[setting].load().from_texts({name: values})
         except FlagError as error:
-            if not isinstance(error.__cause__, ValidationError):
+            if error.__cause__ is None:
                 raise ValueError(str(error)) from error
-            for problem in error.__cause__.errors():
+            for problem in error.__cause__.errors() if isinstance(error.__cause__, ValidationError) else ():
                 if problem["loc"][:1] == (name,):
                     message = problem["msg"].removeprefix("Value error, ")
                     raise ValueError(f"invalid value for --{name.replace('_', '-')}: {message}") from error

@@ -9,6 +9,7 @@ Our components have upstream's flags, so most words pass unchanged. The tables c
 import os
 import shlex
 from collections.abc import Mapping, Sequence
+from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -84,7 +85,7 @@ def translate_flags(service: str, argv: Sequence[str], program: Program) -> list
     names = dict.fromkeys([*model.read(argv), *_OTHER_DEFAULTS.get(service, ())])
     words = [flags.format_flag(name) for name in names if name not in _KUBELET_FIELDS]
     if service in ("kube-controller-manager", "kube-scheduler"):  # they need these to check clients of /metrics
-        path = flags.model_dump()["kubeconfig"]
+        path = asdict(flags)["kubeconfig"]
         words += [f"--authentication-kubeconfig={path}", f"--authorization-kubeconfig={path}"]
     return [*words, *_ADDED.get(service, ()), *shlex.split(program.flags)]
 

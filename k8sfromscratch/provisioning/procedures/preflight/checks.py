@@ -110,6 +110,7 @@ def _check_machine(machine: Machine) -> list[str]:
         ranges,
         machine.sysctls,
         allows_swap=settings.swap == "allow",
+        is_compact=settings.control_plane == "compact",
         has_resolv_conf="--resolv-conf" in settings.kubelet_flags,
     )
     problems = find_unmet_requirements(facts, wanted, (before_s, after_s))

@@ -8,11 +8,12 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from k8sfromscratch.core.diagnosis.machines import FREE_MIN_MB, measure_clock_offset_s
+from k8sfromscratch.core.lifecycle.reserves import MASTER_MIN_MIB
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.system import PYTHONS, describe_supported_releases
 
-MEMORY_MB = {"masters": 900, "workers": 450}
+MEMORY_MB = {"masters": MASTER_MIN_MIB, "workers": 450}
 DISK_MB = 1500
 """Required free space below /opt and /var/lib for the environment, images and etcd."""
 PORTS = {
@@ -58,6 +59,7 @@ class Requirements:
     ranges: Mapping[str, Sequence[Network]]
     sysctls: Mapping[str, str]
     allows_swap: bool = False
+    is_compact: bool = False
     has_resolv_conf: bool = False
     """True if the kubelet reads the name servers for pods from another file than /etc/resolv.conf."""
 
@@ -102,8 +104,10 @@ def _check_system(facts: MachineFacts) -> Iterable[str]:
 
 def _check_resources(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     memory_mb = max((MEMORY_MB[group] for group in requirements.groups if group in MEMORY_MB), default=0)
+    memory_mb = min(memory_mb, MEMORY_MB["workers"]) if requirements.is_compact else memory_mb
     if facts.memory_mb < memory_mb:
-        yield f"memory is {facts.memory_mb} MB: at least {memory_mb} MB are needed"
+        other = ", or `control_plane: compact`" * (facts.memory_mb >= MEMORY_MB["workers"])
+        yield f"memory is {facts.memory_mb} MB: at least {memory_mb} MB are needed{other}"
     needed_mb = FREE_MIN_MB if facts.deployed else DISK_MB
     for mount_point, free_mb in facts.disk_mb.items():
         if free_mb < needed_mb:

@@ -59,7 +59,7 @@ def flags(pki: Path, **changes: Any) -> ApiServerFlags:
         "service_account_key_file": [str(pki / "sa.pub")],
         "service_account_signing_key_file": str(pki / "sa.key"),
     }
-    return ApiServerFlags.model_validate({**given, **changes})
+    return ApiServerFlags(**{**given, **changes})
 
 
 def run_with_flags(tmp_path: Path, story: Callable[[Ask], Awaitable[None]], **changes: Any) -> None:

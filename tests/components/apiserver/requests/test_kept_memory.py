@@ -51,8 +51,10 @@ FORMS = (
 
 @pytest.mark.parametrize("padding", [0, 30_000], ids=["on the loop", "in a thread"])
 def test_a_finished_request_needs_no_garbage_collection(api_server: ServeApi, tmp_path, padding):
-    flags = ApiServerFlags.model_construct(
-        audit_policy_file=str(ROOT / "templates/audit-policy.yaml"), audit_log_path=str(tmp_path / "audit.log")
+    flags = ApiServerFlags(
+        etcd_servers=["http://127.0.0.1:1"],
+        audit_policy_file=str(ROOT / "templates/audit-policy.yaml"),
+        audit_log_path=str(tmp_path / "audit.log"),
     )
 
     async def send(api: Api, method: str, suffix: str, form: str, body: bytes) -> None:

@@ -5,6 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.core.network.overlay import entries as overlay
+from k8sfromscratch.core.network.overlay.chained_plugins import merge_plugins
 
 
 def node(name: str, subnet: str | None, mac: str = "aa:bb:cc:00:00:01", ip: str = "192.0.2.1", vni: int = 1) -> dict:
@@ -100,7 +101,7 @@ def test_changes_lead_from_any_state_to_the_target(present: overlay.Entries, tar
 
 def test_the_cni_configuration_uses_existing_reference_plugins() -> None:
     config = overlay.build_cni_config({"10.244.0.0/16": "10.244.1.0/24"}, 1450)
-    assert [plugin["type"] for plugin in config["plugins"]] == ["bridge", "portmap"]
+    assert [plugin["type"] for plugin in config["plugins"]] == ["bridge", "portmap", "bandwidth"]
     assert config["plugins"][0]["ipam"]["ranges"] == [[{"subnet": "10.244.1.0/24"}]]
     assert config["plugins"][0]["mtu"] == 1450
 
@@ -166,3 +167,12 @@ def test_an_endpoint_of_the_other_family_is_rejected() -> None:
     wrong = node("a", "10.244.3.0/24", ip="2001:db8::1")
     with pytest.raises(ValueError, match="2001:db8::1 is not an IPv4 address"):
         overlay.read_peer(wrong, 1)
+
+
+def test_a_chained_plugin_remains_when_flannels_own_change() -> None:
+    own, changed = (overlay.build_cni_config({"10.244.0.0/16": "10.244.1.0/24"}, mtu) for mtu in (1450, 1400))
+    text = json.dumps(own | {"plugins": [*own["plugins"], {"type": "tuning"}]})
+    assert merge_plugins(own, text) == text
+    assert json.loads(merge_plugins(changed, text))["plugins"] == [*changed["plugins"], {"type": "tuning"}]
+    for damaged in ("", "[]", "{}", '{"plugins": [1]}', '{"plugins": [{"type": []}]}', '{"plugins": []}'):
+        assert json.loads(merge_plugins(own, damaged)) == own
