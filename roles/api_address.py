@@ -3,6 +3,8 @@
 Only clients outside the cluster use it. The components of the nodes connect to the masters' own addresses.
 """
 
+from ipaddress import IPv4Address
+
 from pyinfra.context import host
 
 from k8sfromscratch.components.api_address.config import ApiAddressFlags
@@ -30,9 +32,9 @@ def api_address(machine: Machine) -> None:
             " all masters share, or set api_address to a load balancer"
         )
     flags = ApiAddressFlags(
-        address=str(address),
+        address=IPv4Address(str(address)),
         node_name=machine.name,
-        node_ip=machine.address,
+        node_ip=IPv4Address(machine.address),
         apiserver=f"https://127.0.0.1:{API_PORT}",
         certificate_authority=authority.path,
     )

@@ -124,7 +124,8 @@ def _reserve_memory(machine: Machine, flags: KubeletFlags) -> tuple[KubeletFlags
     if unused and "memory" not in users.kube_reserved | users.system_reserved and not users.reserved_memory:
         memory_mib = min(facts.memory_mb, facts.memory_limit_mb or facts.memory_mb)
         reserve_mib = select_memory_reserve_mib(memory_mib, machine.settings.control_plane, is_master=machine.is_master)
-        flags = replace(flags, **{unused[0]: {"memory": f"{reserve_mib}Mi"}})
+        reserve: dict[str, Any] = {unused[0]: {"memory": f"{reserve_mib}Mi"}}
+        flags = replace(flags, **reserve)
     return flags, File(PROTECTED_MEMORY, f"[Slice]\nMemoryMin={select_protected_mib(reserve_mib)}M\n", PUBLIC)
 
 

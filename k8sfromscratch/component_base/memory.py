@@ -9,7 +9,6 @@ then needs new pages, which the kernel must clear. That took a third of the time
 of 1 KiB.
 """
 
-import asyncio.sslproto
 import ctypes
 import gc
 import os
@@ -53,11 +52,6 @@ def tune(*, collects: bool = True) -> None:
         mallopt(_M_TRIM_THRESHOLD, KEPT_BYTES)
         mallopt(_M_MMAP_THRESHOLD, KEPT_BYTES)
         mallopt(_M_ARENA_MAX, 1)  # otherwise, each thread keeps its own freed memory, although one runs at a time
-
-
-def shrink_tls_buffers() -> None:
-    """Lets asyncio's own event loop read TLS connections in parts of 32 KiB. It would fill 256 KiB for each watch."""
-    asyncio.sslproto.SSLProtocol.max_size = 32 * 1024
 
 
 def release_free_pages() -> None:

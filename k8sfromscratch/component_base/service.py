@@ -7,6 +7,7 @@ traceback. `component_base.watchdog` ends a process whose event loop stands stil
 """
 
 import asyncio
+import asyncio.sslproto
 import importlib
 import logging
 import signal
@@ -24,6 +25,8 @@ from k8sfromscratch.component_base.errors import StartError as StartError
 from k8sfromscratch.component_base.flags import FlagError
 
 log = logging.getLogger(__name__)
+TLS_READ_BYTES = 32 * 1024
+"""By default, asyncio's own event loop fills a buffer of 256 KiB for each connection, and each watch has one."""
 
 
 class CommandLine(Protocol):
@@ -71,7 +74,7 @@ def run_service(
     try:
         with memory.loading():
             work = run(flags, Env())
-        memory.shrink_tls_buffers()
+        asyncio.sslproto.SSLProtocol.max_size = TLS_READ_BYTES
         with asyncio.Runner(loop_factory=new_event_loop) as runner:
             return runner.run(_until_signalled(name, work))
     except Exception as error:

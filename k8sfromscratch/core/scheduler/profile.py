@@ -5,10 +5,10 @@ defaults are upstream's. `core.scheduler.configuration` reads profiles from a fi
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, Literal
 
 from k8sfromscratch.api.pods.resources import is_extended
-from k8sfromscratch.api.records import record
 
 DEFAULT_NAME = "default-scheduler"
 FILTERS = (
@@ -29,7 +29,7 @@ FILTERS = (
 """All plugins that filter nodes."""
 
 
-@record
+@dataclass(frozen=True, slots=True)
 class Weights:
     """The weights of the scores. A plugin with the weight 0 is off."""
 
@@ -44,7 +44,7 @@ class Weights:
     dynamic_resources: int = 2
 
 
-@record
+@dataclass(frozen=True, slots=True)
 class FitStrategy:
     """How the plugin NodeResourcesFit scores nodes."""
 
@@ -55,7 +55,7 @@ class FitStrategy:
     """For RequestedToCapacityRatio: the score from 0 to 100 for each used percentage from 0 to 100."""
 
 
-@record
+@dataclass(frozen=True, slots=True)
 class Profile:
     name: str = DEFAULT_NAME
     weights: Weights = Weights()

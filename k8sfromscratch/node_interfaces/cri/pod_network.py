@@ -114,7 +114,7 @@ class PodNetwork:
 
 def read_bandwidth(annotations: Mapping[str, str]) -> Fields:
     """Returns the argument of the plugin `bandwidth` as containerd builds it, if the pod has a limit. Raises Rejected."""
-    limits = {}
+    limits: Fields = {}
     for direction in ("ingress", "egress"):
         if (key := f"kubernetes.io/{direction}-bandwidth") in annotations:
             try:
