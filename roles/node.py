@@ -117,13 +117,14 @@ def _kubelet(machine: Machine) -> Part:
 
 def _reserve_memory(machine: Machine, flags: KubeletFlags) -> tuple[KubeletFlags, File]:
     """Returns the flags with the services' reserve, unless the user has set one, and the file that protects it."""
-    users, facts = KubeletFlags.parse(machine.build_argv(flags)), machine.facts
+    users = KubeletFlags.parse(machine.build_argv(flags))
     reserve_mib = users.count_reserved()["memory"] // 2**20
     # A flag of the user replaces ours completely, also if it only reserves processors.
     unused = [name for name in ("kube_reserved", "system_reserved") if not getattr(users, name)]
     if unused and "memory" not in users.kube_reserved | users.system_reserved and not users.reserved_memory:
-        memory_mib = min(facts.memory_mb, facts.memory_limit_mb or facts.memory_mb)
-        reserve_mib = select_memory_reserve_mib(memory_mib, machine.settings.control_plane, is_master=machine.is_master)
+        reserve_mib = select_memory_reserve_mib(
+            machine.memory_mib, machine.settings.control_plane, is_master=machine.is_master
+        )
         reserve: dict[str, Any] = {unused[0]: {"memory": f"{reserve_mib}Mi"}}
         flags = replace(flags, **reserve)
     return flags, File(PROTECTED_MEMORY, f"[Slice]\nMemoryMin={select_protected_mib(reserve_mib)}M\n", PUBLIC)
@@ -149,7 +150,7 @@ def _flannel(machine: Machine) -> Part:
         cluster_cidr=[*map(str, machine.settings.pod_ranges)],
         backend=machine.settings.backend,
         direct_routing=machine.settings.direct_routing,
-        # A check after a change starts seven programs.
+        # A check after a change starts about 15 programs.
         iptables_resync=FlannelFlags.iptables_resync * max(machine.data.patience, 1),
         **_select_runtime(machine),
     )

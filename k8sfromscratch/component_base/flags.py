@@ -57,7 +57,9 @@ class Flags:
     """Whether `-name` means the same as `--name`, as in programs that use Go's package flag."""
 
     def __init_subclass__(cls) -> None:
+        summary = cls.__doc__
         dataclass(init=False, frozen=True, kw_only=True)(cls)
+        cls.__doc__ = summary  # `--help` would print the one that `dataclass` invents
         cls.fields = {field.name: field for field in fields(cls)}
 
     def __init__(self, **values: Any) -> None:

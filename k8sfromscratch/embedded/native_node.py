@@ -187,6 +187,7 @@ def _write_network(folder: Path) -> None:
     plugins = [
         {"type": "bridge", "bridge": BRIDGE, "isGateway": True, "ipMasq": True, "hairpinMode": True, "ipam": addresses},
         {"type": "portmap", "capabilities": {"portMappings": True}},
+        {"type": "bandwidth", "capabilities": {"bandwidth": True}},
         {"type": "firewall"},  # accepts the pods' packets if the machine's own rules drop forwarded ones
     ]
     (folder / "cni").mkdir(exist_ok=True)

@@ -24,7 +24,8 @@ def find_device(name: str) -> int | None:
 
 async def read_entries(program: str, *words: str) -> list[dict[str, Any]]:
     """Returns the entries that a command such as `ip route show` lists."""
-    entries: list[dict[str, Any]] = json.loads((await run_command(program, "-json", *words)).stdout or b"[]")
+    text = (await run_command(program, "-json", *words)).stdout.decode(errors="surrogateescape")
+    entries: list[dict[str, Any]] = json.loads(text or "[]", strict=False)
     return entries
 
 

@@ -4,9 +4,13 @@ import re
 from pathlib import Path
 
 import pytest
+from pyinfra.context import host
 
 from k8sfromscratch.core.lifecycle.reserves import select_memory_reserve_mib
+from k8sfromscratch.machine_tool.layout import MANIFESTS
+from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
+from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.node import node
 from tests.support.deploys.run import build_hosts, cluster_data, run_role
 
@@ -34,3 +38,16 @@ def test_systemd_protects_a_part_of_what_the_kubelet_reserves(tmp_path: Path, fl
     (reserve_mib,) = re.findall(r"-reserved=memory=(\d+)Mi", unit)
     assert int(protected_mib) == int(reserve_mib) * 2 // 3
     assert sorted(re.findall(r"--(\w+-reserved=\S+)", unit)) == [each.format(reserve_mib) for each in wanted]
+
+
+@pytest.mark.parametrize(("memory_mib", "workers", "replicas"), [(470, 0, 1), (470, 1, 2), (960, 0, 2)])
+def test_a_tiny_master_runs_less(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, memory_mib: int, workers: int, replicas: int
+) -> None:
+    monkeypatch.setattr(Machine, "memory_mib", memory_mib)
+    master, *others = build_hosts(cluster_data(tmp_path), workers=workers)
+    run_role(node, master)
+    run_role(lambda: addons() if host.name == master.name else None, master, *others)
+    assert (b"memory.available<20Mi" in master.contents["/etc/systemd/system/kubelet.service"]) == (memory_mib == 470)
+    for name in ("dns", "ingress"):
+        assert f"replicas: {replicas}" in master.contents[f"{MANIFESTS}/{name}.yaml"].decode()

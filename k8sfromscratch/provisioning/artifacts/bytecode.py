@@ -12,7 +12,7 @@ import tarfile
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from k8sfromscratch.provisioning.artifacts import compile_script, debian
+from k8sfromscratch.provisioning.artifacts import debian
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.errors import LabError
@@ -21,7 +21,7 @@ from k8sfromscratch.provisioning.shell import run
 
 SUITES = {"3.11": "bookworm", "3.13": "trixie"}
 """Debian's release for each version of Python."""
-OPTIONS = ("-X", "no_debug_ranges")
+OPTIONS = ("-X", "no_debug_ranges", "-m", "compileall", "-q", "--invalidation-mode=unchecked-hash")
 """Tracebacks then mark no columns, whose numbers would cost a service up to 1 MB."""
 
 Compiler = Sequence[str]
@@ -66,4 +66,4 @@ def compile_files(compiler: Compiler, root: Path, sources: Iterable[Path]) -> No
     """Writes the bytecode of the files. Tracebacks show their paths as if `root` were the root directory."""
     if listed := "".join(f"{source}\n" for source in sources):
         # Without -I, the user's PYTHONPYCACHEPREFIX or PYTHONOPTIMIZE would change the names of the results.
-        run([*compiler, "-IS", *OPTIONS, compile_script.__file__, root], stdin=listed, timeout_s=900)
+        run([*compiler, "-IS", *OPTIONS, "-s", root, "-p", "/", "-i", "-"], stdin=listed, timeout_s=900)

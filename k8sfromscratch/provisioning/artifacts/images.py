@@ -28,7 +28,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.machine_tool.packages import DebianPackage, build_project_url, list_wheels
 from k8sfromscratch.provisioning.artifacts import oci
-from k8sfromscratch.provisioning.artifacts.bytecode import Compiler, compile_files, find_compiler
+from k8sfromscratch.provisioning.artifacts.bytecode import OPTIONS, Compiler, compile_files, find_compiler
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.debian_formats import compare_versions, describe_package
 from k8sfromscratch.provisioning.artifacts.environment import Environment
@@ -155,7 +155,7 @@ def _ensure_base(
 ) -> tuple[oci.Layer, list[str]]:
     """Returns the layer with Debian's files, and the URLs of its packages. Raises LabError if one is too old."""
     files = recipe.model_dump_json(exclude={"reference", "entrypoint", "cmd", "env", "user", "wheels", "without"})
-    file = _name_layer(files, json.dumps(lowest), debian.architecture, str(compiler is None))
+    file = _name_layer(files, json.dumps(lowest), debian.architecture, str(compiler and OPTIONS))
     listing = file.with_suffix(".packages")
 
     def build() -> Tree:

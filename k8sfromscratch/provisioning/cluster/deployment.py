@@ -211,8 +211,12 @@ class Machine(Node):
         return parse_taints([*role, *self.settings.node_taints, *self._own_settings.taints])
 
     @property
+    def memory_mib(self) -> int:
+        return min(self.facts.memory_mb, self.facts.memory_limit_mb or self.facts.memory_mb)
+
+    @property
     def is_tiny_master(self) -> bool:
-        return self.is_master and 0 < self.facts.memory_mb < MASTER_MIN_MIB
+        return self.is_master and self.memory_mib < MASTER_MIN_MIB
 
     @property
     def containerd_configs(self) -> list[str]:

@@ -11,3 +11,8 @@ def wait_until(holds: Callable[[], object], timeout_s: float = 180) -> None:
     while not holds():
         assert time.monotonic() < limit_s, f"not within {timeout_s:g} s"
         threading.Event().wait(0.5)
+
+
+def let_pass(duration_s: float) -> None:
+    """Waits for a fixed time. This suits only tests that observe a period in which something must not happen."""
+    time.sleep(duration_s)

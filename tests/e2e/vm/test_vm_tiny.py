@@ -7,6 +7,7 @@ import pytest
 
 from tests.e2e.clusters.conftest import Cluster, Clusters, run
 from tests.e2e.clusters.conftest import clusters as clusters
+from tests.e2e.clusters.waiting import let_pass
 from tests.e2e.vm.test_vm_pools import APPLICATION, TIMEOUT_S
 from tests.e2e.vm.test_vm_small import PROCESSES
 from tests.support.programs import libvirtd
@@ -43,7 +44,7 @@ def test_an_application_runs_without_an_eviction_or_a_restart(clusters: Clusters
     containers, end_s = list_containers(cluster), time.monotonic() + DURATION_S
     while time.monotonic() < end_s:
         assert run(request).stdout == "stored\n"
-        time.sleep(10)
+        let_pass(10)
     print(cluster.ssh("master-1", "free --mebi"), containers)
     assert cluster.kubectl("exec", "web-0", "--", "wget", "-qO-", "http://web/") == "stored\n"
     assert list_containers(cluster) == containers and {*containers.values()} == {("Running", 0)}

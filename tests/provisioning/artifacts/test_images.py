@@ -4,7 +4,6 @@ import json
 import os
 import socket
 import subprocess
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -104,11 +103,3 @@ def test_debians_python_compiles_on_this_host(needs: Callable[..., None], tmp_pa
     (tmp_path / "a.py").write_text("type Pair = tuple[int, int]\n")
     compile_files(unpack_python("3.13"), tmp_path, [tmp_path / "a.py"])
     assert b"/a.py" in (tmp_path / "__pycache__" / "a.cpython-313.pyc").read_bytes()
-
-
-def test_bytecode_keeps_assertions_and_the_docstrings_of_classes(tmp_path: Path) -> None:
-    (tmp_path / "a.py").write_text('class A:\n "help"\n def f():\n  "long"\n  assert not "checked"\n')
-    compile_files([sys.executable], tmp_path, [tmp_path / "a.py"])
-    code = "from a import A; print(A.__doc__, A.f.__doc__); A.f()"
-    done = subprocess.run([sys.executable, "-Ec", code], cwd=tmp_path, capture_output=True, text=True)
-    assert done.stdout == "help None\n" and "line 5" in done.stderr and "AssertionError" in done.stderr

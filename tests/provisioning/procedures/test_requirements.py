@@ -41,6 +41,11 @@ def test_a_suitable_machine_has_no_problems_in_any_run(release: str) -> None:
     assert judged(replace(GOOD, release=release)) == []
 
 
+def test_a_compact_master_needs_only_the_memory_of_a_worker() -> None:
+    assert judged(replace(GOOD, memory_mb=470), replace(WANTED, is_compact=True)) == []
+    assert judged(replace(GOOD, memory_mb=400), replace(WANTED, is_compact=True))
+
+
 def test_allowed_swap_and_a_sysctl_with_the_required_value_are_no_problem() -> None:
     facts = replace(GOOD, swap=True, sysctls=(("/etc/sysctl.d/99-mine.conf", "net.ipv4.ip_forward", "1"),))
     assert judged(facts, replace(WANTED, allows_swap=True)) == []

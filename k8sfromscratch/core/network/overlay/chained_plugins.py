@@ -10,11 +10,14 @@ def merge_plugins(own: Mapping[str, Any], present: str) -> str:
 
     A text with the same meaning remains unchanged, because installers write the file again after each change.
     """
-    types = {plugin["type"] for plugin in own["plugins"]}
+    # The user's entry for `bandwidth` can have rates for all pods.
+    fixed = [plugin for plugin in own["plugins"] if plugin["type"] != "bandwidth"]
+    types = {"", *(plugin["type"] for plugin in fixed)}
     try:
         found = json.loads(present)
-        added = [plugin for plugin in found["plugins"] if plugin["type"] not in types]
+        added = [each for each in found["plugins"] if isinstance(each["type"], str) and each["type"] not in types]
     except (ValueError, TypeError, KeyError, RecursionError):
         found, added = None, []
-    merged = {**own, "plugins": [*own["plugins"], *added]}
+    has_bandwidth = any(plugin["type"] == "bandwidth" for plugin in added)
+    merged = {**own, "plugins": [*(fixed if has_bandwidth else own["plugins"]), *added]}
     return present if found == merged else json.dumps(merged, indent=2) + "\n"

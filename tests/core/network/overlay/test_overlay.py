@@ -174,5 +174,7 @@ def test_a_chained_plugin_remains_when_flannels_own_change() -> None:
     text = json.dumps(own | {"plugins": [*own["plugins"], {"type": "tuning"}]})
     assert merge_plugins(own, text) == text
     assert json.loads(merge_plugins(changed, text))["plugins"] == [*changed["plugins"], {"type": "tuning"}]
-    for damaged in ("", "[]", "{}", '{"plugins": [1]}', '{"plugins": [{"type": []}]}', '{"plugins": []}'):
+    limited = json.dumps(own | {"plugins": [*own["plugins"][:2], {"type": "bandwidth", "egressRate": 1000}]})
+    assert merge_plugins(own, limited) == limited
+    for damaged in ("", "[]", "{}", '{"plugins": [1]}', '{"plugins": [{"type": null}]}', '{"plugins": []}'):
         assert json.loads(merge_plugins(own, damaged)) == own

@@ -1,11 +1,11 @@
 """Other plugins of the Container Network Interface beside flannel's, and what pods may do in their network."""
 
 import json
-import time
 from shlex import quote
 from typing import Any
 
 from k8sfromscratch.components.flannel.config import FlannelFlags
+from tests.e2e.clusters.waiting import let_pass
 from tests.e2e.lab.conftest import Lab, Namespace
 from tests.e2e.lab.workloads import idle
 
@@ -27,7 +27,7 @@ def test_a_chained_plugin_of_the_user_runs_for_new_pods(lab: Lab, namespace: Nam
     lab.ssh(node, f"cp /usr/lib/cni/tuning {program}")
     write(json.dumps(changed))
     try:
-        time.sleep(2 * FlannelFlags.iptables_resync)
+        let_pass(2 * FlannelFlags.iptables_resync)
         start(namespace, idle("a", node=node))
         assert namespace.kubectl("exec", "a", "--", "cat", "/proc/sys/net/core/somaxconn").strip() == "321"
         namespace.kubectl("delete", "pod/a", "--now")
