@@ -4,7 +4,6 @@ import re
 from pathlib import Path
 
 import pytest
-from pyinfra.context import host
 
 from k8sfromscratch.core.lifecycle.reserves import select_memory_reserve_mib
 from k8sfromscratch.machine_tool.layout import MANIFESTS
@@ -47,7 +46,7 @@ def test_a_tiny_master_runs_less(
     monkeypatch.setattr(Machine, "memory_mib", memory_mib)
     master, *others = build_hosts(cluster_data(tmp_path), workers=workers)
     run_role(node, master)
-    run_role(lambda: addons() if host.name == master.name else None, master, *others)
+    run_role(addons, master, others)
     assert (b"memory.available<20Mi" in master.contents["/etc/systemd/system/kubelet.service"]) == (memory_mib == 470)
     for name in ("dns", "ingress"):
         assert f"replicas: {replicas}" in master.contents[f"{MANIFESTS}/{name}.yaml"].decode()

@@ -21,10 +21,11 @@ def start_pod(namespace: Namespace, name: str, node: str) -> None:
 def test_pods_end_before_their_worker_stops(lab: Lab, namespace: Namespace) -> None:
     worker = lab.workers[-1]
     start_pod(namespace, "early", worker)
-    program = "$(systemctl cat kubelet | sed -n '/^ExecStart=/,/[^\\\\]$/p')"
+    # In the compact layout, the last flags belong to flanneld.
+    program = f"$(systemctl cat kubelet | sed -n '/^ExecStart=/,/[^\\\\]$/p' | sed '0,/--kubeconfig=/s//{FLAGS} &/')"
     lab.ssh(
         worker,
-        f'mkdir -p $(dirname {DROP_IN}); printf "[Service]\\nExecStart=\\n%s {FLAGS}\\nTimeoutStopSec=60\\n" "{program}"'
+        f'mkdir -p $(dirname {DROP_IN}); printf "[Service]\\nExecStart=\\n%s\\nTimeoutStopSec=60\\n" "{program}"'
         f" >{DROP_IN}; systemctl daemon-reload; systemctl restart kubelet",
     )
     start_pod(namespace, "late", worker)
