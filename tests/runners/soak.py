@@ -193,7 +193,10 @@ _SLOW_TESTS = (
     Group(
         "kubelet",
         "Our kubelet beside the record of upstream's",
-        (Step("pod scenarios", (sys.executable, "-m", "tests.runners.pod_scenarios", "compare"), 3600),),
+        (
+            Step("pod scenarios", (sys.executable, "-m", "tests.runners.pod_scenarios", "compare"), 3600),
+            Step("generated pods", (sys.executable, "-m", "tests.runners.pod_scenarios.generated"), 3600),
+        ),
     ),
     Group(
         "oracle",

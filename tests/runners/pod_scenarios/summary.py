@@ -88,13 +88,16 @@ def _list_phases(versions: list[Object]) -> Iterator[str]:
 
 def list_differences(upstream: list[str], ours: list[str], rules: list[Object], name: str) -> list[str]:
     """Returns the lines that only upstream (-) or only we (+) have, after the rules of `differences.yaml`."""
-    sides = {"upstream": upstream, "ours": ours}
-    for rule in rules:
-        for side, lines in sides.items():
-            if name in rule.get("scenarios", (name,)) and (pattern := rule.get(side, rule.get("both"))):
-                if "replacement" in rule:
-                    sides[side] = [re.sub(pattern, rule["replacement"], line) for line in lines]
-                else:
-                    sides[side] = [line for line in lines if not re.search(pattern, line)]
-    first, second = sides.values()
+    first, second = apply_rules(upstream, rules, "upstream", name), apply_rules(ours, rules, "ours", name)
     return [line for line in difflib.unified_diff(first, second, n=0) if line[:2] not in ("--", "++", "@@")]
+
+
+def apply_rules(lines: list[str], rules: list[Object], side: str, name: str) -> list[str]:
+    """Returns the lines of the side `upstream` or `ours` without the differences that are no faults."""
+    for rule in rules:
+        if name in rule.get("scenarios", (name,)) and (pattern := rule.get(side, rule.get("both"))):
+            if "replacement" in rule:
+                lines = [re.sub(pattern, rule["replacement"], line) for line in lines]
+            else:
+                lines = [line for line in lines if not re.search(pattern, line)]
+    return lines

@@ -1,0 +1,22 @@
+# The differences in generated pods that are no faults. The format is that of ../differences.yaml.
+
+- reason: Addresses of pods and Services differ in each run.
+  both: '10\.(?!96\.0\.10\b)\d+\.\d+\.\d+'
+  replacement: ADDRESS
+- reason: The directory with a volume's files has a new name in each run.
+  both: '\.\.\d{4}(_\d\d){5}\.\d+|\.\.[0-9a-f]{16}'
+  replacement: ..VERSION
+- reason: We are a later release.
+  both: '(kube-probe|kube-lifecycle)/[\d.]+'
+  replacement: '\1'
+- reason: Messages have other words.
+  both: '(?s)^(no start: \w+).*'
+  replacement: '\1'
+- reason: A security restriction (docs/security.md) disables device files and setuid programs in volumes in memory.
+  ours: '^(mount /v/\S+ r[ow]),nosuid,nodev'
+  replacement: '\1'
+- reason: Volumes that the kubelet writes have the limits of docs/security.md instead of a size.
+  both: '^(mount /v/\S+ ro,.*)size=\w+'
+  replacement: '\1'
+- reason: By a flaw, upstream shows two annotations of its own bookkeeping, which the pod in the API does not have.
+  upstream: ':kubernetes\.io/config\.(seen|source)='
