@@ -280,7 +280,6 @@ class _Kubelet:
                     self._env, "kubelet", self._rotate_logs, *(each.run for each in loops if each is not None)
                 )
         finally:
-            await self._handlers.close()
             await self._dra_drivers.close()
             if self._image_service is not None:
                 await self._image_service.close()

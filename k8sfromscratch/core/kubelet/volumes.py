@@ -7,6 +7,7 @@ hostPath are directories, and drivers or administrators provide those of MOUNTED
 
 import json
 import math
+import posixpath
 import re
 from base64 import b64decode
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -162,11 +163,12 @@ class VolumeBuilder:
         Raises ConfigError if a required object does not exist, if a path is outside of the volume, or if the files
         exceed `bytes_max`.
         """
-        for path, file in self._list_files(position, kind, source, sources):
-            if len(path) > PATH_CHARACTERS_MAX:
+        for written, file in self._list_files(position, kind, source, sources):
+            if len(written) > PATH_CHARACTERS_MAX:
                 raise ConfigError(f"invalid path: must be less than or equal to {PATH_CHARACTERS_MAX} characters")
-            if path.startswith("/") or ".." in path.split("/"):
-                raise ConfigError(f"volume {self._name!r}: path {path!r} must stay within the volume")
+            path = posixpath.normpath(written)
+            if path.startswith(("/", "..")) or ".." in written.split("/"):
+                raise ConfigError(f"volume {self._name!r}: path {written!r} must stay within the volume")
             replaced_bytes = measure_file(path, len(self.files[path].content)) if path in self.files else 0
             self._replaced_bytes += replaced_bytes
             self.size_bytes += measure_file(path, len(file.content)) - replaced_bytes

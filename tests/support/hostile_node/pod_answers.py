@@ -49,10 +49,7 @@ async def _prepare_handler(
     async def work() -> None:
         _check_result(await handlers.run(handler, action, _TARGET, timeout_s, is_hook=is_hook))
 
-    try:
-        yield work
-    finally:
-        await handlers.close()
+    yield work
 
 
 @asynccontextmanager

@@ -307,7 +307,10 @@ class PodActions:
             return None
         ips = self._context.host_ips if spec.is_on_host_network(pod) else sandbox.ips if sandbox is not None else ()
         target = Target(container, container_id, ips[0] if ips else "")
-        return await self._context.handlers.run(handler, hook[handler], target, timeout_s, is_hook=True)
+        result = await self._context.handlers.run(handler, hook[handler], target, timeout_s, is_hook=True)
+        if result is not None and result.warning:
+            self._context.events.event(pod, "Warning", "LifecycleHTTPFallback", result.warning)
+        return result
 
     # Resizing
 

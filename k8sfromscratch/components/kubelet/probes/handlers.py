@@ -5,14 +5,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-import aiohttp
-
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import port_number
-from k8sfromscratch.component_base.http.sockets import create_tenant_socket
 from k8sfromscratch.components.kubelet.probes.grpc_health import check_health
-from k8sfromscratch.components.kubelet.probes.http_get import NoResponse, describe_dial_error, fetch
+from k8sfromscratch.components.kubelet.probes.http_get import BrokenBody, NoResponse, NoTls, describe_dial_error, fetch
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand_words
 from k8sfromscratch.core.kubelet.lifecycle.probe_request import build_headers, build_target
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.node_interfaces.cri.interface import (
@@ -26,6 +24,7 @@ from k8sfromscratch.node_interfaces.cri.interface import (
 OUTPUT_BYTES_MAX = 10 * 1024
 USER_AGENT = f"kube-probe/{KUBERNETES_VERSION.removeprefix('v').rpartition('.')[0]}"
 HOOK_USER_AGENT = USER_AGENT.replace("kube-probe", "kube-lifecycle")
+_FALLBACK = "request to HTTPS lifecycle hook got HTTP response, retry with HTTP succeeded"
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,17 +50,10 @@ class Target:
 
 
 class Handlers:
-    """Executes handlers. Requires a running event loop. The owner must call `close`."""
+    """Executes handlers."""
 
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
-        self._http = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(ssl=False, force_close=True, limit=0, socket_factory=create_tenant_socket),
-            timeout=aiohttp.ClientTimeout(total=None),
-            auto_decompress=False,
-            skip_auto_headers=("Accept", "Accept-Encoding", "User-Agent"),
-            cookie_jar=aiohttp.DummyCookieJar(),  # all pods share this session
-        )
 
     async def run(
         self, handler: str, action: Mapping[str, Any], target: Target, timeout_s: float, *, is_hook: bool = False
@@ -72,7 +64,7 @@ class Handlers:
         """
         match handler:
             case "exec":
-                return await self._exec(action, target, timeout_s)
+                return await self._exec(action, target, timeout_s, is_hook=is_hook)
             case "httpGet":
                 return await self._http_get(action, target, timeout_s, is_hook=is_hook)
             case "tcpSocket":
@@ -86,11 +78,17 @@ class Handlers:
                 return HandlerResult(True)
         return HandlerResult(False, f"handlers of type {handler} are not supported")
 
-    async def close(self) -> None:
-        await self._http.close()
-
-    async def _exec(self, action: Mapping[str, Any], target: Target, timeout_s: float) -> HandlerResult | None:
+    async def _exec(
+        self, action: Mapping[str, Any], target: Target, timeout_s: float, *, is_hook: bool
+    ) -> HandlerResult | None:
+        """In a probe, `$(NAME)` is the literal `value` of a variable, and empty for one with `valueFrom`."""
         command = list(action.get("command") or [])
+        if not is_hook:
+            values = {entry["name"]: entry.get("value", "") for entry in target.container.get("env") or ()}
+            try:
+                command = list(expand_words(command, values))
+            except ConfigError as error:
+                return HandlerResult(False, str(error), is_error=True)
         try:
             async with asyncio.timeout(timeout_s):
                 result = await self._runtime.exec_sync(target.container_id, command, timeout_s)
@@ -111,8 +109,16 @@ class Handlers:
     ) -> HandlerResult:
         headers = build_headers(action.get("httpHeaders") or (), HOOK_USER_AGENT if is_hook else USER_AGENT)
         try:
-            response = await fetch(self._http, _url(action, target), headers, timeout_s)
+            response = await fetch(_url(action, target), headers, timeout_s, is_hook=is_hook)
+        except BrokenBody as error:
+            return HandlerResult(True) if is_hook else HandlerResult(False, str(error), is_error=True)
         except (NoResponse, ValueError) as error:
+            if is_hook and isinstance(error, NoTls) and action.get("scheme") == "HTTPS":
+                # Before 1.26, hooks ignored their scheme. Manifests with a wrong one must keep working.
+                public = [each for each in action.get("httpHeaders") or () if each["name"].lower() != "authorization"]
+                plain = {**action, "scheme": "HTTP", "httpHeaders": public}
+                if (await self._http_get(plain, target, timeout_s, is_hook=True)).success:
+                    return HandlerResult(True, warning=_FALLBACK)
             return HandlerResult(False, str(error), is_error=isinstance(error, ValueError))
         if is_hook or 200 <= response.status < 300:
             return HandlerResult(True)

@@ -5,24 +5,35 @@ Source: pkg/probe/http and the client of Go's net/http.
 
 import asyncio
 import os
-from collections.abc import Sequence
+import ssl
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from functools import cache
 from typing import NamedTuple
-from urllib.parse import urljoin, urlsplit
+from urllib.parse import urlsplit
 
-import aiohttp
-from yarl import URL
-
-from k8sfromscratch.core.kubelet.lifecycle.probe_request import encode_target
+from k8sfromscratch.components.kubelet.probes.http_response import BODY_BYTES_MAX, LINES_BYTES_MAX, ResponseReader
+from k8sfromscratch.core.kubelet.lifecycle.probe_request import build_request, resolve_location
 from k8sfromscratch.core.network.families import format_host
 
-BODY_BYTES_MAX = 10 * 1024
 REDIRECTS_MAX = 10
 """The tenth redirect is a failure."""
 _REDIRECTS = (301, 302, 303, 307, 308)
+_PORTS = {"http": 80, "https": 443}
+_NO_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
+"""The reasons of different releases of OpenSSL for an answer in plain text."""
 
 
 class NoResponse(Exception):
     """The request failed. The message has the words of upstream's kubelet."""
+
+
+class NoTls(NoResponse):
+    """The server has answered the handshake in plain text."""
+
+
+class BrokenBody(Exception):
+    """The headers have arrived, but the body is malformed, incomplete or late."""
 
 
 class Response(NamedTuple):
@@ -32,52 +43,71 @@ class Response(NamedTuple):
     body: str
 
 
-async def fetch(
-    session: aiohttp.ClientSession, url: str, headers: Sequence[tuple[str, str]], timeout_s: float
-) -> Response:
-    """Returns the first response that is no redirect, or that leads to another host. Raises NoResponse.
+async def fetch(url: str, headers: Sequence[tuple[str, str]], timeout_s: float, *, is_hook: bool) -> Response:
+    """Returns the first response that is no redirect, or that leads to another host. Raises NoResponse or BrokenBody.
 
     Port and scheme may change. `timeout_s` applies to all requests together.
     """
-    sent = headers
+    sent, is_in_body, failure = headers, False, NoResponse
     try:
         async with asyncio.timeout(timeout_s):
             for _ in range(REDIRECTS_MAX):
-                async with session.get(_keep_encoding(url), headers=sent, allow_redirects=False) as response:
-                    location = response.headers.get("Location", "") if response.status in _REDIRECTS else ""
-                    following = urljoin(url, location)
-                    if not location or urlsplit(following).hostname != urlsplit(url).hostname:
-                        body = await response.content.read(BODY_BYTES_MAX)
-                        return Response(response.status, body.decode(errors="replace"))
+                async with _send(url, build_request(url, sent, is_hook=is_hook)) as response:
+                    status, location = await response.read_head()
+                    following = resolve_location(url, location) if location and status in _REDIRECTS else ""
+                    if urlsplit(following).hostname != urlsplit(url).hostname:
+                        is_in_body = True
+                        return Response(status, (await response.read_body()).decode(errors="replace"))
                 if scheme := urlsplit(location).scheme:
-                    if scheme not in ("http", "https"):
-                        raise ValueError(f'unsupported protocol scheme "{scheme}"')
                     # The probe's own Host header applies only to relative redirects.
                     headers = [(name, value) for name, value in headers if name != "Host"]
                 has_referer = "Referer" in dict(headers) or (url.startswith("https:") and scheme == "http")
                 url, sent = following, headers if has_referer else [*headers, ("Referer", url)]
         reason = f"stopped after {REDIRECTS_MAX} redirects"
     except TimeoutError:
-        reason = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
-    except aiohttp.ClientConnectorError as error:
-        reason = describe_dial_error(error.host, error.port or 0, error.os_error)
-    except (aiohttp.ClientError, OSError, ValueError) as error:
+        step = "reading body" if is_in_body else "awaiting headers"
+        reason = f"context deadline exceeded (Client.Timeout exceeded while {step})"
+    except (OSError, EOFError, ValueError) as error:
         reason = str(error)
+        if getattr(error, "reason", "") in _NO_TLS:
+            failure, reason = NoTls, "http: server gave HTTP response to HTTPS client"
     # The URL and the reason can quote the pod's answer, with bytes that are not UTF-8.
-    raise NoResponse(f'Get "{url}": {reason}'.encode(errors="replace")[:BODY_BYTES_MAX].decode(errors="ignore"))
+    message = f'Get "{url}": {reason}'.encode(errors="replace")[:BODY_BYTES_MAX].decode(errors="ignore")
+    raise BrokenBody(message) if is_in_body else failure(message)
 
 
-def _keep_encoding(url: str) -> URL:
-    """Returns a URL that aiohttp sends as it is. It would decode `%2F` in a query, and remove `..` from a path."""
+@asynccontextmanager
+async def _send(url: str, request: bytes) -> AsyncIterator[ResponseReader]:
+    """Sends the request on a new connection. Raises OSError or ValueError."""
     parts = urlsplit(url)
-    path_and_query = url.partition("#")[0].partition("//")[2][len(parts.netloc) :]
-    origin = URL(f"{parts.scheme}://{parts.netloc}")
-    return URL.build(
-        scheme=origin.scheme, authority=origin.raw_authority, path=encode_target(path_and_query), encoded=True
-    )
+    if parts.scheme not in _PORTS:
+        raise ValueError(f'unsupported protocol scheme "{parts.scheme}"')
+    if not parts.hostname:
+        raise ValueError("http: no Host in request URL")
+    port, tls = parts.port or _PORTS[parts.scheme], _create_tls_context() if parts.scheme == "https" else None
+    try:
+        reader, writer = await asyncio.open_connection(parts.hostname, port, ssl=tls, limit=LINES_BYTES_MAX)
+    except ssl.SSLError:
+        raise
+    except OSError as error:
+        raise OSError(describe_dial_error(parts.hostname, port, error)) from error
+    try:
+        writer.write(request)
+        yield ResponseReader(reader)
+    finally:
+        writer.close()  # announces the end of TLS; some servers log an error otherwise
+        writer.transport.abort()
+
+
+@cache
+def _create_tls_context() -> ssl.SSLContext:
+    """The API defines that probes verify no certificate."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
 
 
 def describe_dial_error(host: str, port: int, error: OSError) -> str:
     """Returns a text such as `dial tcp 192.0.2.1:80: connect: connection refused`, without the library's additions."""
-    reason = f"connect: {os.strerror(error.errno).lower()}" if error.errno else str(error)
+    reason = f"connect: {os.strerror(error.errno or 0).lower()}" if (error.errno or 0) > 0 else str(error)
     return f"dial tcp {format_host(host, port)}: {reason}"

@@ -16,6 +16,9 @@ from k8sfromscratch.core.kubelet.runtime_state import Container, Health
 
 log = logging.getLogger(__name__)
 
+ATTEMPTS_MAX = 3
+"""A probe that has an error instead of a result is repeated at once. The number is upstream's."""
+
 
 class Prober:
     """Runs the probes of one container."""
@@ -81,7 +84,10 @@ class Prober:
                 await asyncio.sleep(probe.period_s)
 
     async def _run_probe(self, probe: Probe) -> None:
-        answer = await self._handlers.run(probe.handler, probe.action, self._target, probe.timeout_s)
+        for _ in range(ATTEMPTS_MAX):
+            answer = await self._handlers.run(probe.handler, probe.action, self._target, probe.timeout_s)
+            if answer is None or not answer.is_error:
+                break
         if answer is None:
             return
         if answer.is_error:

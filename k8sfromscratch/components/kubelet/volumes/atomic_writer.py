@@ -50,7 +50,7 @@ def write_files(
     check_room()
     new_name = f"..{secrets.token_hex(8)}"
     try:
-        with volume.make_directory(new_name, 0o755) as directory:
+        with volume.make_directory(new_name, _choose_directory_mode(owner_gid)) as directory:
             for path, file in files.items():
                 _write_file(directory, path, file, owner_gid)
     except OSError:
@@ -100,10 +100,15 @@ def _find_current(volume: Directory) -> str | None:
     return name if status is not None and stat.S_ISDIR(status.st_mode) else None
 
 
+def _choose_directory_mode(owner_gid: int | None) -> int:
+    """With an fsGroup, directories and links inherit the group of the volume's directory."""
+    return 0o755 if owner_gid is None else 0o2755
+
+
 def _write_file(directory: Directory, path: str, file: File, owner_gid: int | None) -> None:
     parent, _, _ = path.rpartition("/")
     if parent:
-        directory.make_directory(parent, 0o755).close()
+        directory.make_directory(parent, _choose_directory_mode(owner_gid)).close()
     with directory.create_file(path, 0o600) as stream:
         _fill_file(stream, file, owner_gid)
 

@@ -29,7 +29,7 @@ def check_host_path(volume: dict[str, Any]) -> None:
     kind = volume["hostPath"].get("type") or ""
     if kind == "DirectoryOrCreate":
         path.mkdir(parents=True, exist_ok=True, mode=0o755)
-    elif kind == "FileOrCreate":
+    elif kind == "FileOrCreate" and not path.exists():
         path.touch(exist_ok=True, mode=0o644)
     base = kind.removesuffix("OrCreate")
     check = _CHECKS.get(base)

@@ -15,15 +15,15 @@ Containers can write to these directories at any time, so `linux.beneath` opens 
 
 import asyncio
 import os
+import stat
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.quantity import parse_bytes
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.long_work import Pace, offload, run_sized, set_owner
 from k8sfromscratch.components.kubelet.log_files import delete_logs
@@ -38,12 +38,13 @@ from k8sfromscratch.components.kubelet.volumes.sub_paths import SUB_PATHS, SubPa
 from k8sfromscratch.components.kubelet.volumes.volume_files import ON_TMPFS, BuiltVolume, VolumeFiles
 from k8sfromscratch.components.kubelet.volumes.writable_files import (
     HOSTS,
-    TERMINATION_MESSAGE_BYTES_MAX,
     locate_termination_log,
+    read_termination_log,
     truncate_files,
 )
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand
+from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand_sub_path
 from k8sfromscratch.core.kubelet.containers.huge_pages import MEDIUM, find_page_bytes
+from k8sfromscratch.core.kubelet.containers.resources import size_memory_volume
 from k8sfromscratch.core.kubelet.containers.runtime_config import Device, Mount
 from k8sfromscratch.core.kubelet.nested_mounts import group_mount_points
 from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
@@ -139,7 +140,7 @@ class Volumes:
         if kind == "hostPath":
             check_host_path(volume)
         elif kind == "emptyDir":
-            self._set_up_empty_dir(pod, volume)
+            self._set_up_empty_dir(pod, volume, node_allocatable)
         elif kind in FROM_OBJECTS:
             if not self._files.is_counted(pod, volume):
                 with self._pod(pod["metadata"]["uid"]) as directory:
@@ -162,9 +163,9 @@ class Volumes:
             return measure_files(found)
 
     def _write_files(self, pod: Object, volume: Object, built: BuiltVolume, points: Collection[str]) -> None:
-        mount = partial(mounts.mount_tmpfs, mode=0o755) if volume_type(volume) in ON_TMPFS else None
-        directory, _ = self._make_volume(pod, volume, 0o755, mount)
-        with directory:
+        mode = 0o777 if volume_type(volume) == "configMap" else 0o1777
+        mount = partial(mounts.mount_tmpfs, mode=mode) if volume_type(volume) in ON_TMPFS else None
+        with self._open_volume(pod, volume, mode, mount) as directory:
             check_room = partial(built.check_room, directory.descriptor)
             write_files(directory, built.files, owner_gid=_fs_group(pod), mount_points=points, check_room=check_room)
 
@@ -184,24 +185,30 @@ class Volumes:
                     found[plugin, "actual_state_of_world"] += is_present
         return found
 
-    def _set_up_empty_dir(self, pod: Object, volume: Object) -> None:
+    def _set_up_empty_dir(self, pod: Object, volume: Object, node_allocatable: Mapping[str, str]) -> None:
         options = volume.get("emptyDir") or {}
         medium = options.get("medium") or ""
         mount: Mounting | None = None
         if medium == "Memory":
-            size_bytes = parse_bytes(str(options["sizeLimit"])) if options.get("sizeLimit") else 0
+            size_bytes = size_memory_volume(pod, options, node_allocatable)
             mount = partial(mounts.mount_tmpfs, size_bytes=size_bytes, mode=0o1777)
         elif medium.startswith(MEDIUM):
             settings = f"pagesize={find_page_bytes(pod, volume)},mode=777"
             mount = partial(mounts.mount_filesystem, "hugetlbfs", options=settings)
         elif medium:
             raise ConfigError(f"volume {volume['name']!r}: emptyDir medium {medium!r} is not supported")
-        directory, is_new = self._make_volume(pod, volume, 0o777, mount)
+        with self._open_volume(pod, volume, 0o1777 if medium == "Memory" else 0o777, mount):
+            pass
+
+    @contextmanager
+    def _open_volume(self, pod: Object, volume: Object, mode: int, mount: Mounting | None) -> Iterator[Directory]:
+        """Yields the volume's directory. A new one belongs to the pod's fsGroup."""
+        directory, is_new = self._make_volume(pod, volume, mode, mount)
         with directory:
-            gid = _fs_group(pod)
-            if is_new and gid is not None:
+            if is_new and (gid := _fs_group(pod)) is not None:
                 os.fchown(directory.descriptor, -1, gid)
-                os.fchmod(directory.descriptor, 0o3777 if medium == "Memory" else 0o2777)
+                os.fchmod(directory.descriptor, mode | stat.S_ISGID)
+            yield directory
 
     def _make_volume(self, pod: Object, volume: Object, mode: int, mount: Mounting | None) -> tuple[Directory, bool]:
         """Opens the volume's directory, and returns whether it is new. Mounts its file system once, if it has one."""
@@ -253,7 +260,9 @@ class Volumes:
             raise ConfigError(f"volume {volume['name']} has volumeMode Block, but is specified in volumeMounts")
         host_path = self._host_path(uid, volume)
         propagation = mount.get("mountPropagation") or "None"
-        sub_path = expand(mount["subPathExpr"], env) if mount.get("subPathExpr") else mount.get("subPath") or ""
+        sub_path = (
+            expand_sub_path(mount["subPathExpr"], env) if mount.get("subPathExpr") else mount.get("subPath") or ""
+        )
         if sub_path:
             wanted = SubPath(volume["name"], sub_path, container["name"], position, propagation)
             with Directory.at(host_path) as source:
@@ -295,7 +304,7 @@ class Volumes:
         try:
             with self._pods() as pods:
                 path = f"{uid}/{locate_termination_log(name, attempt)}"
-                return pods.read_file(path, TERMINATION_MESSAGE_BYTES_MAX).decode(errors="replace")
+                return read_termination_log(pods, path).decode(errors="replace")
         except FileNotFoundError:
             return ""
         except OSError as error:

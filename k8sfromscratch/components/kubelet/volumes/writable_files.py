@@ -18,7 +18,15 @@ def truncate_files(pod: Directory) -> None:
     """Shortens each of the pod's files that exceeds its limit."""
     _truncate(pod, HOSTS, HOSTS_BYTES_MAX)
     for path in _termination_logs(pod):
-        _truncate(pod, path, TERMINATION_MESSAGE_BYTES_MAX)
+        if (status := pod.status(path)) is not None and status.st_size > TERMINATION_MESSAGE_BYTES_MAX:
+            pod.overwrite_file(path, read_termination_log(pod, path), 0o666)
+
+
+def read_termination_log(directory: Directory, path: str) -> bytes:
+    """Returns the end of the file, because programs write their error last."""
+    with os.fdopen(directory.open_file(path), "rb") as stream:
+        stream.seek(max(os.fstat(stream.fileno()).st_size - TERMINATION_MESSAGE_BYTES_MAX, 0))
+        return stream.read(TERMINATION_MESSAGE_BYTES_MAX)
 
 
 def locate_termination_log(name: str, attempt: int) -> str:

@@ -21,7 +21,8 @@ EXPANDED_MAX = 128 * 1024
 TOTAL_MAX = 8 * 1024 * 1024
 """Characters of all variables, or of all arguments. Linux allows at most 6 MiB."""
 
-_EXPANSION = re.compile(r"\$(?:\$|\(([^()]*)\))")
+_EXPANSION = re.compile(r"\$(?:\$|\(([^)]*)\))")
+_ESCAPES = {ord(each): f"\\{letter}" for each, letter in zip('\a\b\f\n\r\t\v\\"', 'abfnrtv\\"', strict=True)}
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['([^']*)'\]")
 
 
@@ -125,7 +126,17 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
             raise ConfigError(f"with {match[0]}, references insert more than {EXPANDED_MAX} characters into one value")
         return variables.get(match[1], match[0])
 
-    return _EXPANSION.sub(replace, text)
+    # After the last parenthesis, the search for the end of each `$(` would take quadratic time.
+    end = text.rfind(")") + 1
+    return _EXPANSION.sub(replace, text[:end]) + text[end:].replace("$$", "$")
+
+
+def expand_sub_path(text: str, variables: Mapping[str, str]) -> str:
+    """Expands a `subPathExpr`. Raises ConfigError for a missing or empty variable: pods would share a directory."""
+    names = {found[1] for found in _EXPANSION.finditer(text, 0, text.rfind(")") + 1) if found[1] is not None}
+    if missing := sorted(name for name in names if not variables.get(name)):
+        raise ConfigError(f"missing value for {', '.join(missing):.1000}")
+    return expand(text, variables)
 
 
 def _read_env_from(source: Object, pod: Object, sources: Sources) -> dict[str, str]:
@@ -228,16 +239,19 @@ def field_value(pod: Object, path: str, pod_ips: tuple[str, ...] = (), host_ips:
 
 
 def _quoted(text: str) -> str:
-    escaped = (
-        text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n").replace("\t", "\\t").replace("\r", "\\r")
-    )
-    return f'"{escaped}"'
+    """Quotes by the rules of Go's strconv.Quote."""
+    escapes = {ord(each): _escape(ord(each)) for each in set(text) if not each.isprintable()}
+    return f'"{text.translate(escapes | _ESCAPES)}"'
+
+
+def _escape(code: int) -> str:
+    return f"\\x{code:02x}" if code < 0x80 else f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
 
 
 def resource_value(pod: Object, container: Object, ref: Object, node_allocatable: Mapping[str, str]) -> str:
     """Returns a request or limit in units of the divisor, rounded up.
 
-    Without a limit, uses the node's allocatable amount.
+    If a limit is absent or 0, uses that of the pod, or else the node's allocatable amount.
     """
     if ref.get("containerName"):
         named = spec.find_container(pod, ref["containerName"])
@@ -248,12 +262,12 @@ def resource_value(pod: Object, container: Object, ref: Object, node_allocatable
     if side not in ("limits", "requests") or not resource:
         raise ConfigError(f"unsupported container resource : {ref.get('resource')}")
     amounts = container.get("resources") or {}
-    text = (amounts.get(side) or {}).get(resource)
-    if text is None and side == "limits":
-        text = node_allocatable.get(resource)
+    places = [amounts.get(side) or {}]
+    if side == "limits":
+        places += [(pod["spec"].get("resources") or {}).get("limits") or {}, node_allocatable]
+    amount = next(filter(None, (parse_quantity(str(place.get(resource, "0"))) for place in places)), Decimal(0))
     divisor = parse_quantity(str(ref.get("divisor") or "1")) or Decimal(1)
-    amount = parse_quantity(str(text)) if text is not None else Decimal(0)
-    return str((amount / divisor).to_integral_value(ROUND_CEILING))
+    return f"{(amount / divisor).to_integral_value(ROUND_CEILING):f}"
 
 
 # Services

@@ -66,7 +66,7 @@ def build_hosts_file(pod: Object, pod_ips: Sequence[str], domain: str, host_cont
     aliases = pod["spec"].get("hostAliases") or []
     if aliases:
         lines += ["", "# Entries added by HostAliases."]
-        lines += ["\t".join([alias["ip"], *(alias.get("hostnames") or [])]) for alias in aliases]
+        lines += [alias["ip"] + "\t" + "\t".join(alias.get("hostnames") or ()) for alias in aliases]
     return "\n".join(lines) + "\n"
 
 
@@ -84,7 +84,7 @@ def parse_resolv_conf(text: str) -> Dns:
         elif words[0] == "search":
             searches = [word.rstrip(".") or "." for word in words[1:]]
         elif words[0] == "options":
-            options = words[1:]
+            options += words[1:]
     return Dns(tuple(servers), tuple(searches), tuple(options))
 
 

@@ -3,6 +3,8 @@
 Sources: the kernel's cgroup documentation, and upstream's kubelet for the constants.
 """
 
+from collections.abc import Mapping
+
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
@@ -55,6 +57,27 @@ def pod_limits(pod: Object) -> Resources:
         cpu_quota_us=cpu_quota_us(limit_m + parse_cpu_m(str(overhead.get("cpu", "0")))) if limit_m else 0,
         memory_limit_bytes=limit_bytes + parse_bytes(str(overhead.get("memory", "0"))) if limit_bytes else 0,
     )
+
+
+def size_memory_volume(pod: Object, empty_dir: Object, node_allocatable: Mapping[str, str]) -> int:
+    """Returns the least of an emptyDir's `sizeLimit`, the pod's memory limit and the node's memory, in bytes (KEP-1967).
+
+    Without its own limit, a pod has one only if each of its containers has one.
+    """
+    body = pod["spec"]
+    as_requests: Object = {
+        key: [
+            {**container, "resources": {"requests": (container.get("resources") or {}).get("limits") or {}}}
+            for container in body.get(key) or ()
+        ]
+        for key in ("initContainers", "containers")
+    }
+    limits = [each["resources"]["requests"].get("memory", 0) for group in as_requests.values() for each in group]
+    pod_bytes = pod_limits(pod).memory_limit_bytes
+    if not pod_bytes and all(parse_bytes(str(limit)) for limit in limits):
+        pod_bytes = pod_requests({**as_requests, "overhead": body.get("overhead")}).get("memory", 0)
+    others = (parse_bytes(str(text or 0)) for text in (empty_dir.get("sizeLimit"), node_allocatable.get("memory")))
+    return min(filter(None, (pod_bytes, *others)), default=0)
 
 
 def oom_score(pod: Object, container: Object, memory_capacity_bytes: int) -> int:

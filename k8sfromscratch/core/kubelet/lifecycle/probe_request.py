@@ -5,9 +5,9 @@ the packages net/url and net/http of Go, so this module has their rules.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
-from urllib.parse import quote, unquote_to_bytes
+from urllib.parse import quote, unquote_to_bytes, urlsplit
 
 _ORIGIN = re.compile(r"[A-Za-z][-+.A-Za-z0-9]*:(//[^/?]*)?|//(?!/)[^/?]*")
 _BAD_ESCAPE = re.compile(r"%(?![0-9A-Fa-f]{2})")
@@ -15,6 +15,7 @@ _CONTROL = re.compile(r"[\0-\x1f\x7f]")
 _ENCODED = re.compile(r"[-._~!$&'()*+,;=:@\[\]%/A-Za-z0-9]*")
 _KEPT = "$&+,/:;=@"
 """The reserved characters that Go does not encode in a path."""
+_URL = re.compile(r"([A-Za-z][-+.A-Za-z0-9]*:)?(//[^/?#]*)?([^?#]*)(\?[^#]*)?.*", re.DOTALL)
 _OF_THE_BODY = ("Content-Length", "Trailer", "Transfer-Encoding")
 
 
@@ -55,3 +56,51 @@ def build_headers(listed: Iterable[Mapping[str, Any]], user_agent: str) -> list[
         del values["Accept"]
     others = [(name, value) for name in sorted(values) if name not in _OF_THE_BODY for value in values[name]]
     return [*(line for line in first if line[1]), *others]
+
+
+def build_request(url: str, headers: Sequence[tuple[str, str]], *, is_hook: bool) -> bytes:
+    """Returns the bytes to send. Raises ValueError if the URL or a header has a control character.
+
+    Only probes ask the server to close the connection, and only hooks accept a compressed body.
+    """
+    _, _, path, query = _split_url(url)
+    first = dict(reversed(headers))
+    lines = [*headers] if "Host" in first else [("Host", urlsplit(url).netloc.rpartition("@")[2]), *headers]
+    lines.sort(key=lambda line: (line[0] not in ("Host", "User-Agent"), line[0]))
+    if is_hook and not first.get("Accept-Encoding") and not first.get("Range"):
+        lines.append(("Accept-Encoding", "gzip"))
+    if not is_hook and "close" not in re.split("[ ,\t]", first.get("Connection", "").lower()):
+        lines.append(("Connection", "close"))
+    if _CONTROL.search(url):
+        raise ValueError("net/url: invalid control character in URL")
+    for name, value in lines:
+        if _CONTROL.search(value.replace("\t", " ")):
+            raise ValueError(f'net/http: invalid header field value for "{name}"')
+    head = "".join(f"{name}: {value}\r\n" for name, value in lines)
+    return f"GET {encode_target(path + query)} HTTP/1.1\r\n{head}\r\n".encode(errors="surrogateescape")
+
+
+def resolve_location(url: str, location: str) -> str:
+    """Returns the URL to which a redirect leads (RFC 3986 §5.2). `urljoin` would drop empty segments and queries."""
+    old_scheme, old_host, old_path, old_query = _split_url(url)
+    scheme, host, path, query = _split_url(location)
+    if not scheme and not host:
+        host = old_host
+        if not path:
+            path, query = old_path, query or old_query
+        elif not path.startswith("/"):
+            path = f"{old_path.rpartition('/')[0]}/{path}"
+    kept: list[str] = []
+    for segment in (path + "/" * path.endswith(("/.", "/.."))).split("/")[1:]:
+        if segment == "..":
+            del kept[-1:]
+        elif segment != ".":
+            kept.append(segment)
+    return f"{scheme or old_scheme}{host}{encode_target('/' + '/'.join(kept) + query)}"
+
+
+def _split_url(url: str) -> tuple[str, ...]:
+    """Returns the scheme, host, path and query, each with its delimiter."""
+    found = _URL.fullmatch(url)
+    assert found is not None, "each part is optional"
+    return found.groups("")

@@ -33,16 +33,8 @@ class Runtime:
 
 
 def ask(handler: str, action: dict, *, runtime=None, timeout_s: float = 5, ports=()) -> HandlerResult | None:
-    async def main() -> HandlerResult | None:
-        handlers = Handlers(runtime or Runtime())
-        try:
-            return await handlers.run(
-                handler, action, Target({"name": "app", "ports": list(ports)}, "c1", "127.0.0.1"), timeout_s
-            )
-        finally:
-            await handlers.close()
-
-    return asyncio.run(main())
+    target = Target({"name": "app", "ports": list(ports)}, "c1", "127.0.0.1")
+    return asyncio.run(Handlers(runtime or Runtime()).run(handler, action, target, timeout_s))
 
 
 @pytest.mark.parametrize(
@@ -81,7 +73,6 @@ def over_http(
         try:
             return await handlers.run("httpGet", {"port": "http", **action}, target, timeout_s, **options)
         finally:
-            await handlers.close()
             await runner.cleanup()
 
     return asyncio.run(main()), seen
@@ -104,7 +95,6 @@ def record_request(action: dict) -> list[str]:
         async with await asyncio.start_server(handle, "127.0.0.1", 0) as server:
             handlers, port = Handlers(Runtime()), server.sockets[0].getsockname()[1]
             result = await handlers.run("httpGet", {"port": port, **action}, Target({}, "c1", "127.0.0.1"), 60)
-            await handlers.close()
             assert result == HandlerResult(True)
 
     asyncio.run(main())
@@ -298,7 +288,6 @@ def test_grpc(action, message):
         try:
             return await handlers.run("grpc", {"port": port, **action}, Target({"name": "app"}, "c1", "127.0.0.1"), 2)
         finally:
-            await handlers.close()
             await server.stop(None)
 
     assert asyncio.run(main()) == HandlerResult(not message, message)

@@ -233,3 +233,44 @@ def test_mount_points_with_spaces(volumes, tmp_path):
         assert mounts.mount_points(tmp_path) == []
         with directory.locate("with space") as target, pytest.raises(OSError, match="with space"):
             mounts.unmount(target)
+
+
+@pytest.mark.parametrize("written", ["./a/b", "a//b", "a/b/"])
+def test_files_get_a_clean_path_and_directories_the_pods_group(volumes, written):
+    pod = pod_with({"downwardAPI": {"items": [{"path": written, "fieldRef": {"fieldPath": "metadata.uid"}}]}})
+    pod["spec"]["securityContext"] = {"fsGroup": 7}
+    set_up(volumes, pod)
+    path = Path(mounted(volumes, pod)["/v"])
+    assert (path / "a/b").read_text() == "u1"
+    found = [(status.st_mode & 0o7777, status.st_gid) for status in (path.stat(), (path / "a").stat())]
+    assert found == [(0o3777, 7), (0o2755, 7)]
+
+
+@pytest.mark.parametrize(("limits", "size_mib"), [({}, 64), ({"memory": "8Mi"}, 8)])
+def test_a_volume_in_memory_is_as_large_as_the_pods_memory(volumes, limits, size_mib):
+    pod = pod_with({"emptyDir": {"medium": "Memory", "sizeLimit": "1Ti"}})
+    pod["spec"]["containers"][0]["resources"] = {"limits": limits}
+    asyncio.run(volumes.set_up(pod, {"memory": "64Mi"}, ()))
+    disk = os.statvfs(mounted(volumes, pod)["/v"])
+    assert disk.f_blocks * disk.f_frsize == size_mib << 20
+
+
+def test_a_sub_path_needs_its_variables(volumes):
+    set_up(volumes, pod := pod_with({"emptyDir": {}}, subPathExpr="$(WHO)/$(OTHER)"))
+    with pytest.raises(ConfigError, match=r"missing value for OTHER$"):
+        mounted(volumes, pod)
+
+
+def test_a_long_termination_message_keeps_its_end(volumes):
+    set_up(volumes, pod := pod_with({"emptyDir": {}}))
+    Path(mounted(volumes, pod)["/dev/termination-log"]).write_text("a" * 5000 + "end")
+    for _ in range(2):
+        assert volumes.termination_message("u1", "app", 0) == "a" * 4093 + "end"
+        volumes.limit_files()
+
+
+def test_a_file_of_the_node_keeps_its_time(volumes, tmp_path):
+    (path := tmp_path / "file").touch()
+    os.utime(path, (1, 1))
+    set_up(volumes, pod_with({"hostPath": {"path": str(path), "type": "FileOrCreate"}}))
+    assert path.stat().st_mtime == 1

@@ -13,6 +13,7 @@ from k8sfromscratch.core.kubelet.containers.environment import (
     field_value,
     find_files,
     find_references,
+    resource_value,
     service_variables,
 )
 from tests.support.fakes.pod_machine import make_pod
@@ -28,6 +29,7 @@ from tests.support.fakes.pod_machine import make_pod
         ("$$$(A)", "$1"),
         ("$A ${A} $", "$A ${A} $"),
         ("$(A", "$(A"),
+        ("$(echo $(A)) $(($$)) $(A $$", "$(echo $(A)) $(($$)) $(A $"),
     ],
 )
 def test_references_to_variables_are_expanded(text, expanded):
@@ -249,3 +251,18 @@ def test_variables_cannot_fill_the_kubelets_memory():
 def test_a_long_invalid_line_of_a_file_is_rejected():
     with pytest.raises(ValueError, match="at line 1"):
         find_variable(" " * 2**20 + "x", "A")
+
+
+@pytest.mark.parametrize(
+    ("own", "of_pod", "value"),
+    [("129e6", "0", "129000"), ("1G", "2G", "1000000"), ("0", "2M", "2000"), ("0", "0", "8")],
+)
+def test_a_limit_has_only_digits_and_falls_back_to_the_pod_and_the_node(own, of_pod, value):
+    pod, container = make_pod(resources={"limits": {"memory": of_pod}}), {"resources": {"limits": {"memory": own}}}
+    assert resource_value(pod, container, {"resource": "limits.memory", "divisor": "1k"}, {"memory": "8k"}) == value
+    assert resource_value(pod, container, {"resource": "requests.cpu", "divisor": "1m"}, {}) == "0"
+
+
+def test_invisible_characters_of_annotations_are_escaped():
+    pod = {"metadata": {"annotations": {"a": "ü \x1b\a\u00a0"}}}
+    assert field_value(pod, "metadata.annotations") == 'a="ü \\x1b\\a\\u00a0"'

@@ -129,3 +129,11 @@ def test_an_overridden_host_name_has_no_domain():
     pod = make_pod(hostname="a", subdomain="b", hostnameOverride="db.example.com")
     assert host_name(pod, "") == "db.example.com"
     assert "10.1.0.2\tdb.example.com\n" in build_hosts_file(pod, ["10.1.0.2"], "cluster.local", "")
+
+
+def test_all_options_of_the_node_count():
+    assert parse_resolv_conf("options rotate\noptions timeout:1\n").options == ("rotate", "timeout:1")
+
+
+def test_an_alias_without_names_keeps_its_separator():
+    assert build_hosts_file(make_pod(hostAliases=[{"ip": "::1"}]), (), "", "").endswith("\n::1\t\n")
