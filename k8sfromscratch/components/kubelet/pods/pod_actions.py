@@ -5,6 +5,7 @@ the actions and their order, and `core.kubelet.containers.container_config` buil
 """
 
 import logging
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Literal
@@ -47,7 +48,7 @@ from k8sfromscratch.core.kubelet.lifecycle.actions import ResizeContainer, Start
 from k8sfromscratch.core.kubelet.lifecycle.plan import GRACE_MIN_S
 from k8sfromscratch.core.kubelet.lifecycle.probes import UnsupportedProbe, read_probes
 from k8sfromscratch.core.kubelet.lifecycle.resize import describe_resize
-from k8sfromscratch.core.kubelet.runtime_state import Ending, PodRuntime, Sandbox, Waiting
+from k8sfromscratch.core.kubelet.runtime_state import ContainerState, Ending, PodRuntime, Sandbox, Waiting
 from k8sfromscratch.linux import cgroups
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
@@ -321,17 +322,36 @@ class PodActions:
             limits.cpu_shares, self._context.facts.pod_pids_max, limits.cpu_quota_us, limits.memory_limit_bytes
         )
 
-    async def resize_pod(self, pod: Object, limits: cgroups.GroupLimits) -> None:
-        """Sets the limits of the pod as a whole."""
+    async def resize_pod(self, pod: Object, limits: cgroups.GroupLimits, runtime: PodRuntime) -> None:
+        """Sets the limits of the pod as a whole, and of the containers that inherit them."""
         uid = pod["metadata"]["uid"]
         try:
             if limits.memory_bytes:
                 await self._check_memory(limits.memory_bytes, pod_uid=uid)
+            with suppress(RuntimeFailure):  # cgroup v1 needs a lower quota here first, and rejects a higher one
+                await self._pass_limits_on(pod, runtime)
             await self._context.groups.update_pod_group(pod, limits)
+            await self._pass_limits_on(pod, runtime)
         except (RuntimeFailure, OSError, StepFailed) as error:
             message = describe_resize("Pod resize error", pod, str(error))
             self._context.events.event(pod, "Warning", "ResizeError", message)
             raise StepFailed(f"the pod was not resized: {error}") from error
+
+    async def _pass_limits_on(self, pod: Object, runtime: PodRuntime) -> None:
+        """Keeps the containers' own resources, which `resize_container` changes."""
+        if not (pod["spec"].get("resources") or {}).get("limits"):
+            return
+        context = self._context
+        for running in runtime.containers:
+            if running.state is ContainerState.RUNNING:
+                own = (
+                    _find_container(pod, running.name)
+                    if running.resources is None
+                    else {"resources": running.resources}
+                )
+                resources = container_resources(pod, own, context.facts.memory_bytes)
+                placement = context.resources.place(pod["metadata"]["uid"], running.name)
+                await context.runtime.update_resources(running.id, place_resources(resources, placement))
 
     async def resize_container(self, pod: Object, action: ResizeContainer, applied: Object | None) -> Object:
         """Gives a running container the resources of its specification, and returns them.

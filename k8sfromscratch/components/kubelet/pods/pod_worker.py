@@ -431,7 +431,7 @@ class PodWorker:
             return
         self._resize_errors.pop("", None)
         try:
-            await self._actions.resize_pod(pod, wanted)
+            await self._actions.resize_pod(pod, wanted, self.runtime)
         except StepFailed as error:
             self._resize_errors[""] = str(error)
             self._note_failure(RESIZE_STEP, error)

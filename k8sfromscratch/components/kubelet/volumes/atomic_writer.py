@@ -183,7 +183,7 @@ def _keep_mount_point(parent: Directory, name: str, hidden: File | None, owner_g
     status = parent.status(name)
     if status is None:
         if hidden is None:
-            parent.make_directory(name, 0o755).close()
+            parent.make_directory(name, _choose_directory_mode(owner_gid)).close()
         else:
             _write_file(parent, name, hidden, owner_gid)
         return hidden is None

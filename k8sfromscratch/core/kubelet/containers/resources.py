@@ -6,10 +6,11 @@ Sources: the kernel's cgroup documentation, and upstream's kubelet for the const
 from collections.abc import Mapping
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.pods.resources import compute_qos_class
+from k8sfromscratch.api.pods.resources import compute_qos_class, sum_pod
+from k8sfromscratch.api.pods.spec import init_containers, regular_containers
 from k8sfromscratch.api.quantity import parse_bytes, parse_cpu_m
 from k8sfromscratch.core.kubelet.containers.runtime_config import Resources
-from k8sfromscratch.core.pods.requests import pod_requests
+from k8sfromscratch.core.pods.requests import amount_of, pod_requests
 
 CPU_PERIOD_US = 100_000
 CPU_QUOTA_US_MIN = 1000
@@ -32,15 +33,17 @@ def cpu_quota_us(cpu_m: int) -> int:
 
 
 def container_resources(pod: Object, container: Object, memory_capacity_bytes: int) -> Resources:
+    """A container without a limit gets that of its pod, because programs such as Java read only their own cgroup."""
+    of_pod = (pod["spec"].get("resources") or {}).get("limits") or {}
     amounts = container.get("resources") or {}
     limits, requests = amounts.get("limits") or {}, amounts.get("requests") or {}
-    limit_m = parse_cpu_m(str(limits.get("cpu", "0")))
+    limit_m = parse_cpu_m(str(limits.get("cpu", "0"))) or parse_cpu_m(str(of_pod.get("cpu", "0")))
     request_m = parse_cpu_m(str(requests["cpu"])) if "cpu" in requests else limit_m
     return Resources(
         cpu_shares=cpu_shares(request_m),
         cpu_quota_us=cpu_quota_us(limit_m),
         cpu_period_us=CPU_PERIOD_US,
-        memory_limit_bytes=parse_bytes(str(limits.get("memory", "0"))),
+        memory_limit_bytes=_read_memory(container, "limits") or _read_memory(pod["spec"], "limits"),
         oom_score_adj=oom_score(pod, container, memory_capacity_bytes),
     )
 
@@ -64,18 +67,9 @@ def size_memory_volume(pod: Object, empty_dir: Object, node_allocatable: Mapping
 
     Without its own limit, a pod has one only if each of its containers has one.
     """
-    body = pod["spec"]
-    as_requests: Object = {
-        key: [
-            {**container, "resources": {"requests": (container.get("resources") or {}).get("limits") or {}}}
-            for container in body.get(key) or ()
-        ]
-        for key in ("initContainers", "containers")
-    }
-    limits = [each["resources"]["requests"].get("memory", 0) for group in as_requests.values() for each in group]
     pod_bytes = pod_limits(pod).memory_limit_bytes
-    if not pod_bytes and all(parse_bytes(str(limit)) for limit in limits):
-        pod_bytes = pod_requests({**as_requests, "overhead": body.get("overhead")}).get("memory", 0)
+    if not pod_bytes and all(_read_memory(each, "limits") for each in init_containers(pod) + regular_containers(pod)):
+        pod_bytes = sum_pod(pod["spec"], "limits", amount_of).get("memory", 0)
     others = (parse_bytes(str(text or 0)) for text in (empty_dir.get("sizeLimit"), node_allocatable.get("memory")))
     return min(filter(None, (pod_bytes, *others)), default=0)
 
@@ -95,5 +89,17 @@ def oom_score(pod: Object, container: Object, memory_capacity_bytes: int) -> int
             return OOM_SCORE_BEST_EFFORT
     amounts = container.get("resources") or {}
     wanted = (amounts.get("requests") or {}).get("memory") or (amounts.get("limits") or {}).get("memory") or "0"
-    score = 1000 - 1000 * parse_bytes(str(wanted)) // max(memory_capacity_bytes, 1)
+    score = 1000 - 1000 * (parse_bytes(str(wanted)) + _share_pod_request(pod)) // max(memory_capacity_bytes, 1)
     return min(max(score, 1000 + OOM_SCORE_GUARANTEED), OOM_SCORE_BEST_EFFORT - 1)
+
+
+def _share_pod_request(pod: Object) -> int:
+    """Returns each container's part of the memory that the pod requests beyond its containers."""
+    if not (pod_bytes := _read_memory(pod["spec"], "requests")):
+        return 0
+    used_bytes = pod_requests({**pod["spec"], "resources": {}, "overhead": {}}).get("memory", 0)
+    return (pod_bytes - used_bytes) // len(init_containers(pod) + regular_containers(pod))
+
+
+def _read_memory(owner: Object, side: str) -> int:
+    return parse_bytes(str(((owner.get("resources") or {}).get(side) or {}).get("memory", "0")))

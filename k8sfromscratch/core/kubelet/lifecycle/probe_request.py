@@ -31,7 +31,7 @@ def build_target(path: str) -> str:
     has_colon_first = origin is None and ":" in before_query.partition("/")[0]
     if has_colon_first or _CONTROL.search(target) or _BAD_ESCAPE.search(f"{before_query} {fragment}"):
         target = quote(path, safe=_KEPT)
-    return encode_target(target)
+    return encode_target(target) if target.partition("?")[0] else target
 
 
 def encode_target(target: str) -> str:

@@ -124,14 +124,14 @@ def test_a_pod_is_resized_as_a_whole(run_story):
         def limits(cpu, memory):
             return {"requests": {"cpu": "100m", "memory": "32Mi"}, "limits": {"cpu": cpu, "memory": memory}}
 
-        def read_limits(pod):
-            group = locate_pod_group(pod)[1:]
+        def read_limits(pod, container_id=""):
+            group = Path(locate_pod_group(pod)[1:], container_id)
             names = ("cpu.cfs_quota_us", "cpu.max", "memory.limit_in_bytes", "memory.max")
             paths = [Path(hierarchy) / group / name for name in names for hierarchy in list_hierarchies()]
             return [int(path.read_text().split()[0]) for path in paths if path.exists()]
 
         inner = {"name": "app", "resources": {"requests": {"cpu": "100m"}, "limits": {"cpu": "200m"}}}
-        await cluster.create("web", inner, resources=limits("200m", "64Mi"))
+        await cluster.create("web", inner, {"name": "heir"}, resources=limits("200m", "64Mi"))
         pod = await cluster.running("web")
         assert read_limits(pod) == [20_000, 64 * MIB]
         for wanted, cpu, quota in ((limits("500m", "128Mi"), "500m", 50_000), (limits("200m", "96Mi"), "200m", 20_000)):
@@ -145,7 +145,9 @@ def test_a_pod_is_resized_as_a_whole(run_story):
                 ),
             )
             await cluster.until(lambda pod=pod, quota=quota: is_equal(read_limits(pod)[0], quota))
-        assert read_limits(pod) == [20_000, 96 * MIB]
+            heir = pod["status"]["containerStatuses"][1]["containerID"].partition("://")[2]
+            assert read_limits(pod, heir)[0] == quota
+        assert read_limits(pod) == read_limits(pod, heir) == [20_000, 96 * MIB]
         assert pod["status"]["containerStatuses"][0]["restartCount"] == 0
 
     async def is_equal(value, expected):

@@ -237,7 +237,7 @@ def test_http_get_times_out():
 def test_refused_connections(host: str, shown: str):
     refused, action = f"dial tcp {shown}: connect: connection refused", {"port": 1, "host": host}
     assert ask("tcpSocket", action) == HandlerResult(False, refused)
-    assert ask("httpGet", action) == HandlerResult(False, f'Get "http://{shown}/": {refused}')
+    assert ask("httpGet", action) == HandlerResult(False, f'Get "http://{shown}": {refused}')
 
 
 def test_an_unknown_port_name():

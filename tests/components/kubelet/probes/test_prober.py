@@ -61,7 +61,10 @@ def test_a_container_is_ready_as_soon_as_its_startup_probe_succeeds() -> None:
 
 def test_a_probe_that_cannot_run_has_no_result() -> None:
     class MissingProgram:
+        attempts = 0
+
         async def run(self, *_: object) -> HandlerResult:
+            MissingProgram.attempts += 1
             return HandlerResult(False, "not found", is_error=True)
 
     async def main(env: Env) -> None:
@@ -80,6 +83,7 @@ def test_a_probe_that_cannot_run_has_no_result() -> None:
             await asyncio.sleep(45)
             prober.stop()
         assert messages == ["Liveness probe errored and resulted in unknown state: not found"] * 5
+        assert MissingProgram.attempts == 3 * 5
         assert prober.health == Health()
 
     run_virtual(main)

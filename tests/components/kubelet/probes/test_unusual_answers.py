@@ -45,7 +45,7 @@ def test_a_hook_ignores_its_body_and_does_not_ask_to_close():
 
 def test_a_probe_sorts_the_referer_and_always_asks_to_close():
     headers = [{"name": "X-A", "value": "b"}, {"name": "Connection", "value": "keep-alive"}]
-    _, (_, request) = exchange(ANSWERS["redirect to next/"], httpHeaders=headers)
+    _, (_, request) = exchange(ANSWERS["redirect to next/"], path="/", httpHeaders=headers)
     assert request.endswith(b"/\r\nX-A: b\r\nConnection: close\r\n\r\n")
 
 

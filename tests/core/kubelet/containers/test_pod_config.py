@@ -239,3 +239,9 @@ def test_ports_by_name():
 def test_a_group_without_a_user_gets_the_user_of_the_image(image_user, user):
     security = _config({"securityContext": {"runAsGroup": 5}}, image_user).security
     assert (security.run_as_user, security.run_as_username, security.run_as_group) == (*user, 5)
+
+
+def test_containers_inherit_the_limits_of_their_pod_and_share_its_request():
+    pod = make_pod("a", "b", resources={"requests": {"memory": "2Gi"}, "limits": {"cpu": "2", "memory": "3Gi"}})
+    found = container_resources(pod, pod["spec"]["containers"][0], 8 * GI)
+    assert (found.cpu_quota_us, found.memory_limit_bytes, found.oom_score_adj) == (200_000, 3 * GI, 875)

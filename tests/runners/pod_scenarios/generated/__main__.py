@@ -22,8 +22,8 @@ from tests.support.oracle.upstream import find_programs
 
 RESULTS = Path(__file__).parents[4] / ".cache" / "generated-pods"
 DIFFERENCES = Path(__file__).with_name("differences.yaml")
-SEEDS = range(220)
-"""These pods have more than 780 probes and hooks."""
+SEEDS = range(230)
+"""These pods have about 800 probes and hooks."""
 RUNNING_MAX = 20
 """A pod waits for its probes most of the time."""
 
@@ -45,9 +45,10 @@ async def observe_all(seeds: list[int], side: str) -> None:
         running = asyncio.Semaphore(RUNNING_MAX)
 
         async def observe(seed: int) -> None:
+            observer = Observer(started, draw_case(seed), tls)
             async with running:
-                lines = await Observer(started, draw_case(seed), tls).run()
-            locate_result(seed, side).write_text(json.dumps(lines, indent=0))
+                await observer.run()
+            locate_result(seed, side).write_text(json.dumps(await observer.report(), indent=0))
 
         await asyncio.gather(*map(observe, seeds))
 

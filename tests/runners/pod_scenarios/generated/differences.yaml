@@ -6,6 +6,9 @@
 - reason: The directory with a volume's files has a new name in each run.
   both: '\.\.\d{4}(_\d\d){5}\.\d+|\.\.[0-9a-f]{16}'
   replacement: ..VERSION
+- reason: The numbers of processes differ in each run.
+  both: '^/proc/\d+'
+  replacement: /proc/self
 - reason: We are a later release.
   both: '(kube-probe|kube-lifecycle)/[\d.]+'
   replacement: '\1'

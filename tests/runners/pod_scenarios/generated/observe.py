@@ -16,7 +16,7 @@ from tests.runners.pod_scenarios.generated.pods import FILES, PROBES, Case
 from tests.runners.pod_scenarios.node import Node, until
 
 TIMEOUT_S = 90.0
-EVENT_DELAY_S = 2.0
+REDIRECT_DELAY_S, EVENT_DELAY_S = 2.0, 10.0
 TIMED_OUT = "the pod has timed out"
 _TLS_HANDSHAKE = b"\x16"
 
@@ -30,11 +30,12 @@ class Observer:
         self._files = Path(FILES, self._name)
         self._requests: dict[str, list[bytes]] = {name: [] for name in case.handlers}
         self._events = node.events.setdefault(self._name, [])
+        self._notes: list[str] = []
 
-    async def run(self) -> list[str]:
+    async def run(self) -> None:
+        """Creates the pod, waits for its probes, and deletes it."""
         self._files.mkdir(parents=True)
         self._files.chmod(0o777)
-        lines = []
         with ExitStack() as stack:
             for name, handler in self._case.handlers.items():
                 tls = self._tls if handler.has_tls else None
@@ -44,13 +45,21 @@ class Observer:
             try:
                 await until(lambda: self._find_failure() or self._is_probed(), TIMEOUT_S)
             except TimeoutError:
-                lines.append(TIMED_OUT)
-            await asyncio.sleep(EVENT_DELAY_S)
+                self._notes.append(TIMED_OUT)
+            await asyncio.sleep(REDIRECT_DELAY_S)
             await self._node.client.delete(PODS, self._name, "default")
-            if failure := self._find_failure():
-                return [f"no start: {failure['reason']}: {failure['message']}"]
-            await until(lambda: self._name in self._node.gone, 3 * TIMEOUT_S)
-        return [*lines, *self._describe_container(), *(line for key in self._requests for line in self._describe(key))]
+            if not self._find_failure():
+                await until(lambda: self._name in self._node.gone, 3 * TIMEOUT_S)
+                with suppress(TimeoutError):  # further pods must not overflow the kubelet's queue of events
+                    await until(lambda: any(event["reason"] == "Killing" for event in self._events), TIMEOUT_S)
+
+    async def report(self) -> list[str]:
+        """Waits for the event of the last hook, and returns the observations."""
+        await asyncio.sleep(EVENT_DELAY_S)
+        if failure := self._find_failure():
+            return [f"no start: {failure['reason']}: {failure['message']}"]
+        of_handlers = (line for name in self._requests for line in self._describe(name))
+        return [*self._notes, *self._describe_container(), *of_handlers]
 
     async def _answer(self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         handler, requests = self._case.handlers[name], self._requests[name]
