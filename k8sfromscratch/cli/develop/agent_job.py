@@ -167,6 +167,20 @@ class AgentJob:
             await self._complete(job)
         return job
 
+    async def _ensure_policies(self, job: Object, target: Target) -> None:
+        """Raises TargetError if the agent would be out of reach for clients in another namespace."""
+        client, name = self.connection.client, self.connection.namespace
+        namespace: Object = {"metadata": {"labels": {"kubernetes.io/metadata.name": name}}}
+        try:
+            namespace = await client.get(registry.NAMESPACES, name)
+            policies = (await client.list(registry.NETWORK_POLICIES))["items"]
+        except Forbidden:
+            report("you may not read the NetworkPolicies of other namespaces; their egress rules can cut off clients")
+            policies = (await client.list(registry.NETWORK_POLICIES, name))["items"]
+        for_egress = agent_objects.build_egress_policies(job, target, namespace, policies)
+        for policy in (*agent_objects.build_policies(job, target, policies), *for_egress):
+            await self._ensure(registry.NETWORK_POLICIES, policy)
+
     async def _complete(self, job: Object) -> None:
         """Creates the Job's other objects, and lets it start."""
         client, namespace, target = self.connection.client, self.connection.namespace, self.target
@@ -179,9 +193,7 @@ class AgentJob:
             with contextlib.suppress(Forbidden):
                 for resource, permission in agent_objects.build_permissions(job, target):
                     await self._ensure(resource, permission)
-            policies = (await client.list(registry.NETWORK_POLICIES, namespace))["items"]
-            for policy in agent_objects.build_policies(job, target, policies):
-                await self._ensure(registry.NETWORK_POLICIES, policy)
+            await self._ensure_policies(job, target)
         await self._ensure(registry.CONFIG_MAPS, agent_objects.build_program(job, pack_agent(), target, pods_address))
         if job["spec"].get("suspend"):
             # The Job's controller would report a refusal by a quota or policy only in an event.

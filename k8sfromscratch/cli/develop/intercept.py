@@ -144,6 +144,10 @@ def _announce(arguments: argparse.Namespace, session: Session) -> None:
             f"the agent may not change {name}, which needs a Role. If this command is killed, the pods get their traffic"
             f" back through the agent, which stays until `kfs intercept {name} --restore`"
         )
+    report(
+        "connections that are already open stay with the pods. If a proxy or an ingress controller keeps such"
+        " connections, restart it or the pods, so that all its requests arrive"
+    )
     what = f"requests with the header {': '.join(arguments.header)}" if arguments.header else "new connections"
     report(f"{name} sends {what} to port {', '.join(str(local) for local, _ in arguments.port)} of the program")
 

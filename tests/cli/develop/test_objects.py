@@ -13,7 +13,7 @@ from k8sfromscratch.cli.develop.container import read_container
 from k8sfromscratch.cli.main import main
 from k8sfromscratch.client import client_from_kubeconfig
 from k8sfromscratch.core.network.intercept import agent_objects, diversion
-from k8sfromscratch.core.network.intercept.target import build_target, choose_port
+from k8sfromscratch.core.network.intercept.target import TargetError, build_target, choose_port
 from k8sfromscratch.embedded.python_api import BlockingCluster
 
 POD = """
@@ -112,6 +112,26 @@ def test_a_diversion_is_undone_exactly_and_does_not_conflict_with_an_apply(clust
         assert (await patch(service, diversion.build_restoring_patch, "a"))["spec"]["selector"] == {"app": "new"}
 
     call(cluster, check)
+
+
+def test_clients_with_an_egress_policy_reach_the_agent_or_prevent_the_intercept(cluster: BlockingCluster) -> None:
+    target = build_target(cluster.get("service/web"), [cluster.get("pod/web")])
+    job = agent_objects.build_job("agent", "image", "python3", target)
+    job["metadata"] |= {"namespace": "default", "uid": "1"}
+    clients, web, ports = {"matchLabels": {"app": "client"}}, {"matchLabels": {"app": "web"}}, [{"port": "http"}]
+
+    def build(namespace: str, **peer) -> list[dict]:
+        spec = {"podSelector": clients, "policyTypes": ["Egress"], "egress": [{"to": [peer], "ports": ports}]}
+        policy = {"metadata": {"name": "a", "namespace": namespace, "uid": "2"}, "spec": spec}
+        built = agent_objects.build_egress_policies(job, target, cluster.get("namespace/default"), [policy])
+        return [each["spec"] for each in built]
+
+    rule = {"to": [{"podSelector": {"matchLabels": {agent_objects.AGENT_LABEL: "agent"}}}], "ports": ports}
+    assert build("default", podSelector=web) == [{"podSelector": clients, "policyTypes": ["Egress"], "egress": [rule]}]
+    assert build("default", podSelector=clients) == build("default", ipBlock={"cidr": "10.0.0.0/8"}) == []
+    assert build("other", podSelector=web) == build("other", namespaceSelector={}) == []
+    with pytest.raises(TargetError, match="NetworkPolicy other/a"):
+        build("other", podSelector=web, namespaceSelector={"matchLabels": {"kubernetes.io/metadata.name": "default"}})
 
 
 REFUSALS = {

@@ -17,11 +17,12 @@ from hashlib import sha256
 from itertools import count
 
 from k8sfromscratch.api import registry
-from k8sfromscratch.api.objects import Object, annotations_of, labels_of
+from k8sfromscratch.api.objects import Object, annotations_of, key_of, labels_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.core.network.intercept.diversion import find_own_selector
-from k8sfromscratch.core.network.intercept.target import Target, find_named_ports
+from k8sfromscratch.core.network.intercept.egress import find_lost_rules
+from k8sfromscratch.core.network.intercept.target import Target, TargetError, find_named_ports
 
 AGENT_LABEL = "k8sfromscratch.io/agent"
 _DIGEST_ANNOTATION = "k8sfromscratch.io/intercepted-ports"
@@ -139,7 +140,8 @@ def build_policies(job: Object, target: Target, policies: Sequence[Object]) -> I
     isolating = [
         policy["spec"]
         for policy in policies
-        if "Ingress" in policy["spec"]["policyTypes"]
+        if policy["metadata"]["namespace"] == job["metadata"]["namespace"]
+        and "Ingress" in policy["spec"]["policyTypes"]
         and matches(policy["spec"].get("podSelector", {}), labels_of(target.pod))
         and not name_agent(policy)
     ]
@@ -156,6 +158,23 @@ def build_policies(job: Object, target: Target, policies: Sequence[Object]) -> I
     ):
         spec = {"podSelector": selector, "policyTypes": ["Ingress"], "ingress": rules}
         yield _own(registry.NETWORK_POLICIES, job, {"spec": spec}, suffix)
+
+
+def build_egress_policies(job: Object, target: Target, namespace: Object, policies: Sequence[Object]) -> list[Object]:
+    """Returns NetworkPolicies that let the clients of the pods connect to the agent. Raises TargetError."""
+    to_agent, built = [{"podSelector": {"matchLabels": {AGENT_LABEL: name_agent(job)}}}], []
+    for policy in policies:
+        if not (rules := find_lost_rules(policy, namespace, target.pod, labels_of(job["spec"]["template"]))):
+            continue
+        if policy["metadata"]["namespace"] != job["metadata"]["namespace"]:
+            raise TargetError(
+                f"the NetworkPolicy {key_of(policy)} would cut off its clients; in its egress rule for the Service's"
+                f" pods, also allow pods that have the label {AGENT_LABEL}"
+            )
+        egress = [rule | {"to": to_agent} for rule in rules]
+        spec = {"podSelector": policy["spec"].get("podSelector", {}), "policyTypes": ["Egress"], "egress": egress}
+        built.append(_own(registry.NETWORK_POLICIES, job, {"spec": spec}, f"-{policy['metadata']['uid']}"))
+    return built
 
 
 def _build_pods_spec(target: Target) -> Object:
