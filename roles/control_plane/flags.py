@@ -77,6 +77,9 @@ def describe_apiserver(machine: Machine) -> tuple[ApiServerFlags, list[File]]:
         audit_log_maxsize=100,
         shutdown_delay_duration=HANDOVER_S if settings.api_virtual_address else 0,
     )
+    lacks_controller = any(each.find_program("kube-controller-manager") for each in machine.deployment.masters)
+    if lacks_controller and not machine.find_program("kube-apiserver"):  # pods with needs would wait forever
+        flags = flags.model_copy(update={"disable_admission_plugins": ["StartOrderGate"]})
     return flags, inputs
 
 

@@ -37,7 +37,11 @@ from k8sfromscratch.core.apiserver.admission.plugins.certificates import Certifi
 from k8sfromscratch.core.apiserver.admission.plugins.claim_status import ClaimStatusRights
 from k8sfromscratch.core.apiserver.admission.plugins.device_selectors import DeviceSelectors
 from k8sfromscratch.core.apiserver.admission.plugins.escalation import EscalationCheck
-from k8sfromscratch.core.apiserver.admission.plugins.workload_annotations import ConfigHistory, StartOrder
+from k8sfromscratch.core.apiserver.admission.plugins.workload_annotations import (
+    ConfigHistory,
+    StartOrder,
+    StartOrderGate,
+)
 from k8sfromscratch.core.apiserver.admission.types import Plugin
 from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
@@ -67,12 +71,16 @@ class Security:
     info: "AuthenticationInfo | None" = None
     authentication_file: "AuthenticationFile | None" = None
     plugins: tuple[Plugin, ...] = field(init=False)
-    """Admission plugins that enforce authorization and check devices. --disable-admission-plugins cannot disable them."""
+    """Admission plugins that enforce authorization and check devices. A flag can disable only StartOrderGate."""
 
     def __post_init__(self) -> None:
         escalation = () if self.authorizer.rbac is None else (EscalationCheck(self.authorizer, self.authorizer.rbac),)
         rights = ClaimStatusRights(self.authorizer.authorize)
-        annotations = (StartOrder(self.authorizer.authorize), ConfigHistory(self.authorizer.authorize))
+        annotations = (
+            StartOrderGate(),
+            StartOrder(self.authorizer.authorize),
+            ConfigHistory(self.authorizer.authorize),
+        )
         self.plugins = (CertificateRequester(), DeviceSelectors(), rights, *annotations, *escalation)
 
     def routes(self, server: "ApiServer") -> Mapping[Route, Verb]:

@@ -134,6 +134,7 @@ KINDS: Mapping[str, Collection[Resource]] = {
     "PodResizeValidator": (PODS,),
     "DenyServiceExternalIPs": (SERVICES,),
     "ClaimStatusRights": (RESOURCE_CLAIMS,),
+    "StartOrderGate": (PODS,),
     "StartOrder": (PODS, *TEMPLATES),
     "ConfigHistory": (PODS, CONFIG_MAPS, SECRETS, *TEMPLATES),
     "DeviceSelectors": (DEVICE_CLASSES, RESOURCE_CLAIMS, RESOURCE_CLAIM_TEMPLATES),
@@ -225,12 +226,12 @@ def build_chain(
     monotonic: Monotonic = lambda: 0.0,
     configurations: Mapping[str, object] = MappingProxyType({}),
 ) -> Chain:
-    """Builds the chain: the default plugins and those of `enable`, without those of `disable`, then those that no flag
-    disables.
+    """Builds the chain: the default plugins and those of `enable`, without those of `disable`, then `always`. Of
+    these, `disable` can name only StartOrderGate.
 
     Raises UnknownPlugin, and ConfigurationError if the configuration of a plugin is missing or invalid.
     """
-    known = (*PLUGINS, *WAITING_PLUGINS)
+    known = (*PLUGINS, *WAITING_PLUGINS, "StartOrderGate")
     for name in (*enable, *disable):
         if name in NOT_SUPPORTED and name in enable:
             raise UnknownPlugin(f'admission plugin "{name}" is not supported: use {", ".join(known)}')
@@ -242,4 +243,4 @@ def build_chain(
         )
     needs = PluginArguments(random_suffix, authorize, monotonic, configurations)
     enabled = [name for name in PLUGINS if (name not in OFF_BY_DEFAULT or name in enable) and name not in disable]
-    return Chain([*(PLUGINS[name](needs) for name in enabled), *always])
+    return Chain([*(PLUGINS[name](needs) for name in enabled), *(each for each in always if each.name not in disable)])

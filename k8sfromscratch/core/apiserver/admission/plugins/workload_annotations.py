@@ -1,4 +1,4 @@
-"""Admission plugins for the annotations of start order and configuration history. No flag disables them.
+"""Admission plugins for the annotations of start order and configuration history. No flag disables their checks.
 
 The controllers read objects with their own rights. These plugins therefore require the right to get an object from a
 user that could otherwise learn about it:
@@ -65,18 +65,24 @@ def _list_sources(workload: Object) -> set[tuple[str, str]]:
     return {(resource.plural, reference.get(field, "")) for resource, reference, field in list_config_references(spec)}
 
 
-class StartOrder(Plugin):
-    """Checks the needs of workloads and pods, and adds the scheduling gate to a new pod with the annotation."""
+class StartOrderGate(Plugin):
+    """Adds the scheduling gate to a new pod with needs. A cluster without our controller manager disables this plugin."""
 
-    name = "StartOrder"
-
-    def __init__(self, authorize: Authorize) -> None:
-        self._authorize = authorize
+    name = "StartOrderGate"
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         pod = request.obj
         if pod is not None and has_needs(pod) and request.creates(PODS) and not spec_of(pod).get("nodeName"):
             add_gate(pod)
+
+
+class StartOrder(Plugin):
+    """Checks the needs of workloads and pods."""
+
+    name = "StartOrder"
+
+    def __init__(self, authorize: Authorize) -> None:
+        self._authorize = authorize
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if request.obj is None or (request.resource == PODS and not has_needs(request.obj)):
