@@ -9,6 +9,9 @@ from typing import Any
 
 Object = dict[str, Any]
 
+TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
+"""The annotation in which the apiserver counts the templates of a DaemonSet."""
+
 
 def metadata_of(obj: Mapping[str, Any]) -> Object:
     return obj.get("metadata") or {}

@@ -55,16 +55,6 @@
   words:
     - '(?<=Chose )"\S+" (?=arbitrarily)'
 
-- why: "Choice: DaemonSets and their pods have no template generation, which only releases before 1.16 used"
-  differs:
-    - 'pod-template-generation|deprecated.daemonset.template.generation'
-- why: "Choice: tolerationSeconds count from the taint's timeAdded, so a restart of the controller does not extend them"
-  differs:
-    - '^taint-with-old-time'
-- why: "Choice: a new retention policy applies to the claims at once, also while a pod of the StatefulSet is unavailable"
-  differs:
-    - '^sts-retention-while-unready .*pvc/\S+ .metadata.ownerReferences'
-
 - why: "Upstream's flaw: the status of a DaemonSet stays as it is after a node gets a taint"
   differs:
     - '^ds-\w+-on-tainted-node \[start\] ds/d .status'

@@ -1,4 +1,4 @@
-# Where our answers differ from those recorded from kube-apiserver 1.34.3, and why: what a later release does otherwise, what we chose, what is lacking ("Gap").
+# Where our answers differ from those recorded from kube-apiserver 1.34.3, and why: what a later release does otherwise, or the kind before the colon.
 wordings:
   - {was: "must be no more than (\\d+) characters", is: "must be no more than \\1 bytes", why: "the length of a name is counted in bytes"}
   - {was: "StorageError: invalid object, Code: 4, Key: \\S+, ResourceVersion: 0, AdditionalErrorMsg: ", is: "", why: "clients do not see how the store identifies objects"}
@@ -172,12 +172,12 @@ deviations:
       - "reason  → InternalError"
     in:
       - "workloads/budgets/eviction"
-  - why: "Choice: a user without the permission to bind a role does not see whether the role exists"
+  - why: "Security: a user without the permission to bind a role does not see whether the role exists"
     differs:
       - "code 404 → 403"
     in:
       - "access/escalation/binding of more"
-  - why: "Choice: an invalid request never causes a 5xx answer"
+  - why: "Invalid request: an invalid request never causes a 5xx answer"
     differs:
       - "code 500 → 400"
       - "code 500 → 409"
@@ -205,7 +205,7 @@ deviations:
       - "protocol/watches/nonsense version"
       - "protocol/deletes/malformed options"
       - "protocol/deletes/other kind"
-  - why: "Choice: an error contains the name of the object"
+  - why: "Invalid request: an error contains the name of the object"
     differs:
       - "details.kind None → LocalSubjectAccessReview"
       - "details.kind None → SelfSubjectAccessReview"
@@ -218,34 +218,21 @@ deviations:
       - "access/reviews/local elsewhere"
       - "cluster/accounts/short token"
       - "cluster/accounts/long token"
-  - why: "Choice: the review of an unknown token contains an error"
-    differs:
-      - "~kept.status/authenticated*"
-    in:
-      - "access/reviews/wrong token"
-  - why: "Choice: the answer to a DELETE shows the objects after its changes"
-    differs:
-      - "+kept.items/0/metadata.deletion*"
-      - "~kept.items/0/metadata.generation: 1 → 2"
-      - "-kept.metadata.finalizers"
-    in:
-      - "writes/pods-deleted-at-once/all"
-      - "writes/pods-with-finalizers/in the background"
-  - why: "Choice: the answer has one cause for a field that cannot change"
+  - why: "Invalid request: the answer has one cause for a field that cannot change"
     differs:
       - "-cause FieldValueInvalid endpoints[0].addresses"
       - "-cause FieldValueInvalid spec.selector"
     in:
       - "services/endpoint-slices/address of other family"
       - "workloads/jobs/own selector"
-  - why: "Choice: a cause contains the name of the field in the object"
+  - why: "Invalid request: a cause contains the name of the field in the object"
     differs:
       - "+cause FieldValueInvalid spec.loadBalancerSourceRanges[0]"
       - "-cause FieldValueInvalid spec.LoadBalancerSourceRanges[0]"
     in:
       - "services/service-faults/source range"
       - "validation/values-that-are-dropped/range with a mask"
-  - why: "Choice: an update of a status validates only the metadata and the addresses of pods, because controllers report what they observe"
+  - why: "Gap: an invalid status is stored, such as one with a negative count. Only metadata, addresses of pods and ResourceClaims are validated"
     differs:
       - "code 422 → 200"
     in:
@@ -253,19 +240,19 @@ deviations:
       - "workloads/deployments/negative status"
       - "workloads/deployments/more ready than there"
       - "workloads/replica-sets/negative status"
-  - why: "Choice: errors in the request have precedence over missing objects in the cluster"
+  - why: "Invalid request: errors in the request have precedence over missing objects in the cluster"
     differs:
       - "code 400 → 404"
       - "code 404 → 400"
     in:
       - "pods/pod-subresources/exec without command"
       - "protocol/paths/name of dots"
-  - why: "Choice: a body with null is rejected as a bad request"
+  - why: "Invalid request: a body with null is rejected as a bad request"
     differs:
       - "code 422 → 400"
     in:
       - "protocol/bodies/null"
-  - why: "Choice: the answer for an unknown path is a Status"
+  - why: "Invalid request: the answer for an unknown path is a Status"
     differs:
       - "+message"
       - "+reason"
@@ -276,13 +263,13 @@ deviations:
       - "protocol/paths/nothing"
       - "protocol/paths/unknown group"
       - "protocol/paths/unknown check"
-  - why: "Choice: the message lists everything that is accepted"
+  - why: "Invalid request: the message lists everything that is accepted"
     differs:
       - "message*"
     in:
       - "protocol/patches/no type"
       - "protocol/patches/unknown type"
-  - why: "Choice: the error for a JSON patch contains the operation that failed"
+  - why: "Invalid request: the error for a JSON patch contains the operation that failed"
     differs:
       - "+cause UnexpectedServerResponse "
     in:
@@ -295,7 +282,7 @@ deviations:
       - "protocol/patches/no path"
       - "protocol/patches/add below nothing"
       - "protocol/patches/index out of range"
-  - why: "Choice: the items of a list contain their kind, because the answer contains the stored bytes"
+  - why: "Cost: the items of a JSON list contain their kind, because the answer contains the stored bytes. Cutting it out raises the time to join 5,000 items of 3 kB from 5.1 to 9.3 ms"
     differs:
       - "~kept.items/0/kind*"
       - "+object.items.0.kind"
@@ -303,14 +290,6 @@ deviations:
     in:
       - "cluster/component-statuses/by name"
       - "protocol/lists/all"
-  - why: "Choice: DaemonSets have no annotation for the template generation, which only releases before 1.16 used"
-    differs:
-      - "+object.spec.updateStrategy.rollingUpdate.maxUnavailable"
-      - "-object.metadata.annotations"
-    in:
-      - "workloads/daemon-sets/created"
-      - "workloads/daemon-sets/on delete"
-      - "workloads/stateful-sets/created"
   - why: "1.36 can also restart all containers of a pod"
     differs:
       - "message*"
@@ -337,3 +316,4 @@ deviations:
       - "+object.spec.updateStrategy.rollingUpdate.maxUnavailable"
     in:
       - "rare_kinds/invalid-rare-fields/unlimited history"
+      - "workloads/stateful-sets/created"

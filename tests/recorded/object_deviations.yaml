@@ -14,12 +14,9 @@ deviations:
   - why: "1.35 enabled maxUnavailable of StatefulSets, and 1.36 allocationTimestamp of ResourceClaims"
     differs: ["+object.spec.updateStrategy.rollingUpdate.maxUnavailable", "+object.status.allocation.allocationTimestamp"]
     in: [StatefulSet, StatefulSet/status, ResourceClaim/status]
-  - why: "Choice: DaemonSets have no annotation for the template generation, which only releases before 1.16 used"
-    differs: ["-object.metadata.annotations"]
-    in: [DaemonSet, DaemonSet/status]
-  - why: "Choice: the feature gate of stop signals also applies to the status of containers"
+  - why: "Upstream's flaw: the status of a container keeps its stop signal although the feature gate is off"
     differs: ["-object.status.containerStatuses.0.stopSignal"]
     in: [Pod/status]
-  - why: "Choice: status.storedVersions of a definition cannot lose the storage version, because objects would become unreadable"
+  - why: "Invalid request: status.storedVersions of a definition cannot lose the storage version, because objects would become unreadable"
     differs: ["code 200 → 422"]
     in: [CustomResourceDefinition/status]

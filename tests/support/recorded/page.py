@@ -57,9 +57,32 @@ differences:
 | kind | difference |
 |---|---|
 """
+_OTHERS = """
+## Published paths
+
+The tests request each path that upstream lists at `/` or in its OpenAPI document. We omit the checks of its own post-start
+hooks, and the check `log`, which tests a thread of its logging library.
+
+## Kubelet
+
+[Written and generated pods](contributing/nightly.md#compare-the-kubelet-with-upstreams) run on both kubelets. Besides
+later releases, timing and the words of messages, these differences remain:
+
+| kind | difference |
+|---|---|
+| Security | Volumes in memory have `nosuid` and `nodev` |
+| Security | Volumes that the kubelet writes have [other limits](security.md#limits-on-a-node), and downwardAPI volumes are on the disk |
+| Security | The response to a probe can have 256 KiB of headers instead of 10 MiB |
+| Upstream's flaw | A downwardAPI volume shows two annotations that the pod does not have |
+| Upstream's flaw | With containerd 1.6, a pod with `runAsGroup` but no `runAsUser` gets no sandbox |
+| Missing | An HTTPS probe does not offer HTTP/2 |
+| Missing | The hidden directory of a volume's files has a random name without the date |
+"""
 _SECTIONS = (
     ("Gap: ", "## Missing behavior"),
-    ("Choice: ", "## Deliberate differences"),
+    ("Security: ", "## Security restrictions"),
+    ("Cost: ", "## Differences with a measured cost"),
+    ("Invalid request: ", "## Other answers to invalid requests"),
     ("", "## Other messages, and changes in releases after 1.34"),
 )
 
@@ -85,7 +108,7 @@ def page(scenarios: Sequence[Scenario], deviations: Deviations) -> str:
     invalid = Deviations.load(mutations.DEVIATIONS).rows
     text += "".join(f"| {_sentence(row.why)} | {len(row.where)} |\n" for row in invalid)
     reasons = (row.why.partition(": ") for row in Judge.load().deviations)
-    return text + _CONTROLLERS + "".join(f"| {kind} | {_sentence(why)} |\n" for kind, _, why in reasons)
+    return text + _CONTROLLERS + "".join(f"| {kind} | {_sentence(why)} |\n" for kind, _, why in reasons) + _OTHERS
 
 
 def _sentence(why: str) -> str:

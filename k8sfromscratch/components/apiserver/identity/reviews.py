@@ -156,9 +156,9 @@ class Reviews:
                 else None
             )
         except InvalidToken as error:
-            return {"user": {}, "authenticated": False, "error": f"[invalid bearer token, {error}]"}
+            return {"user": {}, "error": f"[invalid bearer token, {error}]"}
         if found is None:
-            return {"user": {}, "authenticated": False, "error": "invalid bearer token"}
+            return {"user": {}, "error": "invalid bearer token"}
         status: Object = {"authenticated": True, "user": build_user_info(found[0])}
         if found[1]:
             status["audiences"] = list(found[1])

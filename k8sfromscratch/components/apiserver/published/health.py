@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from k8sfromscratch.api import errors
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.telemetry.health import Check, task_check
+from k8sfromscratch.components.apiserver.aggregation.controller import HOOK as REGISTRATION_HOOK
 from k8sfromscratch.components.apiserver.store.feed import Feed
 
 _STORE_TIMEOUT_S = 2.0
@@ -33,6 +34,7 @@ class Health:
         checks: dict[str, Check] = {
             "ping": lambda: None,
             "etcd": lambda: None if self._feed.is_connected else "the watch on the store is down",
+            "autoregister-completion": self._hook_check(REGISTRATION_HOOK),
             **task_check(self._env),
         }
         if endpoint == "readyz":

@@ -83,7 +83,7 @@ class OpenApiDocuments:
         _require_json(request)
         if request.path == "/openapi/v2":
             return _build_response(request, await self._plan_v2("v2", orjson.dumps).find())
-        if request.path == _ROOT:
+        if request.path.removesuffix("/") == _ROOT:
             return Response(200, orjson.dumps(await self._build_index()))
         contents = self._find_contents().get(request.path.removeprefix(f"{_ROOT}/"))
         if contents is None or not request.path.startswith(f"{_ROOT}/"):

@@ -113,8 +113,9 @@ class Deletes:
         async def mark(old: Object | None) -> Write | Delete:
             nonlocal is_removable
             old = _check_preconditions(resource, name, old, options)
+            stored = {**old, "metadata": dict(old["metadata"])}
             if deletion.prepare_deletion(served.stored, old, options, self._env.clock.now()):
-                return self._allocations.for_delete(served.stored, old)
+                return self._allocations.for_delete(served.stored, stored)
             is_removable = deletion.is_removable(served.stored, old)
             return Write(old, size_bytes=call.work_bytes)
 
@@ -182,9 +183,10 @@ class Deletes:
 
     async def _delete_one_of_many(self, call: Call, entry: Entry, options: DeleteOptions) -> Entry | None:
         try:
-            return (await self.delete_object(call, entry.key, options)).entry
+            await self.delete_object(call, entry.key, options)
         except errors.NotFound:
             return None  # another client has deleted it
+        return entry  # the answer lists the objects as they were before
 
 
 def _check_preconditions(resource: Resource, name: str, old: Object | None, options: DeleteOptions) -> Object:

@@ -3,7 +3,7 @@
 The comparison must use the object after mutating admission, because that is the one that the apiserver stores.
 """
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import TEMPLATE_GENERATION, Object, annotations_of, spec_of
 from k8sfromscratch.api.resource import Resource
 
 COUNTS_GENERATION = frozenset(
@@ -54,6 +54,23 @@ def count_generation(resource: Resource, obj: Object, old: Object, subresource: 
         if not subresource and (field := _COUNTED_METADATA.get(name)):
             is_changed |= (obj["metadata"].get(field) or {}) != (old["metadata"].get(field) or {})
         obj["metadata"]["generation"] = generation + is_changed
+    if name == "daemonsets.apps":
+        count_template_generation(obj, old)
+
+
+def count_template_generation(daemon_set: Object, old: Object | None = None) -> None:
+    """Sets the annotation that counts the changes of a DaemonSet's template. Only a new DaemonSet can choose its value.
+
+    A DaemonSet of an earlier release has none, and gets it with its next template.
+    """
+    text = annotations_of(old or daemon_set).get(TEMPLATE_GENERATION, "")
+    count = int(text) if text.isdecimal() and len(text) < 19 else 0
+    if old is None:
+        count = max(count, 1)
+    elif spec_of(daemon_set).get("template") != spec_of(old).get("template"):
+        count += 1
+    if count:
+        daemon_set["metadata"]["annotations"] = {**annotations_of(daemon_set), TEMPLATE_GENERATION: str(count)}
 
 
 def _select_desired_state(obj: Object, *also: str) -> Object:

@@ -16,7 +16,11 @@ from k8sfromscratch.api.pods.label_keys import apply_label_keys
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.decode import find_schema
-from k8sfromscratch.components.apiserver.verbs.generation import COUNTS_GENERATION, count_generation
+from k8sfromscratch.components.apiserver.verbs.generation import (
+    COUNTS_GENERATION,
+    count_generation,
+    count_template_generation,
+)
 from k8sfromscratch.core.apiserver.services.needs import keep_allocated
 from k8sfromscratch.core.patch.values import copy_object
 
@@ -323,6 +327,7 @@ _RESTRICTED: dict[tuple[str, str], Callable[[Object, Object], Object]] = {
 }
 _ON_CREATE: dict[str, Callable[[Object], None]] = {
     "pods": _create_pod,
+    "daemonsets.apps": count_template_generation,
     "jobs.batch": _create_job,
     "namespaces": _create_namespace,
     "persistentvolumes": _create_persistent_volume,

@@ -152,7 +152,7 @@ def node_lifecycle_controller(context: Context) -> Controller:
 def taint_eviction_controller(context: Context) -> Controller:
     nodes, pods = context.informer(NODES), context.informer(PODS)
     noticed: dict[str, datetime] = {}
-    """Pod's key -> when a taint without `timeAdded` was first seen."""
+    """Pod's key -> when its eviction was first planned."""
     waiting: dict[str, tuple[Object, datetime]] = {}
     """The pods whose toleration ends later and this time, by key."""
 
@@ -164,6 +164,8 @@ def taint_eviction_controller(context: Context) -> Controller:
             result = Plan()
         else:
             result = taint_eviction.plan(pod, node, noticed.setdefault(key, now), now)
+            if not result.steps and result.requeue_after_s is None:  # a later taint gets its whole time
+                del noticed[key]
         before, due = waiting.pop(key, (None, now))
         if pod is not None and result.requeue_after_s is not None:
             waiting[key] = pod, now + timedelta(seconds=result.requeue_after_s)

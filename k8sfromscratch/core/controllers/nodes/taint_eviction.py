@@ -1,9 +1,8 @@
 """Taint eviction: deletes pods that do not tolerate a NoExecute taint of their node, or whose `tolerationSeconds` have
 passed.
 
-The time counts from the taint's `timeAdded`, or from the pod's creation if that is later. So the result does not depend
-on the controller that computes it, and a restart does not extend the time. For a taint without `timeAdded`, the time
-counts from when the controller first saw it.
+The time counts from when the controller first planned the pod's eviction, and not from the taint's `timeAdded`. So after
+an outage of the control plane, nodes have the whole time to report again.
 """
 
 from collections.abc import Mapping
@@ -13,7 +12,7 @@ from typing import Any
 from k8sfromscratch.api.conditions import build_pod_condition, with_condition
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of, status_of
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.api.times import parse_optional_time, seconds_until
+from k8sfromscratch.api.times import seconds_until
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes import taints
 from k8sfromscratch.core.controllers.plan import NOTHING, Delete, Emit, Patch, Plan, earliest
@@ -43,15 +42,11 @@ def report_cancellation(pod: Object) -> Emit:
 
 def _eviction_in_s(pod: Object, taint: Mapping[str, Any], noticed_at: datetime, now: datetime) -> float | None:
     """Returns the seconds until this taint evicts the pod, or None if the pod tolerates it without a limit."""
-    since = max(
-        (parse_optional_time(taint.get("timeAdded")) or noticed_at),
-        (parse_optional_time(objects.created_at(pod)) or noticed_at),
-    )
     toleration = next(iter(find_tolerations(spec_of(pod).get("tolerations") or (), taint)), None)
     if toleration is None:
-        return seconds_until(since, now)
+        return seconds_until(noticed_at, now)
     seconds = toleration.get("tolerationSeconds")
-    return None if seconds is None else seconds_until(since, now) + max(seconds, 0)
+    return None if seconds is None else seconds_until(noticed_at, now) + max(seconds, 0)
 
 
 def add_disruption_condition(pod: Object, reason: str, message: str, now: datetime, **status: Any) -> Patch:

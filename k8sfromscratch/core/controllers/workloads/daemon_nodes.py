@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from k8sfromscratch.api.objects import Object, labels_of, spec_of
+from k8sfromscratch.api.objects import TEMPLATE_GENERATION, Object, annotations_of, labels_of, spec_of
 from k8sfromscratch.api.registry import DAEMON_SETS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.nodes import taints
@@ -80,6 +80,8 @@ def build_daemon_pod(daemon_set: Object, node_name: str, digest: str) -> Object:
     """
     pod = objects.pod_from_template(spec_of(daemon_set)["template"], DAEMON_SETS, daemon_set)
     pod["metadata"]["labels"] = {**labels_of(pod), REVISION_HASH: digest}
+    if generation := annotations_of(daemon_set).get(TEMPLATE_GENERATION):  # only the hash decides about an update
+        pod["metadata"]["labels"]["pod-template-generation"] = generation
     field = {"key": "metadata.name", "operator": "In", "values": [node_name]}
     affinity = copy_object(pod["spec"].get("affinity") or {})
     by_node = affinity.setdefault("nodeAffinity", {})

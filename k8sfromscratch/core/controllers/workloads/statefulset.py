@@ -111,8 +111,8 @@ def _is_available(stateful_set: Object, pod: Object, now: datetime) -> bool:
 def _repair_pods(
     stateful_set: Object, pods: Mapping[int, Object], claims: Mapping[str, Object], now: datetime
 ) -> list[Step]:
-    """Restores the labels of the wanted pods, and the owners of their claims. An ordered set restores the labels only
-    of the pods before the first unavailable one, and lets the deletion of a pod and its claims finish.
+    """Restores the labels of the wanted pods, and the owners of their claims. An ordered set does so only for
+    the pods before the first unavailable one.
     """
     spec = spec_of(stateful_set)
     wanted, has_claims = _list_ordinals(stateful_set), bool(spec.get("volumeClaimTemplates"))
@@ -122,8 +122,8 @@ def _repair_pods(
         end += 1
     steps: list[Step] = []
     for index, pod in pods.items():
-        if index in wanted and (is_parallel or not is_deleting(pod)):
-            steps += restore_labels(stateful_set, index, pod) if index < end and objects.is_pod_active(pod) else []
+        if index in wanted and index < end:
+            steps += restore_labels(stateful_set, index, pod) if objects.is_pod_active(pod) else []
             steps += assign_claims(stateful_set, index, pod, claims, is_surplus=False) if has_claims else []
     return steps
 

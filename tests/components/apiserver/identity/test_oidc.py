@@ -253,7 +253,7 @@ def test_requests_and_token_reviews_through_the_server(tmp_path: Path) -> None:
             assert own["userInfo"] == {"username": name, "groups": ["system:authenticated"]}
             for given, is_known in ((token, True), (issuer.token(aud="other"), False)):
                 found = await review("TokenReview", "tokenreviews", {"token": given}, direct_user=LOOPBACK)
-                assert found["authenticated"] is is_known
+                assert found.get("authenticated", False) is is_known
                 assert found["user"].get("username") == (name if is_known else None)
         finally:
             await server.stop()

@@ -99,7 +99,7 @@ def test_tokens_with_another_audience_are_rejected(cluster: Running) -> None:
             )
             assert review["status"]["authenticated"] is True and review["status"]["audiences"] == ["vault"]
             _, review = await c.send("POST", path, {"spec": {"token": token}}, token="root")
-            assert "authenticated" in review["status"] and review["status"]["authenticated"] is False
+            assert "authenticated" not in review["status"] and review["status"]["error"]
             _, review = await c.send("POST", path, {"spec": {"token": "ann"}}, token="root")
             assert review["status"]["user"]["username"] == "ann"
 

@@ -145,9 +145,6 @@ def test_the_starter_can_only_start_these_workloads(play) -> None:
                 await starter.patch(resource, name, start | change, "kube-system")
         with pytest.raises(Forbidden):
             await starter.patch(DEPLOYMENTS, "coredns", {}, "kube-system")
-        start["metadata"]["annotations"]["deprecated.daemonset.template.generation"] = (
-            "2"  # upstream's apiserver does this
-        )
         await starter.patch(DAEMON_SETS, PROVISIONER, start, "kube-system")
         with pytest.raises(Invalid, match="addon-starter"):
             await starter.patch(DAEMON_SETS, PROVISIONER, start, "kube-system")

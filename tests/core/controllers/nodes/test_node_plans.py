@@ -202,8 +202,8 @@ def test_tolerations(toleration, tolerated):
 def test_eviction_by_taint(make, tolerations, left_s):
     pod = make.pod("a", age_s=5000)
     pod["spec"]["tolerations"] = tolerations
-    node = make.node(taints=[{**UNREACHABLE, "timeAdded": make.at(-100)}])
-    result = taint_eviction.plan(pod, node, make.now, make.now)
+    node = make.node(taints=[{**UNREACHABLE, "timeAdded": make.at(-4000)}])
+    result = taint_eviction.plan(pod, node, make.later(-100), make.now)
     if left_s == 0:
         note, reason, delete = result.steps
         assert isinstance(note, Emit) and note.reason == "TaintManagerEviction"

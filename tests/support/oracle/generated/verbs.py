@@ -49,7 +49,7 @@ def _describe_pod(trial: Trial, pod: Object) -> str:
     ]
     words += ["deleted" if is_deleted(pod) else "", "owned" if meta.get("ownerReferences") else ""]
     words += ["finalizer" if meta.get("finalizers") else "", f"app={meta['labels'].get('app')}"]
-    labels = meta["labels"].keys() - {"pod-template-generation"}  # a deliberate difference of DaemonSets
+    labels = meta["labels"].keys() - {"pod-template-generation"}  # the recordings do not count it
     words += [f"labels={len(labels)}", f"tolerations={len(spec.get('tolerations', ()))}"]
     return " ".join(word for word in words if word and word != "PodScheduled")
 

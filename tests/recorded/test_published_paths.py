@@ -1,0 +1,59 @@
+"""Our apiserver serves the paths that kube-apiserver 1.34.3 publishes.
+
+`paths.json` has the paths of its answer for `/`, without the checks of its post-start hooks, and those with a GET in its
+`/openapi/v2`.
+"""
+
+import json
+import re
+from pathlib import Path
+
+from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.storage.local import LocalStorage
+from tests.support.faults.virtual import run_virtual
+
+PATHS = json.loads(Path(__file__).with_name("paths.json").read_text())
+OMITTED = ["/healthz/log", "/livez/log", "/readyz/log"]
+"""These checks test the thread that flushes the log of Go's library klog."""
+
+
+def request_all(paths: list[str]) -> dict[str, tuple[int, bytes]]:
+    answers: dict[str, tuple[int, bytes]] = {}
+
+    async def main(env: Env) -> None:
+        storage, tokens = LocalStorage.memory(env), {"t": UserInfo("admin", ("system:masters",))}
+        server = embedded(storage, env, signing_key=pki.make_key(), tokens=tokens)
+        await server.start()
+        for path in paths:
+            target = re.sub(r"\{\w+\}", "absent", path.replace("{namespace}", "default"))
+            query = {"timeoutSeconds": ["1"], "command": ["a"], "stdout": ["true"]}
+            response = await server.handle(Request("GET", target, query, {"authorization": "Bearer t"}, b""))
+            assert isinstance(response, Response)
+            body = response.body
+            answers[path] = response.status, body if isinstance(body, bytes) else b"".join([b async for b in body])
+        await server.stop()
+        await storage.close()
+
+    run_virtual(main)
+    return answers
+
+
+def test_each_published_path_has_an_answer_or_names_the_missing_object() -> None:
+    failed = {
+        path: body
+        for path, (status, body) in request_all(PATHS).items()
+        if status != 200
+        and not (status == 404 and b'\\"absent\\" not found' in body)
+        and b"Upgrade request required" not in body
+    }
+    assert sorted(failed) == OMITTED, failed
+
+
+def test_the_indicators_count_the_health_checks() -> None:
+    _, body = request_all(["/readyz", "/readyz/ping", "/metrics/slis"])["/metrics/slis"]
+    assert b'kubernetes_healthcheck{name="etcd",type="readyz"} 1\n' in body
+    assert b'kubernetes_healthchecks_total{name="ping",status="success",type="readyz"} 2\n' in body
