@@ -23,3 +23,14 @@
   replacement: '\1'
 - reason: By a flaw, upstream shows two annotations of its own bookkeeping, which the pod in the API does not have.
   upstream: ':kubernetes\.io/config\.(seen|source)='
+- reason: By a flaw, upstream sends the fragment of a path in the Referer, which RFC 9110 §10.1.3 forbids.
+  upstream: '(Referer: \S+)#part'
+  replacement: '\1'
+- reason: >-
+    By a flaw, upstream cannot start these pods: in a Secret or ConfigMap, it creates no mount point if the outer path is
+    relative (102), and a directory as the mount point of a file (166). We start them.
+  scenarios: ["102", "166"]
+  upstream: '^no start'
+- reason: The same.
+  scenarios: ["102", "166"]
+  ours: '^(?!no start|the pod has timed out)'
