@@ -127,7 +127,7 @@ def test_version_health_and_metrics(with_api: RunWithApi) -> None:
         labels = b'component="apiserver",dry_run="",group="",resource="",scope="",subresource="",verb="GET",version=""'
         assert b'apiserver_request_total{code="200",' + labels + b"}" in metrics
         assert b'apiserver_storage_objects{resource="namespaces"} 4.0' in metrics
-        for path in ("/metrics/slis", "/version/none"):
+        for path in ("/metrics/other", "/version/none"):
             assert (await api.request("GET", path)).status == 404
         api.server.health.is_stopping = True
         assert (await api.request("GET", "/readyz")).status == 500
