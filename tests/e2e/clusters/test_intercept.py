@@ -37,6 +37,14 @@ metadata: {name: web}
 spec:
   podSelector: {}
   ingress: [{from: [{podSelector: {matchLabels: {app: prices}}}], ports: [{port: http}]}]
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: prices}
+spec:
+  podSelector: {matchLabels: {app: prices}}
+  policyTypes: [Egress]
+  egress: [{to: [{podSelector: {matchLabels: {app: web}}}]}, {ports: [{port: 53, protocol: UDP}]}]
 """
 
 
@@ -221,7 +229,11 @@ def test_network_policies_apply_to_the_agent(shop: Shop) -> None:
 
     shop.kubectl("apply", "--filename=-", stdin=ONLY_FROM_PRICES)
     try:
-        with shop.start("ann", "kfs intercept web --port 8080 -- python3 -m http.server -d /etc/web 8080") as (kfs, _):
+        with shop.start("ann", "kfs intercept web --port 8080 -- python3 -m http.server -d /etc/web 8080") as (
+            kfs,
+            log,
+        ):
+            assert "connections that are already open stay with the pods" in log()
             wait_until(lambda: ask_from_prices() == "Welcome")
             assert "timed out" in shop.kubectl(
                 "exec", "deployment/web", "--", "sh", "-c", "wget -T2 web 2>&1", status=1
@@ -229,5 +241,5 @@ def test_network_policies_apply_to_the_agent(shop: Shop) -> None:
             kfs.terminate()
             kfs.wait(60)
     finally:
-        shop.kubectl("delete", "networkpolicy/web")
+        shop.kubectl("delete", "networkpolicy/web", "networkpolicy/prices")
     shop.wait_until_clean()
