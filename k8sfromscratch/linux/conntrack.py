@@ -41,7 +41,8 @@ async def remove_stale_flows(
     """
     found: list[Flow] = []
     gone = tuple(removed)
-    for protocol in PROTOCOLS:
+    used = {port.protocol.lower() for port in (*ports.values(), *gone)}
+    for protocol in (each for each in PROTOCOLS if each.lower() in used):  # each listing reads the whole table
         listing = await run_command(*list_command(protocol, version))
         found += find_stale_flows(read_flows(listing.stdout.decode()), ports, gone, node_ips)
     for flow in found:

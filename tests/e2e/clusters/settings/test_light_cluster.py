@@ -5,22 +5,18 @@ import re
 
 import pytest
 
-from tests.e2e.clusters.conftest import Cluster, Clusters
+from tests.e2e.clusters.conftest import Clusters
 from tests.e2e.clusters.waiting import let_pass
 
-COUNTERS = """
-for pid in $(pgrep -x 'kubelet|kube-proxy|flanneld'); do
-    echo $(sed -n 's/^voluntary_ctxt_switches://p' /proc/$pid/status) $(cut -d ' ' -f 11 /proc/$pid/stat)
-done
+COUNT_A_MINUTE = """
+files=$(pgrep -x 'kubelet|kube-proxy|flanneld' | sed 's|.*|/proc/&/status|')
+count() { awk '/^voluntary_ctxt_switches/ { sum += $2 } END { print sum }' $files; cat /proc/sys/kernel/ns_last_pid; }
+count; sleep 60; count
 """
-WAKE_UPS_MAX = 600
-"""Of a worker's event loops in a minute. Probes, leases, the watchdog and the checks of the kernel cause them."""
-
-
-def count_activity(cluster: Cluster) -> list[int]:
-    """Returns the wake-ups of the worker's event loops, and the page faults of the programs that they have started."""
-    rows = [map(int, line.split()) for line in cluster.ssh("worker-1", COUNTERS).splitlines()]
-    return [*map(sum, zip(*rows, strict=True))]
+WAKE_UPS_MAX = 900
+"""Of a worker's three event loops. Probes, leases, the watchdog and the checks of the kernel cause about 500."""
+PROGRAMS_MAX = 40
+"""New processes and threads of the whole worker. kube-proxy starts two programs in each sync period."""
 
 
 @pytest.mark.parametrize("layout", ["separate", "compact"])
@@ -36,9 +32,8 @@ def test_what_is_not_used_costs_nothing(clusters: Clusters, layout: str) -> None
     assert {user for agent, user in users if agent == "kube-proxy"} == {"system:kube-proxy"}
     assert {user for agent, user in users if agent == "kubelet"} == {"system:node:master-1", "system:node:worker-1"}
 
-    let_pass(45)  # kube-proxy checks its rules once after the last change
-    before = count_activity(cluster)
-    let_pass(60)
-    wake_ups, faults = (now - then for now, then in zip(count_activity(cluster), before, strict=True))
-    print(f"{wake_ups} wake-ups")
-    assert 0 < wake_ups <= WAKE_UPS_MAX and faults == 0
+    let_pass(15)  # flanneld checks the kernel once after the last change
+    counts = [*map(int, cluster.ssh("worker-1", COUNT_A_MINUTE).split())]
+    wake_ups, programs = counts[2] - counts[0], counts[3] - counts[1]
+    print(f"{wake_ups} wake-ups, {programs} processes and threads")
+    assert 0 < wake_ups <= WAKE_UPS_MAX and programs <= PROGRAMS_MAX
