@@ -1,5 +1,6 @@
 """The flags of the control plane's parts, and the files that each part reads."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -79,7 +80,7 @@ def describe_apiserver(machine: Machine) -> tuple[ApiServerFlags, list[File]]:
     )
     lacks_controller = any(each.find_program("kube-controller-manager") for each in machine.deployment.masters)
     if lacks_controller and not machine.find_program("kube-apiserver"):  # pods with needs would wait forever
-        flags = flags.model_copy(update={"disable_admission_plugins": ["StartOrderGate"]})
+        flags = replace(flags, disable_admission_plugins=["StartOrderGate"])
     return flags, inputs
 
 
