@@ -8,6 +8,7 @@ import pytest
 
 PACKAGE = Path(__file__).resolve().parents[2] / "k8sfromscratch"
 FIXED_ARGUMENTS = {
+    "component_base/flag_fields.py: build_validator",
     "api/schema/json_fields.py: find_kept_fields",
     "api/schema/null_fields.py: _list_places",
     "api/encoding/protobuf_encode.py: _create_message_writer",

@@ -14,7 +14,6 @@ import contextlib
 import json
 import logging
 from collections.abc import Mapping
-from functools import lru_cache
 from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
@@ -47,6 +46,8 @@ RESULTS = Path("/var/lib/cni/results")
 RETRY_S = 2.0
 BRIDGE_SETTINGS = tuple(Path(f"/proc/sys/net/bridge/bridge-nf-call-{name}") for name in ("iptables", "ip6tables"))
 """If these are not 1, packets between pods of the same machine do not reach the rules."""
+_Results = dict[tuple[str, int, int], Mapping[str, str]]
+"""The addresses of a pod with its uid, by the name, time and size of the plugin's file."""
 
 
 class PolicyMetrics:
@@ -91,6 +92,7 @@ class PolicyEnforcer:
         self._ranges: tuple[str, ...] = ()
         self._assigned: dict[str, str] | None = None
         self._tables = PolicyTables(BRIDGE)
+        self._files: _Results = {}
         self._counted: dict[str, int] = {}
         self._checked_generation: bytes | None = None
         self.problem: str | None = "the policies have not been read yet"
@@ -129,7 +131,8 @@ class PolicyEnforcer:
         if not self._ranges:
             return f"node {self._node_name} has no podCIDR yet"
         if self._assigned is None:
-            self._assigned = _read_results(self._results)
+            self._files = _read_results(self._results, self._files)
+            self._assigned = {address: uid for each in self._files.values() for address, uid in each.items()}
         policies, relevant = self._objects.select(self._assigned.values())
         pods = locate_pods(relevant, self._objects.namespaces, self._node_name, self._assigned)
         transaction = await offload(
@@ -211,21 +214,16 @@ class PolicyEnforcer:
         self._changed.set()
 
 
-def _read_results(directory: Path) -> dict[str, str]:
-    """Returns the addresses of this machine's pods with the pods' uids."""
-    found: dict[str, str] = {}
+def _read_results(directory: Path, known: _Results) -> _Results:
+    """Returns the results, oldest first. Without `known`, the start of each pod would decode the files of all others."""
+    found: _Results = {}
     for path in sorted(directory.iterdir(), key=_modified_at_s):
         # A file can be incomplete or deleted. In both cases, the directory changes again.
         with contextlib.suppress(FileNotFoundError, ValueError):
             status = path.stat()
-            found |= _read_result_file(path, status.st_mtime_ns, status.st_size)
+            key = path.name, status.st_mtime_ns, status.st_size
+            found[key] = known[key] if key in known else read_result(path.read_bytes())
     return found
-
-
-@lru_cache(1024)
-def _read_result_file(path: Path, modified_at_ns: int, size_bytes: int) -> Mapping[str, str]:
-    """Without the cache, the start of each pod would decode the files of all others."""
-    return read_result(path.read_bytes())
 
 
 def _modified_at_s(path: Path) -> float:

@@ -15,4 +15,4 @@ def wait_until(holds: Callable[[], object], timeout_s: float = 180) -> None:
 
 def let_pass(duration_s: float) -> None:
     """Waits for a fixed time. This suits only tests that observe a period in which something must not happen."""
-    time.sleep(duration_s)
+    threading.Event().wait(duration_s)
