@@ -23,13 +23,13 @@ export PATH := $(PATH):$(CURDIR)/.cache/bin
 # Tests start hundreds of Python processes. They start in half the time if Python keeps compiled modules.
 unexport PYTHONDONTWRITEBYTECODE
 # More workers than cores, because many tests wait for other processes.
-PYTEST := $(BIN)/python -m pytest tests --ignore=tests/e2e --ignore=tests/newcomers --ignore=tests/repo --dist=loadfile --no-loadscope-reorder
+PYTEST := $(BIN)/python -m pytest tests --ignore=tests/applications --ignore=tests/e2e --ignore=tests/newcomers --ignore=tests/repo --dist=loadfile --no-loadscope-reorder
 LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --universal --python-version 3.11 \
 	--generate-hashes --no-annotate --quiet --custom-compile-command 'make lock'
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test test-lowest e2e check fix box nightly soak conformance bench docs release
+.PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test test-lowest e2e check fix box nightly soak apps conformance bench docs release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
@@ -126,6 +126,10 @@ soak: clients console ## run all other long tests, or continue an interrupted ru
 	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf qemu-user-static
 	@$(MAKE) --no-print-directory libvirt-python
 	@$(BIN)/python -m tests.runners.soak
+
+apps: clients lab ## run real applications on the lab, and write docs/applications.md; needs micromamba and npm
+	@$(BIN)/python -m pytest tests/applications --verbose --timeout=1800 $(TEST_FLAGS); status=$$?; \
+		$(BIN)/python -m tests.applications.page && exit $$status
 
 conformance: $(VENV)/ready ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test
 	@[ -x "$(E2E_TEST)" ] || { echo "Set E2E_TEST to the path of Kubernetes' e2e.test" >&2; exit 1; }

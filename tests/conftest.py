@@ -33,6 +33,7 @@ settings.load_profile("any machine")
 
 E2E_PATHS = (
     # They use the whole product as a user does: through a browser, the documentation, a wheel, kubectl or machines.
+    "tests/applications/",
     "tests/cli/console/",
     "tests/docs/",
     "tests/e2e/",

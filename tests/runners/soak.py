@@ -108,7 +108,14 @@ def _labs() -> tuple[Group, ...]:
                 "LAB_CONTROL_PLANE": "compact",
             },
         ),
+        _lab_with_applications(),
     )
+
+
+def _lab_with_applications() -> Group:
+    directory, tests = DIRECTORY / "apps", run_pytest("their tasks", 7200, "tests/applications", "--timeout=1800")
+    variables = {**build_lab_variables("nspawn", "kfsap", "10.70.0.0/24", directory), "LAB_MASTERS": "3"}
+    return Group("apps", "Real applications", run_in_lab(tests, directory), variables)
 
 
 def _lab_in_docker() -> Group:

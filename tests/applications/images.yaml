@@ -1,0 +1,65 @@
+# The images of the applications. Each has the layer `base`, and one more layer for each of its fields; see images.py.
+# Debian's release pins the versions of its packages.
+base:
+  debian: [base-files, bash, coreutils, dash, findutils, gawk, grep, hostname, netbase, procps, python3, sed, tar, tini]
+
+traefik:3.7.1:
+  conda: [traefik=3.7.1]
+  entrypoint: [traefik]
+coredns:1.8.4:
+  conda: [coredns=1.8.4]
+  entrypoint: [coredns]
+patroni:4.1.5:
+  debian: [postgresql-15, python3-psycopg2]
+  # PostgreSQL needs them only to compile queries.
+  without: [libllvm14, libz3-4]
+  pypi: ["patroni[kubernetes]==4.1.5"]
+  path: /usr/lib/postgresql/15/bin
+rabbitmq:3.10.8:
+  debian: [rabbitmq-server, amqp-tools]
+  path: /usr/lib/rabbitmq/bin
+haproxy:2.6:
+  debian: [haproxy]
+redis:7.0:
+  debian: [redis-server]
+  entrypoint: [redis-server]
+rsyslog:8.2302:
+  debian: [rsyslog-kubernetes]
+node-exporter:1.5.0:
+  debian: [prometheus-node-exporter]
+  entrypoint: [prometheus-node-exporter]
+luigi:3.6.0:
+  pypi: [luigi==3.6.0, pykube-ng==23.6.0, setuptools==80.9.0]
+argocd:3.4.3:
+  debian: [git, gnupg]
+  conda: [argocd-cli=3.4.3]
+  links:
+    usr/local/bin/argocd-application-controller: argocd
+    usr/local/bin/argocd-applicationset-controller: argocd
+    usr/local/bin/argocd-repo-server: argocd
+    usr/local/bin/argocd-server: argocd
+  entrypoint: [tini, --]
+  user: "999"
+jupyterhub:5.5.0:
+  debian: [nodejs, python3-pycurl]
+  pypi: [jupyterhub==5.5.0, jupyterhub-kubespawner==7.0.0, jupyterhub-idle-culler==1.4.0, jupyter-server==2.17.0]
+  npm: [configurable-http-proxy@4.6.3]
+  directory: /srv/jupyterhub
+dask:2026.3.0:
+  pypi: [dask-kubernetes==2026.3.0, dask==2026.3.0]
+spark:4.1.2:
+  debian: [openjdk-17-jre-headless]
+  conda: [pyspark=4.1.2]
+  links: {opt/spark: /usr/local/site-packages/pyspark}
+  path: /opt/spark/bin:/usr/lib/jvm/java-17-openjdk-amd64/bin
+  # A short job does not profit from Java's second compiler.
+  variables: [SPARK_HOME=/opt/spark, "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1"]
+airflow:3.3.2:
+  pypi: [apache-airflow==3.3.2, apache-airflow-providers-cncf-kubernetes]
+
+# For JupyterHub's chart.
+iptables:1.8.9:
+  debian: [iptables]
+  links: {usr/sbin/iptables: iptables-nft}
+kube-scheduler:1.34.3:
+  conda: [kubernetes-server=1.34.3]

@@ -1,0 +1,49 @@
+"""Stores the result of each application, and writes those of the current commit into docs/applications.md."""
+
+import json
+import subprocess
+
+import yaml
+
+from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
+from tests.applications.application import find_chart
+from tests.applications.images import find_reference
+
+PAGE = ROOT / "docs" / "applications.md"
+_RESULTS = CACHE_DIR / "applications" / "results.jsonl"
+_HEADING = "## Results\n"
+
+
+def _describe_commit() -> str:
+    commit = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD"], cwd=ROOT, text=True).strip()
+    changes = subprocess.check_output(["git", "status", "--porcelain", "--", ":!docs"], cwd=ROOT)
+    return f"{commit} with local changes" if changes else commit
+
+
+def record(name: str, task: str, result: str) -> None:
+    source = "manifest"
+    if chart := find_chart(name):
+        file = chart / "Chart.yaml"
+        source = f"chart {yaml.safe_load(file.read_text())['version']}" if file.exists() else "missing chart"
+    _RESULTS.parent.mkdir(parents=True, exist_ok=True)
+    with _RESULTS.open("a") as stream:
+        print(json.dumps([_describe_commit(), *find_reference(name).split(":"), source, task, result]), file=stream)
+
+
+def main() -> None:
+    current = _describe_commit()
+    rows = map(json.loads, _RESULTS.read_text().splitlines() if _RESULTS.exists() else [])
+    latest = {tuple(cells): result for commit, *cells, result in rows if commit == current}
+    if not latest:
+        raise SystemExit(f"no application has run at {current}: run `make apps`")
+    lines = [
+        f"The latest run of each task at commit {current}:\n",
+        "| application | version | installed from | task | result |",
+        "|---|---|---|---|---|",
+        *(f"| {' | '.join(cells)} | {result} |" for cells, result in sorted(latest.items())),
+    ]
+    PAGE.write_text("\n".join([PAGE.read_text().partition(_HEADING)[0] + _HEADING, *lines, ""]))
+
+
+if __name__ == "__main__":
+    main()

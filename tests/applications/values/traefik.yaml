@@ -1,0 +1,2 @@
+image: {tag: 3.7.1}
+global: {checkNewVersion: false}
