@@ -55,6 +55,7 @@ spec:
         - {name: RABBITMQ_ERLANG_COOKIE, valueFrom: {secretKeyRef: {name: rabbitmq, key: password}}}
         - {name: RABBITMQ_MNESIA_BASE, value: /data}
         - {name: RABBITMQ_LOGS, value: "-"}
+        - {name: RABBITMQ_LOG_BASE, value: /tmp}
         readinessProbe: {tcpSocket: {port: 5672}, periodSeconds: 2}
         volumeMounts: [{name: data, mountPath: /data}, {name: config, mountPath: /etc/rabbitmq}]
       volumes: [{name: config, configMap: {name: rabbitmq}}]
