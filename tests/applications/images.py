@@ -14,14 +14,14 @@ import sys
 import tarfile
 import tempfile
 from collections.abc import Callable, Sequence
-from functools import partial
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import yaml
 
-from k8sfromscratch.cli.image_transfer.transfer import CTR, send_images
-from k8sfromscratch.native_runtime.image_archive import read_images
+from k8sfromscratch.cli.image_transfer.transfer import CTR
+from k8sfromscratch.lab.providers.nspawn.provider import SHARED_INSIDE
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from tests.e2e.lab.conftest import Lab
@@ -53,17 +53,17 @@ def build_layers(reference: str) -> list[Path]:
 
 
 def load_image(lab: Lab, name: str) -> None:
-    """Builds an image, and sends it to the workers that lack it."""
+    """Builds an image, and imports it on the workers that lack it. The shared directory is cheaper than SSH."""
     reference = find_reference(name)
     layers = build_layers(reference)
     config = _build_config(RECIPES[reference], layers)
     image_id = hashlib.sha256(config).hexdigest()
     if workers := [worker for worker in lab.workers if image_id not in lab.ssh(worker, f"{CTR} images list --quiet")]:
-        with tempfile.TemporaryDirectory() as directory:
-            file = Path(directory, "image.tar")
-            _write_archive(file, reference, config, layers)
-            for worker in workers:
-                send_images(partial(lab.ssh_argv, worker), read_images(file), lambda _sent, _total: None)
+        shared = lab.spec.shared_directory or lab.provider.home.path / "shared"
+        with tempfile.NamedTemporaryFile(dir=shared) as file, ThreadPoolExecutor() as pool:
+            _write_archive(Path(file.name), reference, config, layers)
+            command = f"{CTR} images import {SHARED_INSIDE}/{Path(file.name).name}"
+            list(pool.map(lambda worker: lab.ssh(worker, command, timeout_s=600), workers))
 
 
 def _build_config(recipe: dict[str, Any], layers: list[Path]) -> bytes:

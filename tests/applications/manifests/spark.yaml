@@ -24,6 +24,8 @@ data:
     spark.executor.memory 512m
     spark.driver.memory 512m
     spark.kubernetes.namespace spark
+    spark.kubernetes.driver.request.cores 500m
+    spark.kubernetes.executor.request.cores 500m
     spark.kubernetes.container.image spark:4.1.2
     spark.kubernetes.authenticate.driver.serviceAccountName spark
     spark.kubernetes.submission.waitAppCompletion false
