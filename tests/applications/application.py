@@ -48,8 +48,9 @@ def try_request(url: str, **headers: str) -> str:
 class Application(Namespace):
     def install(self, cleanup: ExitStack) -> None:
         """Waits until all workloads are ready. `cleanup` prints their logs and removes them."""
+        self.wait_for(f"namespace/{self.name}", "delete")  # of an earlier test
         self.lab.kubectl("create", "namespace", self.name)
-        cleanup.callback(self.lab.kubectl, "delete", "namespace", self.name, timeout_s=START_S)
+        cleanup.callback(self.lab.kubectl, "delete", "namespace", self.name, "--wait=false")
         if chart := find_chart(self.name):
             cleanup.callback(self._run_helm, "uninstall", self.name, "--ignore-not-found")
             cleanup.callback(self._print_state)

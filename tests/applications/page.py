@@ -1,4 +1,4 @@
-"""Stores the result of each application, and writes those of the current commit into docs/applications.md."""
+"""Stores the result of each application, and writes the latest ones into docs/applications.md."""
 
 import json
 import subprocess
@@ -31,15 +31,14 @@ def record(name: str, task: str, result: str) -> None:
 
 
 def main() -> None:
-    current = _describe_commit()
     rows = map(json.loads, _RESULTS.read_text().splitlines() if _RESULTS.exists() else [])
-    latest = {tuple(cells): result for commit, *cells, result in rows if commit == current}
+    latest = {tuple(cells): f"{result} | {commit}" for commit, *cells, result in rows}
     if not latest:
-        raise SystemExit(f"no application has run at {current}: run `make apps`")
+        raise SystemExit("no application has run: run `make apps`")
     lines = [
-        f"The latest run of each task at commit {current}:\n",
-        "| application | version | installed from | task | result |",
-        "|---|---|---|---|---|",
+        "`make apps` writes this table. It shows the latest run of each task.\n",
+        "| application | version | installed from | task | result | commit |",
+        "|---|---|---|---|---|---|",
         *(f"| {' | '.join(cells)} | {result} |" for cells, result in sorted(latest.items())),
     ]
     PAGE.write_text("\n".join([PAGE.read_text().partition(_HEADING)[0] + _HEADING, *lines, ""]))
