@@ -6,7 +6,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: luigi}
 rules:
-- {apiGroups: [batch], resources: [jobs], verbs: [create, get, list, delete]}
+- {apiGroups: [batch], resources: [jobs], verbs: [create, get, list, patch, delete]}
 - {apiGroups: [""], resources: [pods, pods/log], verbs: [get, list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
