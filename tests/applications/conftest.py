@@ -24,12 +24,12 @@ collect_ignore = [] if load_spec().masters > 1 else ["test_lost_master.py"]
 
 @pytest.fixture(scope="session")
 def fence(lab: Lab, needs: Callable[..., None]) -> Iterator[None]:
-    """Drops the lab's packets to other hosts, so that no program pulls an image or reports its use."""
+    """Rejects the lab's packets to other hosts, so that no program pulls an image or reports its use."""
     needs("ip", "nft", "dpkg", root=True)
     table = f"ip {lab.spec.name}_applications"
     rules = [f"add table {table}", f"add chain {table} fence {{ type filter hook forward priority -10; }}"]
     for route in json.loads(subprocess.check_output(["ip", "-json", "route", "show", "default"])):
-        rules.append(f'add rule {table} fence ip saddr {lab.spec.machine_cidr} oifname "{route["dev"]}" drop')
+        rules.append(f'add rule {table} fence ip saddr {lab.spec.machine_cidr} oifname "{route["dev"]}" reject')
     subprocess.run(["nft", "; ".join(rules)], check=True)
     yield
     subprocess.run(["nft", f"delete table {table}"], check=True)
