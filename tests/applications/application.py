@@ -91,6 +91,10 @@ class Application(Namespace):
         for master in self.lab.masters:
             self.lab.ssh(master, "systemctl restart kube-apiserver")
         self.wait_until(is_ready, self.lab)
+        # An apiserver that stops leaves its Service. A node rejects connections until its proxy has seen the return.
+        connect = f"until bash -c '</dev/tcp/{self.lab.spec.api_service_address}/443'; do sleep 0.5; done"
+        for worker in self.lab.workers:
+            self.lab.ssh(worker, connect)
         yield "after"
         assert [key for key, count in self._count_restarts().items() if count > before.get(key, 0)] == []
 
