@@ -20,6 +20,10 @@ def _describe_commit() -> str:
     return f"{commit} with local changes" if changes else commit
 
 
+_COMMIT = _describe_commit()
+"""Read when the tests are loaded, because the checkout can change while they run."""
+
+
 def record(name: str, task: str, result: str) -> None:
     source = "manifest"
     if chart := find_chart(name):
@@ -27,7 +31,7 @@ def record(name: str, task: str, result: str) -> None:
         source = f"chart {yaml.safe_load(file.read_text())['version']}" if file.exists() else "missing chart"
     _RESULTS.parent.mkdir(parents=True, exist_ok=True)
     with _RESULTS.open("a") as stream:
-        print(json.dumps([_describe_commit(), *find_reference(name).split(":"), source, task, result]), file=stream)
+        print(json.dumps([_COMMIT, *find_reference(name).split(":"), source, task, result]), file=stream)
 
 
 def main() -> None:
