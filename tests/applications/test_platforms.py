@@ -55,3 +55,47 @@ def test_jupyterhub(app: Application) -> None:
         assert json.loads(call("GET", "/user/ada/api/contents/before"))["content"] == "before"
         call("DELETE", "/hub/api/users/ada/server")
         app.wait_until(lambda: not json.loads(call("GET", "/hub/api/users/ada"))["servers"])
+
+
+@pytest.mark.application("dask")
+def test_dask_operator(app: Application) -> None:
+    """Creates a cluster from a custom resource, scales it, and computes on it (kopf, kr8s)."""
+    compute = (
+        "import sys, distributed; client = distributed.Client('sums-scheduler:8786');"
+        "client.wait_for_workers(int(sys.argv[1])); print(client.submit(sum, range(1000)).result())"
+    )
+    app.kubectl("apply", f"--filename={MANIFESTS / 'dask-cluster.yaml'}")
+    try:
+        app.wait_for("daskworkergroup/sums-default", "create")
+        app.wait_for("daskcluster/sums", "jsonpath={.status.phase}=Running")
+        for workers, _ in enumerate(app.around_restart(), 1):
+            app.kubectl("scale", "daskworkergroup/sums-default", f"--replicas={workers}")
+            assert app.run("deployment/operator", "python3", "-c", compute, str(workers)) == "499500\n"
+    finally:
+        app.delete_all("daskclusters,daskworkergroups")  # only the operator removes their finalizers
+
+
+@pytest.mark.application("airflow")
+def test_airflow(app: Application) -> None:
+    """Runs two tasks as pods with `airflow dags test`, and reads their logs and results (official Python client)."""
+    app.run("deployment/airflow", "airflow", "db", "migrate")
+    for _ in app.around_restart():
+        output = app.run("deployment/airflow", "sh", "-c", "airflow dags test product 2>&1")
+        assert "product 42" in output, output
+
+
+@pytest.mark.application("spark")
+def test_spark(app: Application) -> None:
+    """Submits a job with the administrator's kubeconfig, shuffles on a claim, and replaces an executor (fabric8)."""
+    kubeconfig = app.lab.kubectl("config", "view", "--flatten", "--minify", "--output=json")
+    server = json.loads(kubeconfig)["clusters"][0]["cluster"]["server"]
+    submit = f"spark-submit --master k8s://{server} --properties-file /job/spark.conf local:///job/job.py"
+    app.run("deployment/submitter", "sh", "-c", f"cat >$KUBECONFIG && {submit}", stdin=kubeconfig)
+    app.wait_for("pod/driver", "condition=Ready")
+    for phase in app.around_restart():
+        if phase == "after":
+            (executor,) = app.pods("spark-role=executor")
+            app.kubectl("delete", "pod", executor["metadata"]["name"])
+        app.run("driver", "touch", f"/tmp/{phase}")
+        app.wait_until(lambda line: line in app.kubectl("logs", "driver"), f"{phase} [(0, 249500), (1, 250000)]")
+    app.wait_for("pod/driver", "jsonpath={.status.phase}=Succeeded")
