@@ -9,8 +9,6 @@ therefore never uses a file that the user has removed. /etc/containerd/certs.d r
 import hashlib
 from collections.abc import Mapping, Sequence
 
-from pyinfra.context import host
-
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.machine_tool.layout import (
     PYTHON,
@@ -25,7 +23,7 @@ from k8sfromscratch.provisioning.cluster.sections.containerd import merge_config
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
-from k8sfromscratch.provisioning.operations.facts import CommandSucceeds
+from k8sfromscratch.provisioning.operations.facts import IncompleteCopies, read_fact
 from k8sfromscratch.provisioning.operations.files import files
 from k8sfromscratch.provisioning.operations.images import containerd_images, docker_images
 from k8sfromscratch.provisioning.operations.packages import packages
@@ -99,7 +97,7 @@ def _read_registries(machine: Machine) -> dict[str, str]:
     return found | ({own: machine.pki.authority().content} if machine.settings.registry else {})
 
 
-@machine_operation()
+@machine_operation(lambda: {IncompleteCopies: [(PACKAGED_PLUGINS, USERS_PLUGINS)]})
 def _provide_plugins(machine: Machine) -> Commands:
     """Adds the plugins that are missing. Links get the package's updates, and `/./` marks them as ours for the reset.
 
@@ -107,6 +105,6 @@ def _provide_plugins(machine: Machine) -> Commands:
     """
     add = "ln -sf" if machine.settings.cni == "flannel" else "cp"
     each = f'for plugin in {PACKAGED_PLUGINS}/./*; do copy="{USERS_PLUGINS}/${{plugin##*/}}"; test -e "$copy" ||'
-    if not host.get_fact(CommandSucceeds, check=f"{each} exit 1; done"):
+    if USERS_PLUGINS in read_fact(machine, IncompleteCopies, [(PACKAGED_PLUGINS, USERS_PLUGINS)]):
         machine.announce("create", USERS_PLUGINS, "the reference plugins")
         yield f'mkdir -p {USERS_PLUGINS} && {each} {{ {add} "$plugin" "$copy.new" && mv "$copy.new" "$copy"; }} || exit 1; done'

@@ -161,6 +161,19 @@ class Units(FactBase[dict[str, UnitState]]):
         }
 
 
+class IncompleteCopies(FactBase[set[str]]):
+    """For pairs of directories: each second one that lacks a name of the first."""
+
+    default = set
+
+    def command(self, items: Sequence[tuple[str, str]]) -> str:
+        loop = 'for f in {0}/*; do test -e {1}/"${{f##*/}}" || echo {1}; done'
+        return "; ".join(loop.format(*map(shlex.quote, pair)) for pair in items)
+
+    def process(self, output: list[str]) -> set[str]:
+        return set(output)
+
+
 class CommandSucceeds(FactBase[bool]):
     """Whether a shell command succeeds, for example a health check."""
 

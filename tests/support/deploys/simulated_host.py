@@ -81,6 +81,7 @@ class SimulatedHost:
             "Units": lambda: {name: self._read_unit(name) for name in items},
             "Packages": lambda: self.packages & {*items},
             "DebPackages": lambda: {package: {"1"} for package in self.packages},
+            "IncompleteCopies": set,
             "DebPackage": lambda: None,
             "Hostname": lambda: self.name,
             "ReadLogin": lambda: Login(0, self.address, "eth0", ((self.address, "eth0"),)),

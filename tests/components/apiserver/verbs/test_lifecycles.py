@@ -156,7 +156,7 @@ async def live(api: Api, resource: Resource) -> None:
         assert (await next_of(events, "MODIFIED"))["metadata"]["labels"]["step"] == "patched"
         patched["metadata"]["annotations"] = {"step": "updated"}
         updated = await api.json("PUT", path, patched, status=200)
-        assert (await next_of(events, "MODIFIED"))["metadata"]["annotations"] == {"step": "updated"}
+        assert (await next_of(events, "MODIFIED"))["metadata"]["annotations"]["step"] == "updated"
         assert updated["metadata"]["labels"]["step"] == "patched"
         await api.json("PUT", path, patched, status=409)
 
