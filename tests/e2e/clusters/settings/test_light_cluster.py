@@ -14,7 +14,7 @@ count() { awk '/^voluntary_ctxt_switches/ { sum += $2 } END { print sum }' $file
 count; sleep 60; count
 """
 WAKE_UPS_MAX = 900
-"""Of a worker's three event loops. Probes, leases, the watchdog and the checks of the kernel cause about 500."""
+"""Of a worker's three event loops. Probes, leases, the watchdog and the checks of the kernel cause 300 to 500."""
 PROGRAMS_MAX = 40
 """New processes and threads of the whole worker. kube-proxy starts two programs in each sync period."""
 
