@@ -104,11 +104,13 @@ class PolicyEnforcer:
         for informer in self._informers:
             await informer.wait_synced()
         self._results.mkdir(parents=True, exist_ok=True)
-        is_check_due = True
+        check_at_s = self._env.clock.monotonic()
         with watch_directory(self._results, self._on_results):
             while True:
                 self._changed.clear()
-                delay_s, started_s = self._resync_s, self._env.clock.monotonic()
+                started_s = self._env.clock.monotonic()
+                if is_check_due := started_s >= check_at_s:  # frequent changes must not postpone it
+                    check_at_s = started_s + self._resync_s
                 try:
                     self.problem = await self._update()
                     if is_check_due and self.problem is None:
@@ -117,14 +119,13 @@ class PolicyEnforcer:
                 except (CommandError, OSError) as error:
                     log.warning("cannot write the rules of the network policies: %s; retrying", error)
                     self._metrics.failures.inc()
-                    self.problem, delay_s = str(error), RETRY_S
+                    self.problem, check_at_s = str(error), self._env.clock.monotonic() + RETRY_S
                 self._metrics.sync.observe(self._env.clock.monotonic() - started_s)
-                is_check_due = False
                 try:
-                    async with asyncio.timeout(delay_s):
+                    async with asyncio.timeout(max(check_at_s - started_s, 0)):
                         await self._changed.wait()
                 except TimeoutError:
-                    is_check_due = True
+                    check_at_s = started_s
 
     async def _update(self) -> str | None:
         """Writes the changes. Returns the reason if this is not possible yet."""
@@ -153,7 +154,7 @@ class PolicyEnforcer:
         return None
 
     async def _check_tables(self) -> None:
-        """Reads the counters. If another program has removed a table, the next update writes both again."""
+        """Reads the counters. If another program has removed or flushed a table, the next update writes both again."""
         generation = read_generation()
         if generation is not None and generation == self._checked_generation and not self._objects.policies:
             return  # without policies, the rules drop nothing
@@ -161,12 +162,13 @@ class PolicyEnforcer:
         for family in FAMILIES:
             # `list counters table` would also read the rules of all other tables, for seconds with many Services.
             listed = await run_command("nft", "--json", "--terse", "list", "table", family.keyword, TABLE, check=False)
-            if listed.code != 0:
-                log.warning("the table %s %s does not exist; writing it", family.keyword, TABLE)
+            items = json.loads(listed.stdout)["nftables"] if listed.code == 0 else []
+            if listed.code != 0 or self._tables.has_emptied_chain(family, items):
+                log.warning("the table %s %s is missing or incomplete; writing it", family.keyword, TABLE)
                 self._tables.forget()
                 self._changed.set()
                 return
-            for item in json.loads(listed.stdout)["nftables"]:
+            for item in items:
                 if "counter" in item:
                     name = item["counter"]["name"]
                     counted[name] = counted.get(name, 0) + item["counter"]["packets"]

@@ -90,8 +90,8 @@ class PacketRules:
             try:
                 if transaction := await self._replace(written, changed, settings, has_node_part=settings != before):
                     await _write(transaction)
-                else:  # checks that the table exists, and changes nothing; `nft list` would read all its elements
-                    await _write(f"add chain {settings.family.keyword} {TABLE} services\n", "--check")
+                else:  # checks that the table has rules, and changes nothing; `nft list` would read all its elements
+                    await _write(f"add rule {settings.family.keyword} {TABLE} services index 0 return\n", "--check")
                 self._written = written
                 return False
             except CommandError as error:

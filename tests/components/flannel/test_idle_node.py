@@ -30,6 +30,7 @@ MAC = "aa:00:00:00:00:02"
 PEER = build_annotations("vxlan", "192.0.2.2", {"VNI": 1, "VtepMAC": MAC}, IPV4)
 DAMAGE = {
     "nft flush ruleset": "nft list table ip network-policies && nft list ruleset | grep masquerade",
+    "nft flush table ip flannel-ipv4": "nft list ruleset | grep masquerade",
     "iptables --flush FORWARD": "iptables -S FORWARD | grep flanneld",
     "ip route delete 10.244.2.0/24": "ip route | grep 10.244.2.0/24",
     "ip neighbor delete 10.244.2.0 dev flannel.1": f"ip neighbor | grep {MAC}",

@@ -205,3 +205,21 @@ def test_the_rules_outlive_the_process_and_return_after_another_program_removed_
                     await asyncio.sleep(0.05)
 
     play(story)
+
+
+@pytest.mark.parametrize("part", ["ruleset", "table ip network-policies", "chain ip network-policies forward"])
+def test_flushed_rules_return_while_the_cluster_keeps_changing(play: Any, part: str) -> None:
+    async def story(node: Node) -> None:
+        for place in (CLIENT, SERVER):
+            node.assign_address(await node.start_pod(place))
+        await node.client.create(NETWORK_POLICIES, DENY_ALL, namespace="default")
+        async with node.enforcer() as enforcer, asyncio.TaskGroup() as tasks:
+            await node.wait_until(connects=False)
+            await wait_for_health(enforcer)
+            run_in("node-1", "nft", "flush", *part.split())
+            repair = tasks.create_task(node.wait_until(connects=False))
+            while not repair.done():
+                enforcer._on_namespace(None, {"metadata": {"name": "other"}})
+                await asyncio.sleep(0.01)
+
+    play(story)

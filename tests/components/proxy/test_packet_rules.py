@@ -204,6 +204,14 @@ def test_a_change_costs_the_same_with_many_services(monkeypatch: pytest.MonkeyPa
     assert asyncio.run(change(2)) == asyncio.run(change(200))
 
 
+def test_an_emptied_table_is_written_again(node: None) -> None:
+    rules = PacketRules("10.244.0.0/16", FLAGS, Objects(), Objects())
+    asyncio.run(rules.update(NODE_IPS, ""))
+    before = read_table()
+    run_in("node-1", "nft", "flush", "table", "ip", "kube-proxy")
+    assert asyncio.run(rules.update(NODE_IPS, "")) and read_table() == before
+
+
 @pytest.mark.parametrize("has_change", [False, True])
 def test_a_removed_table_is_written_again(node: None, has_change: bool) -> None:
     services, slices = Objects(), Objects()

@@ -15,6 +15,7 @@ mark and repeats after 194 days. The lower bits belong to other programs.
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
+from typing import Any
 
 from k8sfromscratch.core.network.nft_table import IPV4, IPV6, Family, Table, create_transaction, update_transaction
 from k8sfromscratch.core.network.policies.objects import Policy
@@ -68,6 +69,12 @@ class PolicyTables:
             else create_transaction(self._add_shortcut(table))
             for family, table in planned.items()
         )
+
+    def has_emptied_chain(self, family: Family, listing: Collection[Mapping[str, Any]]) -> bool:
+        """Returns whether a chain has lost all its rules. `listing` has the items of `nft --json list table`."""
+        chains = {item["chain"]["name"] for item in listing if "chain" in item}
+        empty = chains - {item["rule"]["chain"] for item in listing if "rule" in item}
+        return family in self._written and any(self._written[family].chains.get(name) for name in empty)
 
     def forget(self) -> None:
         """Writes the whole tables in the next transaction."""
