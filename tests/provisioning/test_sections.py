@@ -116,3 +116,9 @@ def test_the_address_of_a_machine_can_be_a_name(
         assert expected in str(error)
     else:
         assert (data["node_address"], data["ssh_hostname"], data["api_address"]) == (expected, name, name)
+
+
+def test_the_plugins_that_a_role_disables_remain_disabled() -> None:
+    ours = ["--etcd-servers=https://127.0.0.1:2379", "--disable-admission-plugins=StartOrderGate"]
+    merged = merge_flags("apiserver_flags", ours, ["--disable-admission-plugins=LimitRanger"])
+    assert "--disable-admission-plugins=StartOrderGate,LimitRanger" in merged

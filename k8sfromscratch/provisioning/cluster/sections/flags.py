@@ -84,7 +84,7 @@ COMPONENTS = {
     "log_collector_flags": Component("log_collector", "LogCollectorFlags"),
 }
 """By the name of the setting."""
-EXTENDED = frozenset({"enable_admission_plugins", "register_with_taints"})
+EXTENDED = frozenset({"enable_admission_plugins", "disable_admission_plugins", "register_with_taints"})
 """Lists to which the user's values are added. Replacing them would remove a protection without notice."""
 
 
