@@ -208,18 +208,19 @@ def test_the_rules_outlive_the_process_and_return_after_another_program_removed_
 
 
 @pytest.mark.parametrize("part", ["ruleset", "table ip network-policies", "chain ip network-policies forward"])
-def test_flushed_rules_return_while_the_cluster_keeps_changing(play: Any, part: str) -> None:
+def test_flushed_rules_return_while_the_cluster_keeps_changing(
+    play: Any, monkeypatch: pytest.MonkeyPatch, part: str
+) -> None:
     async def story(node: Node) -> None:
         for place in (CLIENT, SERVER):
             node.assign_address(await node.start_pod(place))
         await node.client.create(NETWORK_POLICIES, DENY_ALL, namespace="default")
-        async with node.enforcer() as enforcer, asyncio.TaskGroup() as tasks:
+        async with node.enforcer() as enforcer:
+            # A change is always pending. With real events, a pause of this process would start a check.
+            monkeypatch.setattr(enforcer._changed, "clear", enforcer._changed.set)
             await node.wait_until(connects=False)
             await wait_for_health(enforcer)
             run_in("node-1", "nft", "flush", *part.split())
-            repair = tasks.create_task(node.wait_until(connects=False))
-            while not repair.done():
-                enforcer._on_namespace(None, {"metadata": {"name": "other"}})
-                await asyncio.sleep(0.01)
+            await node.wait_until(connects=False)
 
     play(story)
