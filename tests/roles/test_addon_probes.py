@@ -1,4 +1,4 @@
-"""The startup probes of the add-ons follow `patience`."""
+"""The startup probes of the add-ons follow `patience`, and their priority class protects them from the OOM killer."""
 
 import re
 from pathlib import Path
@@ -16,3 +16,9 @@ def test_slow_machines_probe_less_often(tmp_path: Path, patience: float, period_
     assert (
         re.findall(rb"startupProbe:\n.*\n *periodSeconds: (.*)", b"".join(master.contents.values())) == [period_s] * 3
     )
+
+
+def test_the_add_ons_have_the_class_with_the_lowest_oom_score(tmp_path: Path) -> None:
+    (master,) = build_hosts(cluster_data(tmp_path), workers=0)
+    run_role(addons, master)
+    assert set(re.findall(rb"priorityClassName: (.*)", b"".join(master.contents.values()))) == {b"system-node-critical"}

@@ -18,8 +18,8 @@ from typing import Any
 
 from grpc import StatusCode
 
-from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.component_base.grpc.server import Rejected
+from k8sfromscratch.core.network.bandwidth import read_bandwidth
 from k8sfromscratch.linux.network_namespaces import entered
 from k8sfromscratch.node_interfaces.cni_plugin import Fields, PluginFailed, read_network, run_plugin
 from k8sfromscratch.node_interfaces.cri.cri_messages import PROTOCOLS
@@ -61,7 +61,11 @@ class PodNetwork:
             for port in config.port_mappings
             if port.host_port
         ]
-        await self.add(sandbox_id, namespace, arguments, {"portMappings": ports, **read_bandwidth(config.annotations)})
+        try:
+            bandwidth = read_bandwidth(config.annotations)
+        except ValueError as error:
+            raise Rejected(StatusCode.INVALID_ARGUMENT, str(error)) from error
+        await self.add(sandbox_id, namespace, arguments, {"portMappings": ports, **bandwidth})
 
     async def add(self, sandbox_id: str, namespace: str, arguments: Mapping[str, str], capabilities: Fields) -> None:
         """Connects the network namespace (`/proc/PID/ns/net`). Raises Rejected."""
@@ -110,20 +114,6 @@ class PodNetwork:
             return await run_plugin(self._bin_dir, command, plugin, cached, namespace, previous)
         except PluginFailed as error:
             raise Rejected(StatusCode.UNKNOWN, str(error)) from error
-
-
-def read_bandwidth(annotations: Mapping[str, str]) -> Fields:
-    """Returns the argument of the plugin `bandwidth` as containerd builds it, if the pod has a limit. Raises Rejected."""
-    limits: Fields = {}
-    for direction in ("ingress", "egress"):
-        if (key := f"kubernetes.io/{direction}-bandwidth") in annotations:
-            try:
-                if not 10**3 <= (rate := parse_quantity(annotations[key])) <= 10**15:
-                    raise ValueError("must be between 1k and 1P bits per second")
-            except ValueError as error:
-                raise Rejected(StatusCode.INVALID_ARGUMENT, f"annotation {key}: {error}") from error
-            limits |= {f"{direction}Rate": int(rate), f"{direction}Burst": 2**32 - 1}
-    return {"bandwidth": limits} if limits else {}
 
 
 def _write(path: Path, content: Fields) -> None:

@@ -77,9 +77,6 @@ later releases, timing and the words of messages, these differences remain:
 | Upstream's flaw | With containerd 1.6, a pod with `runAsGroup` but no `runAsUser` gets no sandbox |
 | Upstream's flaw | A mount inside a ConfigMap or Secret fails if it is a new file, or if the outer path is relative |
 | Upstream's flaw | The Referer of a redirected probe contains the fragment of its path |
-| Missing | An HTTPS probe does not offer HTTP/2 |
-| Missing | Pods of the class `system-cluster-critical` get the OOM score that upstream gives only to `system-node-critical` |
-| Missing | The hidden directory of a volume's files has a random name without the date |
 """
 _SECTIONS = (
     ("Gap: ", "## Missing behavior"),

@@ -9,12 +9,20 @@ import ssl
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from functools import cache
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
 from k8sfromscratch.components.kubelet.probes.http_response import BODY_BYTES_MAX, LINES_BYTES_MAX, ResponseReader
-from k8sfromscratch.core.kubelet.lifecycle.probe_request import build_request, resolve_location
+from k8sfromscratch.core.kubelet.lifecycle.probe_request import (
+    build_http2_request,
+    build_request,
+    is_websocket_request,
+    resolve_location,
+)
 from k8sfromscratch.core.network.families import format_host
+
+if TYPE_CHECKING:
+    from k8sfromscratch.components.kubelet.probes.http2_exchange import Http2Exchange
 
 REDIRECTS_MAX = 10
 """The tenth redirect is a failure."""
@@ -52,7 +60,7 @@ async def fetch(url: str, headers: Sequence[tuple[str, str]], timeout_s: float, 
     try:
         async with asyncio.timeout(timeout_s):
             for _ in range(REDIRECTS_MAX):
-                async with _send(url, build_request(url, sent, is_hook=is_hook)) as response:
+                async with _send(url, sent, is_hook=is_hook) as response:
                     status, location = await response.read_head()
                     following = resolve_location(url, location) if location and status in _REDIRECTS else ""
                     if urlsplit(following).hostname != urlsplit(url).hostname:
@@ -77,14 +85,18 @@ async def fetch(url: str, headers: Sequence[tuple[str, str]], timeout_s: float, 
 
 
 @asynccontextmanager
-async def _send(url: str, request: bytes) -> AsyncIterator[ResponseReader]:
-    """Sends the request on a new connection. Raises OSError or ValueError."""
+async def _send(
+    url: str, headers: Sequence[tuple[str, str]], *, is_hook: bool
+) -> AsyncIterator["ResponseReader | Http2Exchange"]:
+    """Sends the request on a new connection. Only HTTPS probes offer HTTP/2. Raises OSError or ValueError."""
+    request = build_request(url, headers, is_hook=is_hook)
     parts = urlsplit(url)
     if parts.scheme not in _PORTS:
         raise ValueError(f'unsupported protocol scheme "{parts.scheme}"')
     if not parts.hostname:
         raise ValueError("http: no Host in request URL")
-    port, tls = parts.port or _PORTS[parts.scheme], _create_tls_context() if parts.scheme == "https" else None
+    has_http2 = not is_hook and not is_websocket_request(headers)
+    port, tls = parts.port or _PORTS[parts.scheme], _create_tls_context(has_http2) if parts.scheme == "https" else None
     try:
         reader, writer = await asyncio.open_connection(parts.hostname, port, ssl=tls, limit=LINES_BYTES_MAX)
     except ssl.SSLError:
@@ -92,18 +104,26 @@ async def _send(url: str, request: bytes) -> AsyncIterator[ResponseReader]:
     except OSError as error:
         raise OSError(describe_dial_error(parts.hostname, port, error)) from error
     try:
-        writer.write(request)
-        yield ResponseReader(reader)
+        if tls and writer.get_extra_info("ssl_object").selected_alpn_protocol() == "h2":
+            # Most nodes have no such probe, and save the memory of these modules.
+            from k8sfromscratch.components.kubelet.probes import http2_exchange
+
+            yield http2_exchange.Http2Exchange(reader, writer, build_http2_request(url, headers))
+        else:
+            writer.write(request)
+            yield ResponseReader(reader)
     finally:
         writer.close()  # announces the end of TLS; some servers log an error otherwise
         writer.transport.abort()
 
 
 @cache
-def _create_tls_context() -> ssl.SSLContext:
+def _create_tls_context(has_http2: bool) -> ssl.SSLContext:
     """The API defines that probes verify no certificate."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    if has_http2:
+        context.set_alpn_protocols(["h2", "http/1.1"])
     return context
 
 

@@ -1,8 +1,8 @@
 """Writes the files of a volume atomically: a reader sees either all old files or all new ones.
 
-    volume/..3f9a02c4d1e8b765/key         the files, in a new directory
-    volume/..data -> ..3f9a02c4d1e8b765   an update replaces only this link, with one rename
-    volume/key -> ..data/key              the path that containers read
+    volume/..2025_01_31_23_59_00.1234567890/key         the files, in a new directory: the time in UTC and a random number
+    volume/..data -> ..2025_01_31_23_59_00.1234567890   an update replaces only this link, with one rename
+    volume/key -> ..data/key                            the path that containers read
 
 A program that watches `..data` gets one event per update. Many programs depend on this layout, which is that of
 upstream's AtomicWriter.
@@ -21,6 +21,7 @@ import os
 import secrets
 import stat
 from collections.abc import Callable, Collection, Iterable, Mapping
+from datetime import UTC, datetime
 from typing import Any, BinaryIO
 
 from k8sfromscratch.core.kubelet.volumes import File, measure_file
@@ -48,7 +49,7 @@ def write_files(
         _link_entries(volume, files, mount_points, owner_gid, is_update=False)
         return False
     check_room()
-    new_name = f"..{secrets.token_hex(8)}"
+    new_name = f"..{datetime.now(UTC):%Y_%m_%d_%H_%M_%S}.{secrets.randbits(32)}"
     try:
         with volume.make_directory(new_name, _choose_directory_mode(owner_gid)) as directory:
             for path, file in files.items():

@@ -19,8 +19,6 @@ SHARES_PER_CPU = 1024
 
 OOM_SCORE_GUARANTEED = -997
 OOM_SCORE_BEST_EFFORT = 1000
-CRITICAL_PRIORITY = 2_000_000_000
-"""Pods with this priority or a higher one belong to the system. The kernel must not kill them before others."""
 
 
 def cpu_shares(cpu_m: int) -> int:
@@ -78,9 +76,9 @@ def oom_score(pod: Object, container: Object, memory_capacity_bytes: int) -> int
     """Returns the OOM score adjustment. The kernel kills processes with higher values first.
 
     Burstable containers get a value between those of the other classes. The larger the requested share of the node's
-    memory, the lower the value.
+    memory, the lower the value. The class `system-cluster-critical` has no effect on it.
     """
-    if int(pod["spec"].get("priority") or 0) >= CRITICAL_PRIORITY:
+    if pod["spec"].get("priorityClassName") == "system-node-critical":
         return OOM_SCORE_GUARANTEED
     match compute_qos_class(pod):
         case "Guaranteed":

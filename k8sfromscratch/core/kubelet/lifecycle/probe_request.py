@@ -17,6 +17,7 @@ _KEPT = "$&+,/:;=@"
 """The reserved characters that Go does not encode in a path."""
 _URL = re.compile(r"([A-Za-z][-+.A-Za-z0-9]*:)?(//[^/?#]*)?([^?#]*)(\?[^#]*)?.*", re.DOTALL)
 _OF_THE_BODY = ("Content-Length", "Trailer", "Transfer-Encoding")
+_ONLY_HTTP1 = ("Connection", "Host", "Keep-Alive", "Proxy-Connection", "Upgrade")
 
 
 def build_target(path: str) -> str:
@@ -78,6 +79,30 @@ def build_request(url: str, headers: Sequence[tuple[str, str]], *, is_hook: bool
             raise ValueError(f'net/http: invalid header field value for "{name}"')
     head = "".join(f"{name}: {value}\r\n" for name, value in lines)
     return f"GET {encode_target(path + query)} HTTP/1.1\r\n{head}\r\n".encode(errors="surrogateescape")
+
+
+def is_websocket_request(headers: Sequence[tuple[str, str]]) -> bool:
+    """Returns whether the headers ask for a WebSocket, which needs HTTP/1.1."""
+    first = {name: value.lower() for name, value in reversed(headers)}
+    return first.get("Upgrade") == "websocket" and "upgrade" in re.split("[ ,\t]", first.get("Connection", ""))
+
+
+def build_http2_request(url: str, headers: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Returns the header fields of a probe over HTTP/2, for arguments that `build_request` accepts.
+
+    Omits the headers about the connection (RFC 9113 §8.2.2). Raises ValueError if that would change the request.
+    """
+    for checked, harmless in (("Upgrade", ("",)), ("Connection", ("", "close", "keep-alive"))):
+        if ",".join(value.lower() for name, value in headers if name == checked) not in harmless:
+            raise ValueError(f"http2: invalid {checked} request header")
+    _, _, path, query = _split_url(url)
+    return [
+        (":authority", dict(headers).get("Host") or urlsplit(url).netloc.rpartition("@")[2]),
+        (":method", "GET"),
+        (":path", encode_target(path + query)),
+        (":scheme", "https"),
+        *((name.lower(), value) for name, value in headers if name not in _ONLY_HTTP1),
+    ]
 
 
 def resolve_location(url: str, location: str) -> str:

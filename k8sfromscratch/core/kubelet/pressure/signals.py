@@ -16,10 +16,11 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.api.records import record
-from k8sfromscratch.core.kubelet.containers.resources import CRITICAL_PRIORITY
 from k8sfromscratch.core.kubelet.pressure.thresholds import CONDITIONS, SIGNALS, Amount, Threshold
 from k8sfromscratch.core.pods.tolerations import tolerates
 
+CRITICAL_PRIORITY = 2_000_000_000
+"""Pods with this priority or a higher one belong to the system."""
 MEMORY_TAINT = ("node.kubernetes.io/memory-pressure", "", "NoSchedule")
 
 

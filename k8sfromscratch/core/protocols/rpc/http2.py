@@ -2,8 +2,8 @@
 
     receive(bytes) ─► frames ─► events          send_…() ─► output buffer ─► take_output() ─► bytes to write
 
-gRPC and the apiserver use them. Server push, priorities and upgrades from HTTP/1 are rejected or ignored. The module
-`headers` decodes and encodes header blocks, and `sending` contains the methods that send.
+gRPC, probes and the apiserver use them. Server push, priorities and upgrades from HTTP/1 are rejected or ignored. The
+module `headers` decodes and encodes header blocks, and `sending` contains the methods that send.
 
 Events are mutable dataclasses. Every call creates several, and creating a frozen one takes four times as long.
 
@@ -117,6 +117,8 @@ class Http2Connection(Sender):
             frames.MAX_CONCURRENT_STREAMS: limits.streams,
             frames.MAX_HEADER_LIST_SIZE: limits.header_bytes,
         }
+        if client:
+            settings[frames.ENABLE_PUSH] = 0
         self._out.append(frame(frames.SETTINGS, 0, 0, b"".join(struct.pack("!HL", *each) for each in settings.items())))
         increment = WINDOW_BYTES - frames.DEFAULT_WINDOW_BYTES
         self._out.append(frame(frames.WINDOW_UPDATE, 0, 0, struct.pack("!L", increment)))

@@ -1,6 +1,7 @@
 """Atomic updates of volumes with content from API objects."""
 
 import os
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -40,6 +41,24 @@ def test_an_update_replaces_all_files_with_one_link(tmp_path):
     assert os.readlink(tmp_path / "..data") != before
     assert contents(tmp_path) == {"a": b"2", "new": b"y"}
     assert len([n for n in os.listdir(tmp_path) if n.startswith("..")]) == 2
+
+
+def test_the_hidden_directory_is_named_after_the_time(tmp_path):
+    before = datetime.now(UTC).replace(microsecond=0)
+    write_files(tmp_path, {"a": File(b"1", 0o644)})
+    time, _, number = os.readlink(tmp_path / "..data").rpartition(".")
+    assert before <= datetime.strptime(time, "..%Y_%m_%d_%H_%M_%S").replace(tzinfo=UTC) <= datetime.now(UTC)
+    assert number.isdecimal()
+
+
+def test_the_directory_of_an_earlier_release_stays_until_an_update(tmp_path):
+    earlier = tmp_path / "..3f9a02c4d1e8b765"
+    earlier.mkdir()
+    (earlier / "a").write_bytes(b"1")
+    (tmp_path / "..data").symlink_to(earlier.name)
+    assert not write_files(tmp_path, {"a": File(b"1", 0o644)})
+    assert write_files(tmp_path, {"a": File(b"2", 0o644)})
+    assert contents(tmp_path) == {"a": b"2"} and not earlier.exists()
 
 
 def test_equal_files_are_not_written_again(tmp_path):

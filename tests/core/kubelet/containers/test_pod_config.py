@@ -89,9 +89,13 @@ def test_the_runtimes_overhead_is_added_to_the_limits_of_the_pod():
     assert (unlimited.cpu_quota_us, unlimited.memory_limit_bytes, unlimited.cpu_shares) == (0, 0, 256)
 
 
-def test_a_critical_pod_has_the_lowest_oom_score():
-    pod = make_pod(_resources(), priority=2_000_001_000)
-    assert container_resources(pod, pod["spec"]["containers"][0], 8 * GI).oom_score_adj == -997
+@pytest.mark.parametrize(
+    ("name", "priority", "score"),
+    [("system-node-critical", 2_000_001_000, -997), ("system-cluster-critical", 2_000_000_000, 1000)],
+)
+def test_only_the_class_for_nodes_lowers_the_oom_score(name, priority, score):
+    pod = make_pod(_resources(), priorityClassName=name, priority=priority)
+    assert container_resources(pod, pod["spec"]["containers"][0], 8 * GI).oom_score_adj == score
 
 
 def _config(container: dict, image_user=ImageUser(), **spec):

@@ -4,7 +4,7 @@
   both: '10\.(?!96\.0\.10\b)\d+\.\d+\.\d+'
   replacement: ADDRESS
 - reason: The directory with a volume's files has a new name in each run.
-  both: '\.\.\d{4}(_\d\d){5}\.\d+|\.\.[0-9a-f]{16}'
+  both: '\.\.\d{4}(_\d\d){5}\.\d+'
   replacement: ..VERSION
 - reason: The numbers of processes differ in each run.
   both: '^/proc/\d+'

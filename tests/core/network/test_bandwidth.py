@@ -2,8 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.component_base.grpc.server import Rejected
-from k8sfromscratch.node_interfaces.cri.pod_network import read_bandwidth
+from k8sfromscratch.core.network.bandwidth import read_bandwidth
 
 
 def test_only_a_direction_with_an_annotation_gets_a_limit() -> None:
@@ -14,5 +13,5 @@ def test_only_a_direction_with_an_annotation_gets_a_limit() -> None:
 
 @pytest.mark.parametrize("rate", ["", "fast", "999", "-1M", "2P"])
 def test_an_invalid_rate_is_rejected(rate: str) -> None:
-    with pytest.raises(Rejected, match="ingress-bandwidth"):
+    with pytest.raises(ValueError, match="ingress-bandwidth"):
         read_bandwidth({"kubernetes.io/ingress-bandwidth": rate})
