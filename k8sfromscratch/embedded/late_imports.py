@@ -13,12 +13,13 @@ import importlib
 
 WORKERS = (
     "numpy",
+    "k8sfromscratch.api.validation.status",
     "k8sfromscratch.components.controller_manager.app",
     "k8sfromscratch.components.kubelet.simulated.kubelet",
     "k8sfromscratch.components.local_volumes.app",
     "k8sfromscratch.components.scheduler.app",
 )
-"""The clients of the apiserver. Importing them takes as long as the start."""
+"""The clients of the apiserver, and the rules for their statuses. Importing them takes as long as the start."""
 PAUSE_S = 0.005
 """Pause after each of WORKERS, in which the apiserver answers requests."""
 MODULES = (

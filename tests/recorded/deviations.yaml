@@ -59,6 +59,7 @@ deviations:
       - "services/ingresses/nothing"
       - "services/network-policies/protocol"
       - "services/network-policies/type"
+      - "statuses/attachment-status/long error"
       - "workloads/deployments/no template"
       - "workloads/deployments/active deadline"
       - "workloads/replica-sets/no template"
@@ -232,14 +233,16 @@ deviations:
     in:
       - "services/service-faults/source range"
       - "validation/values-that-are-dropped/range with a mask"
-  - why: "Gap: an invalid status is stored, such as one with a negative count. Only metadata, addresses of pods and ResourceClaims are validated"
+  - why: "Invalid request: a pod can have several addresses of one IP family, because our earlier kubelets report all that the network plugin assigns"
     differs:
       - "code 422 → 200"
     in:
-      - "cluster/nodes/address twice"
-      - "workloads/deployments/negative status"
-      - "workloads/deployments/more ready than there"
-      - "workloads/replica-sets/negative status"
+      - "statuses/pod-status/two addresses of a family"
+  - why: "Invalid request: a status can report the next run of a container despite its restart policy, such as in a new sandbox. A rejection would freeze the pod's status"
+    differs:
+      - "code 422 → 200"
+    in:
+      - "statuses/pod-status/next run"
   - why: "Invalid request: errors in the request have precedence over missing objects in the cluster"
     differs:
       - "code 400 → 404"

@@ -2,26 +2,20 @@
 # deviations.yaml. `-REASON FIELD` is a cause that only upstream reports, and `+REASON FIELD` one that only we report.
 wordings: []
 deviations:
-  - why: "A LimitRange needs a name; upstream invents one"
-    differs: ["code 201 → 422"]
-    in:
-      - LimitRange/metadata/absent
-      - LimitRange/metadata/empty
   - why: "An invalid request never causes a 5xx answer"
     differs: ["code 500 → 403"]
     in:
       - Pod/spec.runtimeClassName/malformed
-  - why: "A dry run also checks the range of node ports"
+  - why: "Invalid request: a dry run rejects a node port out of range, as the real request does"
     differs: ["code 201 → 422"]
     in:
       - Service/spec.ports.0.nodePort/negative
       - Service/spec.ports.0.nodePort/large
-  - why: "Two variables of a policy, or two claim templates of a StatefulSet, cannot have the same name"
+  - why: "Invalid request: the API reference requires unique names for the variables of a policy"
     differs: ["code 201 → 422"]
     in:
       - ValidatingAdmissionPolicy/spec.variables/repeated
-      - StatefulSet/spec.volumeClaimTemplates/repeated
-  - why: "The name of a device's attribute has at most one slash"
+  - why: "Invalid request: the API reference allows only one slash in the name of a device's attribute"
     differs: ["code 201 → 422"]
     in:
       - ResourceClaim/spec.devices.constraints.0.matchAttribute/malformed

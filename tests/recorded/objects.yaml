@@ -344,7 +344,9 @@ later_status:
   ReplicaSet: [{status: {replicas: 2, readyReplicas: 2, availableReplicas: 1, terminatingReplicas: 1}}]
   ReplicationController: [{status: {replicas: 2, readyReplicas: 2, availableReplicas: 1}}]
   HorizontalPodAutoscaler: [{status: {conditions: [{type: AbleToScale, status: "True", observedGeneration: 1}]}}]
-  Job: [{status: {completedIndexes: "0", failedIndexes: "1", startTime: "2020-01-02T03:04:05Z"}}]
+  Job:
+    - spec: {<<: *job, completionMode: Indexed, completions: 2, backoffLimitPerIndex: 1}
+      status: {completedIndexes: "0", failedIndexes: "1", startTime: "2020-01-02T03:04:05Z"}
   Node: [{status: {declaredFeatures: [A], nodeInfo: {runningInUserNamespace: true}}}]
   Pod:
     - status:

@@ -196,6 +196,8 @@ async def create(api: Api, obj: Generated) -> Object:
 
 async def update(api: Api, obj: Generated, base: Object) -> Object:
     path = path_of(obj.kind)
+    if obj.answer is None and "spec" in obj.sent:  # a handwritten status can need its own spec
+        base = {**base, "spec": obj.sent["spec"]}
     created = await api.send("POST", path, base)
     try:
         return await update_created(api, obj, created)

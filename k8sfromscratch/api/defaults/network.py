@@ -4,7 +4,7 @@ The allocators of the apiserver set cluster IPs and IP families.
 """
 
 from k8sfromscratch.api.defaults.fill import get_or_create, iterate_objects, set_if_absent, set_if_empty
-from k8sfromscratch.api.objects import Object, spec_of
+from k8sfromscratch.api.objects import Object, spec_of, status_of
 
 SESSION_TIMEOUT_S = 3 * 3600
 
@@ -31,6 +31,9 @@ def set_service_defaults(obj: Object) -> None:
         spec.pop("internalTrafficPolicy", None)
     if spec["type"] == "LoadBalancer":
         set_if_absent(spec, allocateLoadBalancerNodePorts=True)
+        for entry in iterate_objects(status_of(obj).get("loadBalancer") or {}, "ingress"):
+            if entry.get("ip"):
+                set_if_absent(entry, ipMode="VIP")
 
 
 def set_endpoints_defaults(obj: Object) -> None:

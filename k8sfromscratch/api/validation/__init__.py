@@ -4,8 +4,7 @@
     validate_update(PODS, new, old, subresource)     also checks which fields have changed
 
 The objects have been decoded, completed with defaults and admitted before. The metadata of all kinds is validated.
-Kinds that are not in the tables have no other rules. Updates of the status are only validated for their metadata,
-because a status reports facts. Exceptions are the addresses of a pod and the decisions in a ResourceClaim.
+Kinds that are not in the tables have no other rules. The package `status` has the rules for updates of the status.
 """
 
 from collections.abc import Callable, Mapping
@@ -32,7 +31,7 @@ from k8sfromscratch.api.validation import (
     webhooks,
     workloads,
 )
-from k8sfromscratch.api.validation.field import check_spec_immutable
+from k8sfromscratch.api.validation.field import check_spec_immutable, drop_stored_causes
 from k8sfromscratch.api.validation.metadata import validate_metadata, validate_metadata_update
 
 
@@ -155,6 +154,14 @@ _UPDATE: Mapping[Resource, Callable[[Object, Object], list[Cause]]] = {
 }
 """The functions that validate updates. Updates of other kinds are validated like new objects."""
 
+_OWN_STATUS: Mapping[Resource, Callable[[Object], list[Cause]]] = {
+    r.API_SERVICES: cluster.validate_condition_statuses,
+    r.FLOW_SCHEMAS: cluster.validate_condition_types,
+    r.PRIORITY_LEVEL_CONFIGURATIONS: cluster.validate_condition_types,
+    r.SERVICE_CIDRS: lambda _: [],
+}
+"""The rules for statuses that the apiserver writes itself. Its start must not import the package `status`."""
+
 _MAY_KEEP_INVALID = frozenset(
     {
         r.PODS, r.POD_TEMPLATES, r.REPLICATION_CONTROLLERS, r.DEPLOYMENTS, r.REPLICA_SETS, r.STATEFUL_SETS, r.DAEMON_SETS,
@@ -185,6 +192,10 @@ def validate_update(
 
     Otherwise, a new rule for an immutable field would prevent the removal of the object's finalizers.
     """
+    if subresource == "status":
+        if causes := _validate_status(resource, new, old):
+            causes = drop_stored_causes(causes, _validate_status(resource, old, old))
+        return validate_metadata_update(resource, new, old) + causes
     causes = _validate_changed_object(resource, new, old, subresource, version)
     if causes and resource in _MAY_KEEP_INVALID:
         stored = set(_CREATE[resource](old))
@@ -192,13 +203,19 @@ def validate_update(
     return validate_metadata_update(resource, new, old) + causes
 
 
+def _validate_status(resource: Resource, new: Object, old: Object) -> list[Cause]:
+    if (own := _OWN_STATUS.get(resource)) is not None:
+        return own(new)
+    from k8sfromscratch.api.validation.status import RULES
+
+    return [cause for rule in RULES.get(resource, ()) for cause in rule(new, old)]
+
+
 def _validate_changed_object(
     resource: Resource, new: Object, old: Object, subresource: str, version: Resource | None
 ) -> list[Cause]:
     if resource == r.PODS:
         return pods.validate_pod_update(new, old, subresource)
-    if resource == r.RESOURCE_CLAIMS and subresource == "status":
-        return devices.validate_resource_claim_status(new, old)
     if subresource:
         return []
     update, create = _UPDATE.get(version or resource) or _UPDATE.get(resource), _CREATE.get(resource)

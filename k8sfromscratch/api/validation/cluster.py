@@ -10,7 +10,7 @@ import orjson
 
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
-from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of
+from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of, status_of
 from k8sfromscratch.api.validation.containers import validate_resources
 from k8sfromscratch.api.validation.field import (
     NOT_NEGATIVE,
@@ -162,6 +162,19 @@ def validate_lease(obj: Object) -> list[Cause]:
     if spec.get("leaseTransitions", 0) < 0:
         causes.append(invalid("spec.leaseTransitions", spec["leaseTransitions"], NOT_NEGATIVE))
     return causes
+
+
+def validate_condition_statuses(obj: Object) -> list[Cause]:
+    return [
+        cause
+        for at, condition in iterate_items(status_of(obj), "conditions", "status")
+        for cause in check_optional_enum(f"{at}.status", condition.get("status", ""), ("True", "False", "Unknown"))
+    ]
+
+
+def validate_condition_types(obj: Object) -> list[Cause]:
+    types = [(f"{at}.type", each.get("type")) for at, each in iterate_items(status_of(obj), "conditions", "status")]
+    return find_duplicates(types) + [required(at) for at, kind in types if not kind]
 
 
 # -- RBAC

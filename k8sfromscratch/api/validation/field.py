@@ -8,6 +8,7 @@ Paths are plain text, built with f-strings. Source: apimachinery's util/validati
 """
 
 import json
+import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
@@ -146,6 +147,16 @@ def find_duplicates(values: Iterable[tuple[str, Any]]) -> list[Cause]:
         elif value:
             seen.add(value)
     return causes
+
+
+def drop_stored_causes(causes: Iterable[Cause], stored: Iterable[Cause]) -> list[Cause]:
+    """Drops the causes that the stored object has too. Ignores indexes, because a patch can move the items of a list."""
+
+    def identify(cause: Cause) -> tuple[str, str]:
+        return re.sub(r"\[\d+\]", "", cause.field), cause.message
+
+    known = set(map(identify, stored))
+    return [cause for cause in causes if identify(cause) not in known]
 
 
 def validate_descending_path(path: str, value: str) -> list[Cause]:

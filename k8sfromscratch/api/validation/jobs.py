@@ -250,7 +250,7 @@ def _validate_success_policy(spec: Object, path: str) -> list[Cause]:
             causes.append(required(place, "at least one of succeededCount or succeededIndexes must be specified"))
         total, what = completions, "the number of specified completions"
         if text is not None:
-            why, total = _check_indexes(text, completions)
+            why, total = check_indexes(text, completions)
             what = "the number of indexes in the specified succeededIndexes field"
             if why:
                 causes.append(invalid(f"{place}.succeededIndexes", text, f"error parsing succeededIndexes: {why}"))
@@ -262,7 +262,7 @@ def _validate_success_policy(spec: Object, path: str) -> list[Cause]:
     return causes
 
 
-def _check_indexes(text: str, completions: int) -> tuple[str, int]:
+def check_indexes(text: str, completions: int) -> tuple[str, int]:
     """Returns the problem with a list of indexes such as `0-2,5`, and the number of its indexes."""
     last, total = -1, 0
     for part in text.split(","):
@@ -271,7 +271,7 @@ def _check_indexes(text: str, completions: int) -> tuple[str, int]:
             return f"cannot convert string to integer for index: {part!r}", 0
         begin, end = int(found[1]), int(found[2] or found[1])
         if max(begin, end) >= completions:
-            return f"too large index: {part!r}", 0
+            return f'too large index: "{part}"', 0
         if end < begin or begin <= last or (found[2] is not None and end == begin):
             return f"non-increasing order, previous: {last}, current: {begin}", 0
         last, total = end, total + end - begin + 1

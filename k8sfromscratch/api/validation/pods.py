@@ -9,7 +9,7 @@ from k8sfromscratch.api import names
 from k8sfromscratch.api.annotations import POD_DELETION_COST
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.identity import subtract
-from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of, status_of
+from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod
 from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.validation import containers as c
@@ -384,21 +384,8 @@ def _validate_changed_pod(new: Object, old: Object, subresource: str) -> list[Ca
             return _validate_ephemeral_update(spec_of(new), spec_of(old))
         case "resize":
             return validate_pod_spec(spec_of(new), "spec") + validate_pod_resize(new, old)
-        case "status":
-            stored = set(_validate_addresses(status_of(old)))
-            return [cause for cause in _validate_addresses(status_of(new)) if cause not in stored]
         case _:
             return []
-
-
-def _validate_addresses(status: Object) -> list[Cause]:
-    """Validates the addresses in a status. One node writes them, and all other nodes use them in packet rules."""
-    return [
-        cause
-        for key in ("podIPs", "hostIPs")
-        for at, entry in iterate_items(status, key, "status")
-        for cause in check_string(at, entry.get("ip", ""), names.check_ip_address)
-    ]
 
 
 def _validate_spec_update(new: Object, old: Object) -> list[Cause]:

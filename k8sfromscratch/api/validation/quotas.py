@@ -51,12 +51,14 @@ def validate_resource_quota(obj: Object) -> list[Cause]:
     hard = spec.get("hard") or {}
     causes: list[Cause] = []
     for name, amount in hard.items():
-        causes += _validate_resource(f"spec.hard[{name}]", name, QUOTA_RESOURCES, "quota") + validate_resource_amount(
-            f"spec.hard[{name}]", name, amount
-        )
+        causes += validate_quota_amount(f"spec.hard[{name}]", name, amount)
     for requirement in (spec.get("scopeSelector") or {}).get("matchExpressions") or ():
         causes += _validate_scope_requirement(requirement)
     return causes + _validate_scopes(spec.get("scopes") or [], hard)
+
+
+def validate_quota_amount(path: str, name: str, amount: str) -> list[Cause]:
+    return _validate_resource(path, name, QUOTA_RESOURCES, "quota") + validate_resource_amount(path, name, amount)
 
 
 def _validate_scope_requirement(requirement: Object) -> list[Cause]:

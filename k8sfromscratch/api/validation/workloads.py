@@ -221,13 +221,10 @@ def validate_stateful_set(obj: Object) -> list[Cause]:
             causes.append(invalid("spec.updateStrategy", strategy, "must be 'RollingUpdate' or 'OnDelete'"))
     # Containers can mount the claims that the controller creates for each pod.
     template = spec.get("template") or {}
-    claims = [
-        {"name": metadata_of(item).get("name", ""), "persistentVolumeClaim": {"claimName": "claim"}}
-        for item in spec.get("volumeClaimTemplates") or ()
-    ]
+    claim_names = dict.fromkeys(metadata_of(item).get("name", "") for item in spec.get("volumeClaimTemplates") or ())
+    claims = [{"name": name, "persistentVolumeClaim": {"claimName": "claim"}} for name in claim_names]
     if claims:
         pod_spec = spec_of(template)
-        claim_names = {item["name"] for item in claims}
         volumes = [item for item in pod_spec.get("volumes") or () if item.get("name") not in claim_names]
         template = {**template, "spec": {**pod_spec, "volumes": [*volumes, *claims]}}
     causes += _validate_selected_template({**spec, "template": template}, "statefulset")

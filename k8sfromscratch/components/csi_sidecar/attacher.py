@@ -17,6 +17,8 @@ from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 NODE_ID = "csi.alpha.kubernetes.io/node-id"
 """On a VolumeAttachment: the driver's id of the node, in case the node is gone when the volume is detached."""
+ERROR_BYTES_MAX = 1024
+"""The apiserver rejects a longer message in the status of a VolumeAttachment."""
 
 
 class Attacher:
@@ -72,7 +74,8 @@ class Attacher:
         try:
             await (self._attach(attachment) if error_field == "attachError" else self._detach(attachment))
         except (DriverError, ParameterError) as error:
-            found: Object = {"message": str(error), "time": format_time(self._context.env.clock.now())}
+            message = str(error).encode()[:ERROR_BYTES_MAX].decode(errors="ignore")
+            found: Object = {"message": message, "time": format_time(self._context.env.clock.now())}
             if isinstance(error, DriverError):
                 found["errorCode"] = error.code.value[0]
             await self._write_status(attachment, {error_field: found})

@@ -15,7 +15,7 @@ import orjson
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object, spec_of
-from k8sfromscratch.api.registry import NAMESPACES, PODS, SERVICE_ACCOUNTS
+from k8sfromscratch.api.registry import LIMIT_RANGES, NAMESPACES, PODS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
@@ -127,6 +127,8 @@ class Writes:
             await self._await_service_account(call.objects, call.namespace, obj)
         await self._admission.mutate(request)
         obj = _get_admitted_object(request)
+        if served.stored == LIMIT_RANGES and not any(map(obj["metadata"].get, ("name", "generateName"))):
+            obj["metadata"]["name"] = self._env.uid()  # upstream requires a name for all other kinds
         if obj["metadata"].get("name"):
             return await self._create_named(call, request, obj, has_version)
         return await self._create_generated(call, request, obj, has_version)

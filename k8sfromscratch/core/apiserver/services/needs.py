@@ -173,6 +173,8 @@ def keep_allocated(service: Object, old: Object) -> None:
         _drop_unchanged(spec, before, "externalTrafficPolicy")
     if spec.get("type") != "LoadBalancer":
         _drop_unchanged(spec, before, "allocateLoadBalancerNodePorts", "loadBalancerClass")
+        if (service.get("status") or {}).get("loadBalancer"):
+            service["status"] = {**service["status"], "loadBalancer": {}}
     service["spec"] = spec
 
 

@@ -350,8 +350,9 @@ def _build_status(
     status |= {field: count for field, count in {"active": len(active), **counts}.items() if count}
     if conditions:
         status["conditions"] = conditions
-    if find_condition(conditions, "Complete") is not None:
-        status["completionTime"] = before.get("completionTime") or format_time(now)
+    if is_condition_true({"status": status}, "Complete"):
+        # The apiserver rejects an end before the start, and the clock of an earlier leader can be ahead.
+        status["completionTime"] = before.get("completionTime") or max(format_time(now), status.get("startTime", ""))
     return status
 
 

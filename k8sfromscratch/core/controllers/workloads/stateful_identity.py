@@ -115,8 +115,7 @@ def create_pod(stateful_set: Object, index: int, revision: Object, claims: Mappi
 def create_claims(stateful_set: Object, index: int, claims: Mapping[str, Object]) -> list[Step]:
     """Returns the steps that create the missing claims of a pod."""
     steps: list[Step] = []
-    for template in spec_of(stateful_set).get("volumeClaimTemplates") or ():
-        name = claim_name(stateful_set, index, objects.name(template))
+    for name, template in _map_claim_templates(stateful_set, index).items():
         if name in claims:
             continue
         pod = f"Pod {objects.name(stateful_set)}-{index} in StatefulSet {objects.name(stateful_set)}"
@@ -164,9 +163,13 @@ def assign_claims(
 
 
 def _existing_claims(stateful_set: Object, index: int, claims: Mapping[str, Object]) -> list[Object]:
+    return [claims[name] for name in _map_claim_templates(stateful_set, index) if name in claims]
+
+
+def _map_claim_templates(stateful_set: Object, index: int) -> dict[str, Object]:
+    """Returns the templates by the names of a pod's claims. If two templates have the same name, the last one applies."""
     templates = spec_of(stateful_set).get("volumeClaimTemplates") or ()
-    names = [claim_name(stateful_set, index, template["metadata"]["name"]) for template in templates]
-    return [claims[name] for name in names if name in claims]
+    return {claim_name(stateful_set, index, objects.name(template)): template for template in templates}
 
 
 def _deletes_claims(stateful_set: Object, event: str) -> bool:

@@ -99,7 +99,9 @@ def _pod_ips(pod: Object, report: Report) -> list[str]:
         return list(report.host_ips)
     sandbox = report.runtime.sandbox
     if sandbox is not None and sandbox.ips:
-        return list(sandbox.ips)
+        # Upstream's apiserver accepts only one address of each IP family.
+        first = sandbox.ips[0]
+        return [first, *(ip for ip in sandbox.ips if (":" in ip) != (":" in first))][:2]
     return [entry["ip"] for entry in status_of(pod).get("podIPs") or []]
 
 

@@ -21,6 +21,9 @@ def build_status_patch(pod: Object, status: Object) -> Object | None:
     if spec.is_terminal(pod):
         # The phase is final. A status from before another client has set it must not revert it.
         status = {**status, "phase": old["phase"]}
+    if "qosClass" in old:
+        # The class is immutable. That of a mirror pod differs from the static pod's if admission has added resources.
+        status = {**status, "qosClass": old["qosClass"]}
     changed: Object = {}
     for name, value in status.items():
         if name == "conditions":

@@ -204,6 +204,8 @@ async def report(api: Api, resource: Resource) -> None:
     """Changes the status with a patch and an update. Neither changes the specification."""
     sent = body(resource)
     path = f"{resource.path('default')}/{sent['metadata']['name']}"
+    if resource.plural == "services":
+        sent["spec"] = {**sent["spec"], "type": "LoadBalancer"}
     created = await api.json("POST", resource.path("default"), sent, status=201)
     status = STATUSES[resource.plural]
     patched = await api.json("PATCH", f"{path}/status", {"status": status}, headers=MERGE, status=200)
