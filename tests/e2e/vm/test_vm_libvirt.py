@@ -127,6 +127,13 @@ def test_a_machine_starts_with_its_configuration_and_keeps_its_disk(lab: Lab) ->
     assert lab.ssh("cat /root/kept") == "kept\n"
 
 
+def test_a_new_machine_has_unpacked_images_and_bytecode(lab: Lab) -> None:
+    lab("start", "master-1")
+    assert "pause" in lab.ssh("systemctl start containerd && ctr --namespace k8s.io images list --quiet")
+    assert "Committed" in lab.ssh("ctr --namespace k8s.io snapshots list")
+    assert lab.ssh("find /opt -path '*/components/kubelet/__pycache__/app.*.pyc'")
+
+
 def test_a_libvirt_that_does_not_respond_is_named(lab: Lab, tmp_path: Path) -> None:
     refused = lab.result(
         "start", "master-1", LAB_LIBVIRT_URI="qemu+unix:///system?socket=/nonexistent", KFS_LAB_DIR=str(tmp_path)

@@ -11,6 +11,7 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import find_container, spec_hash
+from k8sfromscratch.api.validation.status.pods import validate_pod
 from k8sfromscratch.core.kubelet.lifecycle.actions import (
     Action,
     CreateSandbox,
@@ -93,7 +94,8 @@ class PodMachine:
     def publish(self) -> Object:
         """Writes the status into the pod object, as the kubelet does through the API."""
         status = self.status()
-        self.pod = {**self.pod, "status": status}
+        before, self.pod = self.pod, {**self.pod, "status": status}
+        assert not validate_pod(self.pod, before)
         return status
 
     def delete(self, grace_s: int = 30) -> None:

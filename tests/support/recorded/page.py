@@ -58,6 +58,15 @@ differences:
 |---|---|
 """
 _OTHERS = """
+## Invalid statuses that we store
+
+Upstream's source has further rules for a status. We do not check:
+
+- the status of a new Node, a policy's `typeChecking`, or the conditions of DeviceTaintRules and StorageVersionMigrations;
+- a container's `user` and `allocatedResourcesStatus`, a pod's `extendedResourceClaimStatus`, or the data of a claim's devices;
+- the `qosClass` of mirror pods and of pods with pod-level resources, which our earlier kubelets change;
+- the transitions of containers in a pod with restart rules, or whether `succeeded` of an indexed Job falls.
+
 ## Published paths
 
 The tests request each path that upstream lists at `/` or in its OpenAPI document. We omit the checks of its own post-start

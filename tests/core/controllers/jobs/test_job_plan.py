@@ -8,6 +8,8 @@ import pytest
 from hypothesis import given, settings
 
 from k8sfromscratch.api.objects import is_deleting
+from k8sfromscratch.api.registry import JOBS
+from k8sfromscratch.api.validation import validate_update
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.jobs import job, job_pods
 from k8sfromscratch.core.controllers.jobs.job_backoff import Streak, update_streak
@@ -75,6 +77,7 @@ class World:
                 if is_deleting(pod) and not self.is_slow:
                     del self.pods[write.name]
             case Update():
+                assert not validate_update(JOBS, write.object, self.job, "status")
                 self.job = write.object
 
     def end(self, name, phase):
@@ -343,3 +346,24 @@ def test_each_success_is_counted_once_even_if_pods_are_deleted(make, parallelism
             world.end(name, "Succeeded")
         world.settle()
     assert world.job["status"].get("succeeded", 0) >= completions and "Complete" in world.conditions()
+
+
+def test_a_job_completes_if_an_earlier_leader_had_a_later_clock(make):
+    world = World(make, a_job(make, status={"startTime": make.at(60)}))
+    world.settle()
+    world.end(*world.running, "Succeeded")
+    world.settle()
+    assert world.job["status"]["completionTime"] == make.at(60)
+
+
+@pytest.mark.parametrize("steps", range(4))
+@pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
+def test_a_pod_that_ends_during_the_suspension_leads_to_a_valid_status(make, steps, phase):
+    world = World(make, a_job(make, backoffLimit=0))
+    world.settle()
+    (name,), world.is_slow, world.job["spec"]["suspend"] = world.running, True, True
+    for _ in range(steps):
+        world.step()
+    world.end(name, phase)
+    world.settle()
+    assert world.conditions() and "active" not in world.job["status"]

@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 from k8sfromscratch.core.kubelet.lifecycle.report import Report
 from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
 from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
@@ -241,3 +243,18 @@ def test_a_container_without_another_attempt_is_not_waiting():
     report = Report(machine.runtime, waiting={"app": Waiting("RunContainerError", "no such program")})
     status = build_pod_status(machine.pod, report, START)
     assert list(status["containerStatuses"][0]["state"]) == ["terminated"]
+
+
+def test_the_patch_keeps_the_stored_qos_class():
+    machine = PodMachine(make_pod("app"))
+    machine.settle()
+    machine.publish()["qosClass"] = "Burstable"
+    assert build_status_patch(machine.pod, machine.status()) is None
+
+
+def test_a_pod_has_one_address_of_each_family():
+    machine = PodMachine(make_pod("app"))
+    machine.settle()
+    sandbox = replace(machine.runtime.sandbox, ips=("10.1.0.2", "10.2.0.2", "fd00::2", "fd01::2"))
+    machine.runtime = replace(machine.runtime, sandboxes=(sandbox,))
+    assert machine.status()["podIPs"] == [{"ip": "10.1.0.2"}, {"ip": "fd00::2"}]
