@@ -169,7 +169,8 @@ class Proxy:
         has_balancer_changes, self._has_balancer_changes, self._node_ips = self._has_balancer_changes, False, node_ips
         cidrs = self._list_ranges()
         for rules in self._rules:
-            if await rules.update(select_family(node_ips, rules.version), zone, cidrs[rules.version]):
+            addresses = select_family(node_ips, rules.version)
+            if await rules.update(addresses, zone, cidrs[rules.version], is_complete=is_complete):
                 self._metrics.full.inc()
                 is_complete = True
         self._metrics.services.set(sum(len(rules.ports) for rules in self._rules))

@@ -65,11 +65,13 @@ class PacketRules:
         for endpoint_slice in filter(None, (old, new)):
             self._changed.update(find_service_keys(endpoint_slice))
 
-    async def update(self, node_ips: Sequence[str], zone: str, service_cidrs: Sequence[str] = ()) -> bool:
+    async def update(
+        self, node_ips: Sequence[str], zone: str, service_cidrs: Sequence[str] = (), *, is_complete: bool = False
+    ) -> bool:
         """Writes the changes. Returns whether it wrote the whole table. Raises CommandError.
 
         `node_ips` are this family's addresses for node ports. `zone` is the node's zone, or empty. `service_cidrs` are
-        this family's ranges of cluster IPs.
+        this family's ranges of cluster IPs. With `is_complete` or without changes, it also finds an emptied table.
         """
         if zone != self._zone:
             self._zone = zone
@@ -90,7 +92,8 @@ class PacketRules:
             try:
                 if transaction := await self._replace(written, changed, settings, has_node_part=settings != before):
                     await _write(transaction)
-                else:  # checks that the table has rules, and changes nothing; `nft list` would read all its elements
+                if is_complete or not transaction:
+                    # Checks that the table has rules, and changes nothing; `nft list` would read all its elements.
                     await _write(f"add rule {settings.family.keyword} {TABLE} services index 0 return\n", "--check")
                 self._written = written
                 return False

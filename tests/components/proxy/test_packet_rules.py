@@ -212,6 +212,14 @@ def test_an_emptied_table_is_written_again(node: None) -> None:
     assert asyncio.run(rules.update(NODE_IPS, "")) and read_table() == before
 
 
+def test_changes_do_not_hide_an_emptied_table(node: None) -> None:
+    rules = PacketRules("10.244.0.0/16", FLAGS, services := Objects(), Objects())
+    asyncio.run(rules.update(NODE_IPS, ""))
+    run_in("node-1", "nft", "flush", "table", "ip", "kube-proxy")
+    services.set(build_service(0))
+    assert asyncio.run(rules.update(NODE_IPS, "", is_complete=True))
+
+
 @pytest.mark.parametrize("has_change", [False, True])
 def test_a_removed_table_is_written_again(node: None, has_change: bool) -> None:
     services, slices = Objects(), Objects()
