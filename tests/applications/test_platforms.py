@@ -67,7 +67,7 @@ def test_dask_operator(app: Application) -> None:
     app.kubectl("apply", f"--filename={MANIFESTS / 'dask-cluster.yaml'}")
     try:
         app.wait_for("daskworkergroup/sums-default", "create")
-        app.wait_for("daskcluster/sums", "jsonpath={.status.phase}=Running")
+        app.wait_for("deployment/sums-scheduler", "condition=Available")  # two handlers race for the cluster's phase
         for workers, _ in enumerate(app.around_restart(), 1):
             app.kubectl("scale", "daskworkergroup/sums-default", f"--replicas={workers}")
             assert app.run("deployment/operator", "python3", "-c", compute, str(workers)) == "499500\n"
