@@ -55,6 +55,7 @@ spark:4.1.2:
   # A short job does not profit from Java's second compiler.
   variables: [SPARK_HOME=/opt/spark, "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1"]
 airflow:3.3.2:
+  debian: [libstdc++6, tzdata]
   pypi: [apache-airflow==3.3.2, apache-airflow-providers-cncf-kubernetes==12.0.0]
 
 # For JupyterHub's chart.
