@@ -36,6 +36,7 @@ argocd:3.4.3:
   links:
     usr/local/bin/argocd-application-controller: argocd
     usr/local/bin/argocd-applicationset-controller: argocd
+    usr/local/bin/argocd-notifications: argocd
     usr/local/bin/argocd-repo-server: argocd
     usr/local/bin/argocd-server: argocd
   entrypoint: [tini, --]
