@@ -351,7 +351,7 @@ def test_each_success_is_counted_once_even_if_pods_are_deleted(make, parallelism
 def test_a_job_completes_if_an_earlier_leader_had_a_later_clock(make):
     world = World(make, a_job(make, status={"startTime": make.at(60)}))
     world.settle()
-    world.end(*world.running, "Succeeded")
+    world.end(world.running[0], "Succeeded")
     world.settle()
     assert world.job["status"]["completionTime"] == make.at(60)
 
