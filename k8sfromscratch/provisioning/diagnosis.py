@@ -57,7 +57,8 @@ def diagnose(deployment: Deployment, *, with_pods: bool) -> Diagnosis:
             unused = _list_untested_addons(deployment, addons, has_failures=bool(broken))
             tested = [topic.lower() for topic in WITH_PODS[WITH_PODS.index("DNS") :] if topic not in unused]
             result = master.remote.test_pods(nodes, tested)
-            findings += judge_pod_test(result, _name_traffic(master), objects["edited"])
+            has_flannel = master.settings.cni == "flannel"
+            findings += judge_pod_test(result, _name_traffic(master), objects["edited"], has_flannel=has_flannel)
             skipped |= dict.fromkeys(list_unjudged_topics(result, findings), "repair the failures first") | unused
         else:
             skipped |= dict.fromkeys(WITH_PODS, "repair the failures first")

@@ -29,13 +29,18 @@ START_REMEDIES = (
 """Part of a message → the remedy. The first match counts."""
 
 
-def judge_pod_test(result: Mapping[str, Any], traffic: str, edited: Sequence[str]) -> list[Finding]:
+def judge_pod_test(
+    result: Mapping[str, Any], traffic: str, edited: Sequence[str], *, has_flannel: bool = True
+) -> list[Finding]:
     """`traffic` names the packets between the machines, such as `UDP 8472`. `edited` is for `advise_on_addon`."""
     if result["refused"]:
         remedy = "repair this webhook or policy, or exempt namespaces with the label k8sfromscratch.io/check from it"
         return [Finding("pods", "", f"the API does not accept a pod ({result['refused']})", remedy)]
     findings = [finding for name, pod in result["pods"].items() for finding in _judge_pod(name, pod)]
     running = {name: pod for name, pod in result["pods"].items() if all(each.machine != name for each in findings)}
+    if not has_flannel:
+        running, warnings = _excuse_hairpins(running)
+        findings += warnings
     findings += [*_judge_network(running, traffic)] or _judge_addons(running, result, edited)
     if result["left"]:
         cause = f"the namespace {result['left']} of this check is not deleted yet"
@@ -47,7 +52,23 @@ def list_unjudged_topics(result: Mapping[str, Any], findings: Sequence[Finding])
     """Returns the topics that an earlier failure has kept from being tested."""
     if not any("received" in pod for pod in result["pods"].values()):
         return TOPICS[TOPICS.index("pods") :]
-    return TOPICS[TOPICS.index("DNS") :] if any(each.topic in ("pod network", "Services") for each in findings) else ()
+    failed = {each.topic for each in findings if not each.is_warning}
+    return TOPICS[TOPICS.index("DNS") :] if failed & {"pod network", "Services"} else ()
+
+
+def _excuse_hairpins(pods: Pods) -> tuple[Pods, list[Finding]]:
+    """Turns failed connections of pods to themselves into a warning, if these pods reach the API's Service.
+
+    kube-router's published manifest has no hairpin mode. The test of DNS ends with the same connection.
+    """
+    excused = {
+        name: {**pod, "service": "", "dns": "" if pod.get("dns") == pod["service"] else pod.get("dns")}
+        for name, pod in pods.items()
+        if pod.get("service") and not pod.get("api")
+    }
+    cause = f"pods on {', '.join(excused)} do not reach themselves through a new Service"
+    remedy = "turn on the hairpin mode of your network plugin; if it is on, read the journal of kube-proxy"
+    return {**pods, **excused}, [Finding("Services", "", cause, remedy, is_warning=True)] if excused else []
 
 
 def _judge_pod(name: str, pod: Mapping[str, Any]) -> Iterator[Finding]:

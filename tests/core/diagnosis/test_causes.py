@@ -52,6 +52,20 @@ def test_lost_packets_have_one_cause(to_a: list[str], to_b: list[str], service: 
     assert [each.cause for each in judge_pod_test(result, "UDP 8472", [])] == [cause]
 
 
+@pytest.mark.parametrize(
+    ("api", "dns", "failures"),
+    [("", "timed out", []), ("", "Name or service not known", ["DNS"]), ("timed out", "timed out", ["Services"])],
+)
+def test_another_plugin_needs_no_hairpin_mode(api: str, dns: str, failures: list[str]) -> None:
+    pod = {"received": {"b": BOTH}, "service": "timed out", "api": api, "dns": dns}
+    result = {"pods": {"a": pod, "b": {"received": {"a": BOTH}}}} | dict.fromkeys(
+        ("refused", "volume", "metrics", "left"), ""
+    )
+    findings = judge_pod_test(result, "the pods' traffic", [], has_flannel=False)
+    assert [each.topic for each in findings if not each.is_warning] == failures
+    assert ("hairpin" in findings[0].remedy) == (not api)
+
+
 def test_the_interrupted_removal_of_a_node_needs_the_confirmation_again() -> None:
     found = {"drained": ["listed", "leaving"], "unavailable": {}} | dict.fromkeys(
         ("nodes", "moving", "missing", "edited"), ()
