@@ -192,14 +192,12 @@ def validate_update(
 
     Otherwise, a new rule for an immutable field would prevent the removal of the object's finalizers.
     """
-    if subresource == "status":
-        if causes := _validate_status(resource, new, old):
-            causes = drop_stored_causes(causes, _validate_status(resource, old, old))
-        return validate_metadata_update(resource, new, old) + causes
     causes = _validate_changed_object(resource, new, old, subresource, version)
     if causes and resource in _MAY_KEEP_INVALID:
         stored = set(_CREATE[resource](old))
         causes = [cause for cause in causes if cause not in stored]
+    if subresource == "status" and (found := _validate_status(resource, new, old)):
+        causes = causes + drop_stored_causes(found, _validate_status(resource, old, old))
     return validate_metadata_update(resource, new, old) + causes
 
 
