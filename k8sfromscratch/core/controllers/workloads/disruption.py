@@ -28,6 +28,8 @@ from k8sfromscratch.core.controllers.plan import NOTHING, Emit, Plan, Step, Upda
 DELETION_TIMEOUT_S = 120.0
 """If the deletion of an evicted pod has not begun after this time, the pod counts as healthy again."""
 
+_MESSAGE_LENGTH_MAX = 8192
+"""The apiserver rejects a condition with more than 32 KiB, and a character has at most 4 bytes."""
 _NO_PODS = {"currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0}
 
 
@@ -53,9 +55,8 @@ def plan(budget: Object | None, pods: Sequence[Object], scales: Scales, now: dat
         event = Emit(budget, "Warning", "CalculateExpectedPodCountFailed", reason)
         # The counts still belong to the generation that was last computed.
         status = {**_NO_PODS, **status_of(budget), "disruptionsAllowed": 0}
-        return _build_plan(
-            budget, status, _condition(status, "False", "SyncFailed", scales.problem, now), [event], None
-        )
+        condition = _condition(status, "False", "SyncFailed", scales.problem[:_MESSAGE_LENGTH_MAX], now)
+        return _build_plan(budget, status, condition, [event], None)
     events: list[Step] = []
     if not pods:
         events.append(Emit(budget, "Normal", "NoPods", "No matching pods found"))

@@ -88,11 +88,12 @@ def test_a_budget_allows_no_evictions_if_the_expected_pods_are_unknown(make):
     plan = disruption.plan(
         budget(make, present, maxUnavailable=1),
         pods(make, 3),
-        Scales({}, "jobs.batch does not implement the scale subresource"),
+        Scales({}, "jobs.batch does not implement the scale subresource" * 1000),
         make.now,
     )
     assert status_of(plan)["disruptionsAllowed"] == 0
     assert status_of(plan)["conditions"][0]["reason"] == "SyncFailed"
+    assert len(status_of(plan)["conditions"][0]["message"]) <= 32 * 1024
     assert [step.reason for step in plan.steps if isinstance(step, Emit)] == ["CalculateExpectedPodCountFailed"]
 
 
