@@ -37,7 +37,9 @@ def judge_pod_test(
         remedy = "repair this webhook or policy, or exempt namespaces with the label k8sfromscratch.io/check from it"
         return [Finding("pods", "", f"the API does not accept a pod ({result['refused']})", remedy)]
     findings = [finding for name, pod in result["pods"].items() for finding in _judge_pod(name, pod)]
-    running = {name: pod for name, pod in result["pods"].items() if all(each.machine != name for each in findings)}
+    running: Pods = {
+        name: pod for name, pod in result["pods"].items() if all(each.machine != name for each in findings)
+    }
     if not has_flannel:
         running, warnings = _excuse_hairpins(running)
         findings += warnings
