@@ -15,7 +15,7 @@ from dataclasses import field
 from functools import partial
 from ipaddress import ip_address
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import name_family
 
@@ -173,7 +173,7 @@ def keep_allocated(service: Object, old: Object) -> None:
         _drop_unchanged(spec, before, "externalTrafficPolicy")
     if spec.get("type") != "LoadBalancer":
         _drop_unchanged(spec, before, "allocateLoadBalancerNodePorts", "loadBalancerClass")
-        if (service.get("status") or {}).get("loadBalancer"):
+        if status_of(service).get("loadBalancer"):
             service["status"] = {**service["status"], "loadBalancer": {}}
     service["spec"] = spec
 
