@@ -5,7 +5,7 @@
 These labs of three machines take turns:
 
     default, compact   this checkout, with each layout
-    crun               the default layout with crun instead of runc; the machines need a mirror of Debian
+    runc               the default layout with runc instead of crun
     floor              no cluster: only systemd, sshd and containerd
     baseline           a checkout of commit b80ec526 with its `.venv`
     upstream           the five programs in FOLDER instead of ours
@@ -48,12 +48,8 @@ TARGETS = (
     ("default", Wanted("pods_s", f"the host's processor time for {PODS} pods", 0.6, False, "s")),
     ("default", Wanted("files_mb", "environment of a worker", 0.5, False, "MB")),
 )
-CRUN = 'plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options.BinaryName = "crun"'
-PREPARATIONS = {
-    "floor": "systemctl start containerd",
-    "upstream": PREPARE_CONTAINER,
-    "crun": "apt-get -qq update && apt-get -qq install --yes --no-install-recommends crun",
-}
+RUNC = 'plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options.BinaryName = "runc"'
+PREPARATIONS = {"floor": "systemctl start containerd", "upstream": PREPARE_CONTAINER}
 """Commands for each machine before the deployment. They count for the start."""
 CREATE = "create --validate=false --filename=-"
 CONTAINERS = "containers: [{name: a, image: busybox, imagePullPolicy: Never, command: [sleep, '9999']}]"
@@ -170,7 +166,7 @@ def measure(name: str, lab: Lab) -> Figures:
 def describe_labs(directory: Path, arguments: argparse.Namespace) -> dict[str, Lab]:
     """All labs have the same name, so only one can exist at a time."""
     variables = {"default": {}, "compact": {"LAB_CONTROL_PLANE": "compact"}, "floor": {}}
-    variables["crun"] = {"LAB_CONTAINERD_CONFIG": CRUN}
+    variables["runc"] = {"LAB_CONTAINERD_CONFIG": RUNC}
     if arguments.baseline:
         variables["baseline"] = {}
     if arguments.upstream:

@@ -61,6 +61,7 @@ def runtime(machine: Machine) -> None:
         registries=f"{directory}:{CERTIFICATES}" if registries else CERTIFICATES,
         cgroup_driver=settings.cgroup_driver,
         plugins=USERS_PLUGINS,
+        uses_crun=_can_use_crun(machine),
     )
     try:
         text = merge_config(text, machine.containerd_configs)
@@ -73,6 +74,17 @@ def runtime(machine: Machine) -> None:
         _docker(machine, registries, proxy)
     else:
         containerd_images("Images", machine.artifacts.images)
+
+
+def _can_use_crun(machine: Machine) -> bool:
+    """crun starts containers faster than runc, but works on fewer machines.
+
+    Before 1.14.3 it rejects the containers of a newer containerd (crun's NEWS), so both must be from one release of
+    Debian. It also rejects split controllers. We have not tested it with systemd's cgroup driver.
+    """
+    facts = machine.facts
+    is_debians_pair = facts.has_crun and facts.release.startswith("debian ") and not facts.has_other_containerd
+    return is_debians_pair and not facts.has_split_controllers and machine.settings.cgroup_driver == "cgroupfs"
 
 
 def _docker(machine: Machine, registries: Mapping[str, str], proxy: Sequence[File]) -> None:

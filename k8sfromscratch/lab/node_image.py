@@ -32,7 +32,7 @@ PACKAGES = (
         "procps",
         "kmod",
     ),
-    *("containerd", "runc", "containernetworking-plugins"),
+    *("containerd", "runc", "crun", "containernetworking-plugins"),
     *("nftables", "iptables", "iproute2", "iputils-ping", "conntrack", "tcpdump"),
 )
 

@@ -10,7 +10,7 @@ part() { echo "@@@ $1"; timeout "$limit" sh -c "$2" 2>&1 </dev/null | base64 -w 
 
 part system.txt 'date -u; uname -a; uptime; free -m; df -h; df -i; cat /etc/os-release /proc/pressure/*'
 part versions.txt '$PYTHON -c "import k8sfromscratch as k; print(k.__version__)"; head $VENV*/*.stamp
-    containerd --version; runc --version; systemctl --version'
+    containerd --version; runc --version; crun --version 2>/dev/null; systemctl --version'
 part processes.txt 'ps -eo pid,ppid,user,stat,etime,time,rss,comm'
 part services.txt 'systemctl --failed; systemctl list-timers; for u in $units; do echo
     systemctl show $u --property=Id,ActiveState,SubState,Result,NRestarts,ActiveEnterTimestamp,MemoryCurrent; done'

@@ -28,6 +28,11 @@ class MachineFacts:
     """Modules that a line `install NAME /bin/false` in /etc/modprobe.d disables."""
     missing_controllers: tuple[str, ...] = ()
     """Missing cgroup controllers."""
+    has_split_controllers: bool = False
+    """True if some controllers belong to cgroups of version 1, and others to version 2."""
+    has_crun: bool = False
+    has_other_containerd: bool = False
+    """True if containerd is not that of the distribution."""
     missing_packages: tuple[str, ...] = ()
     """Packages that are neither installed nor in apt's lists. Empty if apt has no lists."""
     sysctls_writable: bool = True
@@ -86,6 +91,9 @@ def parse_facts(lines: Iterable[str]) -> MachineFacts:
         apt=get_value("no_apt") == "",
         missing_modules=tuple(values.get("no_module", ())),
         missing_controllers=tuple(values.get("no_controller", ())),
+        has_split_controllers=get_value("split_controllers") == "yes",
+        has_crun=get_value("crun") == "yes",
+        has_other_containerd=get_value("other_containerd") == "yes",
         missing_packages=tuple(values.get("no_package", ())),
         sysctls_writable=get_value("read_only_sysctls") == "",
         sysctls=tuple((file, *rest.partition(" ")[::2]) for file, rest in pairs("sysctl") if " " in rest),
