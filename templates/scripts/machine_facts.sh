@@ -37,8 +37,7 @@ for c in cpu memory pids; do
 done
 grep -qs . /sys/fs/cgroup/unified/cgroup.controllers && echo "split_controllers=yes"
 [ -x /usr/bin/crun ] && echo "crun=yes"
-{ [ -e /usr/local/bin/containerd ] || grep -qsx /usr/bin/containerd /var/lib/dpkg/info/containerd.io.list; } &&
-    echo "other_containerd=yes"
+grep -qsx /usr/bin/containerd /var/lib/dpkg/info/containerd.io.list && echo "other_containerd=yes"
 if command -v apt-get >/dev/null; then
     missing= python=
     for pair in $PYTHONS; do [ "${pair%=*}" != "$ID-$VERSION_ID" ] || python=python${pair#*=}; done

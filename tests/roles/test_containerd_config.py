@@ -4,6 +4,7 @@ import subprocess
 import tomllib
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -43,6 +44,26 @@ def test_the_users_runtime_keeps_our_settings(needs: Callable[..., None], tmp_pa
     plugin = tomllib.loads(dump)["plugins"][CRI]
     assert plugin["containerd"]["runtimes"]["second"]["options"] == {"BinaryName": "crun", "SystemdCgroup": True}
     assert plugin["enable_unprivileged_ports"] and "runc" in plugin["containerd"]["runtimes"]
+
+
+@pytest.mark.parametrize(
+    ("facts", "settings", "program"),
+    [
+        ({}, {}, "/usr/bin/crun"),
+        ({"has_crun": False}, {}, None),
+        ({"release": "ubuntu 24.04"}, {}, None),
+        ({"has_other_containerd": True}, {}, None),
+        ({"has_split_controllers": True}, {}, None),
+        ({}, {"cgroup_driver": "systemd"}, None),
+        ({}, {"containerd_config": f'plugins."{CRI}".containerd.runtimes.runc.options.BinaryName = "runc"'}, "runc"),
+    ],
+)
+def test_crun_is_used_where_it_works(tmp_path: Path, facts: Any, settings: Any, program: str | None) -> None:
+    (master,) = build_hosts(cluster_data(tmp_path) | settings, workers=0)
+    master.facts = {"has_crun": True} | facts
+    run_role(runtime, master)
+    plugin = tomllib.loads(master.contents["/etc/containerd/config.toml"].decode())["plugins"][CRI]
+    assert plugin["containerd"]["runtimes"]["runc"]["options"].get("BinaryName") == program
 
 
 @pytest.mark.parametrize("text", ["[", "version = 3", "plugins = 1", '[plugins."io.containerd.cri.v1.runtime"]'])

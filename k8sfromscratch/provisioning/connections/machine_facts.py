@@ -32,7 +32,7 @@ class MachineFacts:
     """True if some controllers belong to cgroups of version 1, and others to version 2."""
     has_crun: bool = False
     has_other_containerd: bool = False
-    """True if containerd is not that of the distribution."""
+    """True if containerd is from Docker's package, not from the distribution."""
     missing_packages: tuple[str, ...] = ()
     """Packages that are neither installed nor in apt's lists. Empty if apt has no lists."""
     sysctls_writable: bool = True
