@@ -14,6 +14,9 @@
   differs:
     - 'hpa/\S+ \.(metadata.generation|status.observedGeneration|status.conditions.ScaledToZero)'
     - 'event .*pods by selector'
+- why: "Later release: pods get the zone and region of their node as labels"
+  differs:
+    - 'pod/\S+ .metadata.labels.topology.kubernetes.io/(zone|region): - \|'
 - why: "Later release: claims have the condition Unused"
   differs:
     - 'pvc/\S+ .status.conditions.Unused'
@@ -35,6 +38,9 @@
 - why: "Later release: a Job with ready pods updates its status during a back-off (Kubernetes issue 139428)"
   differs:
     - '^job-back-off-beside-a-ready-pod \[1'
+- why: "Varies by release: the ports of Endpoints and EndpointSlices are sorted by name. Upstream sorts them by a hash of their Go structs, and has changed that of slices from MD5 to FNV"
+  differs:
+    - '^svc-(named|order-of)-ports .*ports\['
 
 - why: "Timing: routine events come late, are merged, or describe other intermediate steps"
   differs:
@@ -48,9 +54,6 @@
 - why: "Timing: if the deletion of its last pod completes a Job without completions, we can notice it before the pod fails"
   differs:
     - '^job-work-queue-loses-a-fast-pod \[2 delete_pod\] job/j .status.failed: 1'
-- why: "Timing: ports and taints have another order"
-  differs:
-    - '^svc-(named|order-of)-ports .*ports\[|^node-goes-silent .*spec.taints'
 - why: "Timing: an event names an arbitrary one of a pod's budgets"
   words:
     - '(?<=Chose )"\S+" (?=arbitrarily)'

@@ -9,9 +9,10 @@ from functools import partial
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.conditions import conditions_of, without_condition
-from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, metadata_of
+from k8sfromscratch.api.objects import Object, is_deleting, metadata_of
 from k8sfromscratch.api.registry import POD_DISRUPTION_BUDGETS, PODS
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.api.validation.metadata import validate_labels
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
@@ -36,6 +37,8 @@ from k8sfromscratch.core.patch.values import copy_object
 
 _EVICTION_ATTEMPTS = 5
 """The number of attempts if the pod changes during its eviction."""
+_COPIED_METADATA = ("annotations", "labels")
+"""The maps of a Binding that the apiserver adds to those of the pod."""
 
 
 class Subresources:
@@ -127,7 +130,7 @@ class Subresources:
         pods = call.objects.open_related(PODS)
         _parse_binding(name, body)
         node, metadata = _parse_binding(
-            name, await self._admit(call, "binding", name, {**body, "apiVersion": "v1", "kind": "Binding"})
+            name, await self._admit(call, name, {**body, "apiVersion": "v1", "kind": "Binding"})
         )
 
         async def step(pod: Object | None) -> Write | Delete:
@@ -152,11 +155,10 @@ class Subresources:
             if pod["spec"].get("schedulingGates"):
                 raise errors.conflict("pods/binding", name, "", f"pod {name} has non-empty .spec.schedulingGates")
             pod["spec"]["nodeName"] = node
-            if metadata.get("annotations"):
-                pod["metadata"]["annotations"] = {
-                    **annotations_of(pod),
-                    **metadata["annotations"],
-                }
+            pod["status"].pop("nominatedNodeName", None)
+            for field in _COPIED_METADATA:
+                if metadata.get(field):
+                    pod["metadata"][field] = {**(pod["metadata"].get(field) or {}), **metadata[field]}
             conditions = without_condition(conditions_of(pod), "PodScheduled")
             now = format_time(self._env.clock.now())
             pod["status"]["conditions"] = [
@@ -177,9 +179,7 @@ class Subresources:
         if isinstance(metadata, dict) and metadata.get("name") not in (None, "", call.info.name):
             raise errors.BadRequest("name in URL does not match name in Eviction object")
         parse_body_options(body.get("deleteOptions") or {}, call.request)
-        admitted = await self._admit(
-            call, "eviction", call.info.name, {**body, "apiVersion": "policy/v1", "kind": "Eviction"}
-        )
+        admitted = await self._admit(call, call.info.name, {**body, "apiVersion": "policy/v1", "kind": "Eviction"})
         options = parse_body_options(admitted.get("deleteOptions") or {}, call.request)
         reason = {
             "type": "DisruptionTarget",
@@ -213,12 +213,12 @@ class Subresources:
             {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}, call.output, 201
         )
 
-    async def _admit(self, call: Call, subresource: str, name: str, body: Object) -> Object:
+    async def _admit(self, call: Call, name: str, body: Object) -> Object:
         """Runs admission for an object that is not stored. Returns the object after admission."""
         request = AdmissionRequest(
             "CREATE",
-            PODS,
-            subresource,
+            call.served.resource,
+            call.info.subresource,
             call.namespace,
             name,
             call.user,
@@ -267,9 +267,12 @@ def _parse_binding(name: str, body: Object) -> tuple[str, Object]:
             "target.kind",
         )
         raise errors.invalid("Binding", name, "", [cause])
-    annotations = metadata.get("annotations") or {}
-    if not isinstance(annotations, dict) or not all(isinstance(value, str) for value in annotations.values()):
-        raise errors.BadRequest("Binding.metadata.annotations: must be a map of strings")
+    for field in _COPIED_METADATA:
+        values = metadata.get(field) or {}
+        if not isinstance(values, dict) or not all(isinstance(value, str) for value in values.values()):
+            raise errors.BadRequest(f"Binding.metadata.{field}: must be a map of strings")
+    if causes := validate_labels(metadata.get("labels"), "metadata.labels"):
+        raise errors.invalid("Binding", name, "", causes)  # with such labels, updates of the pod would fail
     return node, metadata
 
 

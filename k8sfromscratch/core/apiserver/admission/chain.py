@@ -46,6 +46,7 @@ from k8sfromscratch.core.apiserver.admission.plugins.extended_resource_toleratio
 from k8sfromscratch.core.apiserver.admission.plugins.limit_ranger import LimitRanger
 from k8sfromscratch.core.apiserver.admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from k8sfromscratch.core.apiserver.admission.plugins.noderestriction import NodeRestriction
+from k8sfromscratch.core.apiserver.admission.plugins.nodes import PodTopologyLabels, TaintNodesByCondition
 from k8sfromscratch.core.apiserver.admission.plugins.owner_references import OwnerReferencesPermissionEnforcement
 from k8sfromscratch.core.apiserver.admission.plugins.pod_resize import PodResizeValidator
 from k8sfromscratch.core.apiserver.admission.plugins.priority import Priority
@@ -53,7 +54,6 @@ from k8sfromscratch.core.apiserver.admission.plugins.pvc_resize import Persisten
 from k8sfromscratch.core.apiserver.admission.plugins.runtime_class import RuntimeClass
 from k8sfromscratch.core.apiserver.admission.plugins.serviceaccount import ServiceAccount
 from k8sfromscratch.core.apiserver.admission.plugins.storage_object_in_use import StorageObjectInUseProtection
-from k8sfromscratch.core.apiserver.admission.plugins.taint_nodes import TaintNodesByCondition
 from k8sfromscratch.core.apiserver.admission.pod_security.plugin import TEMPLATES, PodSecurity
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Monotonic, Plugin
 from k8sfromscratch.core.apiserver.authz.types import Decision
@@ -106,6 +106,7 @@ PLUGINS: Mapping[str, Callable[[PluginArguments], Plugin]] = {
     "ClusterTrustBundleAttest": lambda needs: ClusterTrustBundleAttest(needs.authorize),
     "CertificateSubjectRestriction": lambda needs: CertificateSubjectRestriction(),
     "DefaultIngressClass": lambda needs: DefaultIngressClass(),
+    "PodTopologyLabels": lambda needs: PodTopologyLabels(),
     "PodResizeValidator": lambda needs: PodResizeValidator(),
     "DenyServiceExternalIPs": lambda needs: DenyServiceExternalIPs(),
 }
@@ -131,6 +132,7 @@ KINDS: Mapping[str, Collection[Resource]] = {
     "CertificateSubjectRestriction": (CERTIFICATE_SIGNING_REQUESTS,),
     "CertificateRequester": (CERTIFICATE_SIGNING_REQUESTS,),
     "DefaultIngressClass": (INGRESSES,),
+    "PodTopologyLabels": (PODS,),
     "PodResizeValidator": (PODS,),
     "DenyServiceExternalIPs": (SERVICES,),
     "ClaimStatusRights": (RESOURCE_CLAIMS,),
@@ -163,7 +165,7 @@ OFF_BY_DEFAULT = frozenset(
 NOT_SUPPORTED = frozenset({
     "AlwaysAdmit", "AlwaysDeny", "ImagePolicyWebhook",
     "LimitPodHardAntiAffinityTopology", "NamespaceAutoProvision", "NamespaceExists", "NodeDeclaredFeatureValidator",
-    "PodNodeSelector", "PodTolerationRestriction", "PodTopologyLabels",
+    "PodNodeSelector", "PodTolerationRestriction",
 })  # fmt: skip
 """Upstream's plugins that are not supported. They can be disabled, but not enabled."""
 

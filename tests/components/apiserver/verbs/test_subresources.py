@@ -95,6 +95,17 @@ def test_a_pod_can_be_bound_once(with_api: RunWithApi) -> None:
     with_api(main)
 
 
+def test_a_binding_removes_the_nomination(with_api: RunWithApi) -> None:
+    async def main(api: Api) -> None:
+        created = await api.json("POST", PODS, pod())
+        created["status"]["nominatedNodeName"] = "n2"
+        await api.json("PUT", f"{PODS}/p/status", created, status=200)
+        await api.json("POST", f"{PODS}/p/binding", {"target": {"name": "n1"}}, status=201)
+        assert "nominatedNodeName" not in (await api.json("GET", f"{PODS}/p"))["status"]
+
+    with_api(main)
+
+
 def test_a_gated_pod_cannot_be_bound(with_api: RunWithApi) -> None:
     async def main(api: Api) -> None:
         await api.json("POST", PODS, pod(schedulingGates=[{"name": "example.com/wait"}]), status=201)
