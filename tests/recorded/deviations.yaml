@@ -60,6 +60,7 @@ deviations:
       - "services/network-policies/protocol"
       - "services/network-policies/type"
       - "statuses/attachment-status/long error"
+      - "statuses/device-status/not allocated"
       - "workloads/deployments/no template"
       - "workloads/deployments/active deadline"
       - "workloads/replica-sets/no template"
@@ -206,6 +207,18 @@ deviations:
       - "protocol/watches/nonsense version"
       - "protocol/deletes/malformed options"
       - "protocol/deletes/other kind"
+      - "service_updates/load-balancer-updates/health check on a node port"
+  - why: "Invalid request: an update cannot set a new cluster IP for an ExternalName Service"
+    differs:
+      - "code 200 → 422"
+    in:
+      - "service_updates/load-balancer-updates/external name with an address"
+  - why: "Invalid request: if a Service has wrong cluster IPs or families and further faults, the answer can name other faults"
+    differs:
+      - "-cause FieldValueInvalid spec.ipFamilyPolicy"
+      - "+cause FieldValueForbidden spec.healthCheckNodePort"
+    in:
+      - "service_updates/load-balancer-updates/two faults"
   - why: "Invalid request: an error contains the name of the object"
     differs:
       - "details.kind None → LocalSubjectAccessReview"
@@ -233,12 +246,12 @@ deviations:
     in:
       - "services/service-faults/source range"
       - "validation/values-that-are-dropped/range with a mask"
-  - why: "Invalid request: a pod can have several addresses of one IP family, because our earlier kubelets report all that the network plugin assigns"
+  - why: "Kubelets: a pod can have several addresses of one IP family, because our earlier kubelets report all that the network plugin assigns"
     differs:
       - "code 422 → 200"
     in:
       - "statuses/pod-status/two addresses of a family"
-  - why: "Invalid request: a status can report the next run of a container despite its restart policy, such as in a new sandbox. A rejection would freeze the pod's status"
+  - why: "Kubelets: a status can report the next run of a container despite its restart policy, because a new sandbox or image starts it again"
     differs:
       - "code 422 → 200"
     in:

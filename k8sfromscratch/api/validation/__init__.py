@@ -83,7 +83,7 @@ _CREATE: Mapping[Resource, Callable[[Object], list[Cause]]] = {
     r.CONFIG_MAPS: cluster.validate_config_map,
     r.SECRETS: cluster.validate_secret,
     r.NAMESPACES: cluster.validate_namespace,
-    r.NODES: cluster.validate_node,
+    r.NODES: cluster.validate_new_node,
     r.LEASES: cluster.validate_lease,
     r.EVENTS: events.validate_event,
     r.EVENTS_V1: events.validate_new_event,

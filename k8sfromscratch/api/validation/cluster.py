@@ -11,7 +11,7 @@ import orjson
 from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of, status_of
-from k8sfromscratch.api.validation.containers import validate_resources
+from k8sfromscratch.api.validation.containers import validate_resource_amount, validate_resources
 from k8sfromscratch.api.validation.field import (
     NOT_NEGATIVE,
     check_enum,
@@ -142,6 +142,16 @@ def validate_node(obj: Object) -> list[Cause]:
     if len(families) != len(set(families)):
         causes.append(invalid("spec.podCIDRs", blocks, "may specify no more than one CIDR for each IP family"))
     return causes + find_duplicates((f"spec.podCIDRs[{index}]", block) for index, block in enumerate(blocks))
+
+
+def validate_new_node(obj: Object) -> list[Cause]:
+    """Also validates the amounts in the status, because a kubelet creates its node with a status."""
+    return validate_node(obj) + [
+        cause
+        for key in ("capacity", "allocatable")
+        for name, amount in (status_of(obj).get(key) or {}).items()
+        for cause in validate_resource_amount(f"status.{key}.{name}", name, amount)
+    ]
 
 
 def validate_node_update(new: Object, old: Object) -> list[Cause]:

@@ -224,6 +224,12 @@ def validate_service_update(new: Object, old: Object) -> list[Cause]:
                 for index, (now, before) in enumerate(pairs)
                 if index >= start and now != before
             ]
+    if new_spec.get("type") == old_spec.get("type") == "LoadBalancer":
+        if (name := new_spec.get("loadBalancerClass")) != old_spec.get("loadBalancerClass"):
+            causes.append(invalid("spec.loadBalancerClass", name, "may not change once set"))
+        port, port_before = new_spec.get("healthCheckNodePort"), old_spec.get("healthCheckNodePort")
+        if new_spec.get("externalTrafficPolicy") == "Local" and port_before and port != port_before:
+            causes.append(forbidden("spec.healthCheckNodePort", "field is immutable"))
     return causes
 
 

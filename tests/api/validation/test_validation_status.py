@@ -30,3 +30,17 @@ def test_the_stored_object_does_not_block_a_status(resource: Resource, spec: str
         {"metadata": metadata, **yaml.safe_load(f"spec: {{{spec}}}\nstatus: {{{status}}}")} for status in (sent, stored)
     )
     assert validate_update(resource, new, old, "status") == []
+
+
+@pytest.mark.parametrize(
+    ("resource", "sent", "field"),
+    [
+        (r.DEVICE_TAINT_RULES, "conditions: [{type: A}]", "conditions[0].reason"),
+        (r.STORAGE_VERSION_MIGRATIONS, "conditions: [{type: A}]", "conditions[0].reason"),
+        (r.PODS, "extendedResourceClaimStatus: {resourceClaimName: a}", "extendedResourceClaimStatus.requestMappings"),
+    ],
+)
+def test_statuses_of_later_releases_are_validated(resource: Resource, sent: str, field: str) -> None:
+    old = {"metadata": {"name": "a"}, "spec": {}}
+    causes = validate_update(resource, {**old, "status": yaml.safe_load(sent)}, old, "status")
+    assert f"status.{field}" in [cause.field for cause in causes]

@@ -84,6 +84,8 @@ scenarios:
     overlap: {PATCH: "./a/status?dryRun=All", as: merge, body: {status: {completedIndexes: "0-2", failedIndexes: "2,4"}}, keep: [status]}
     counted: {PATCH: "./a/status", as: merge, body: {status: {completedIndexes: "0-2", failedIndexes: "3,4", succeeded: 3, startTime: "2026-01-01T00:00:00Z"}}, keep: [status]}
     reset: {PATCH: "./a/status?dryRun=All", as: merge, body: {status: {completedIndexes: "0", succeeded: 1, startTime: null}}, keep: [status]}
+    not elastic: {PATCH: ./a, as: merge, body: {spec: {parallelism: 2}}, keep: [kind]}
+    fewer successes: {PATCH: "./a/status?dryRun=All", as: merge, body: {status: {completedIndexes: "0", succeeded: 1}}, keep: [kind]}
   service-status:
     at: /api/v1/namespaces/${ns}/services
     created: {POST: , body: {metadata: {name: a}, spec: {type: LoadBalancer, allocateLoadBalancerNodePorts: false, ports: [{port: 80}]}}, keep: [kind]}
@@ -109,6 +111,7 @@ scenarios:
     active: {PATCH: "./${ns}/status?dryRun=All", as: merge, body: {status: {phase: Active}}, keep: [status]}
   node-status:
     at: /api/v1/nodes
+    created with bad amounts: {POST: , body: {metadata: {name: reporting}, status: {capacity: {cpu: "-1"}, allocatable: {pods: 1500m}}}}
     created: {POST: , body: {metadata: {name: reporting}}, keep: [kind]}
     bad amounts: {PATCH: "./reporting/status?dryRun=All", as: merge, body: {status: {capacity: {cpu: "-1"}, allocatable: {pods: 1500m}}}, keep: [status]}
     address of two types: {PATCH: "./reporting/status?dryRun=All", as: merge, body: {status: {addresses: [{type: InternalIP, address: a}, {type: ExternalIP, address: a}]}}, keep: [status]}
@@ -138,6 +141,18 @@ scenarios:
     at: /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
     created: {POST: , body: {metadata: {name: reporting}, spec: {matchConstraints: {resourceRules: [{apiGroups: [a], apiVersions: [v1], operations: [CREATE], resources: [a]}]}, validations: [{expression: "true"}]}}, keep: [kind]}
     bad condition: {PATCH: "./reporting/status?dryRun=All", as: merge, body: {status: {conditions: [{type: "a b", status: Maybe}]}}, keep: [status]}
+    empty warning: {PATCH: "./reporting/status?dryRun=All", as: merge, body: {status: {typeChecking: {expressionWarnings: [{}]}}}, keep: [kind]}
+  device-status:
+    at: /apis/resource.k8s.io/v1/namespaces/${ns}/resourceclaims
+    created: {POST: , body: {metadata: {name: a}, spec: {devices: {requests: [{name: r, exactly: {deviceClassName: a}}]}}}, keep: [kind]}
+    not allocated: {PATCH: "./a/status?dryRun=All", as: merge, body: {status: {devices: [{driver: a.example.com, pool: p, device: d}]}}, keep: [kind]}
+    addresses: {PATCH: "./a/status?dryRun=All", as: merge, body: {status: {allocation: {devices: {results: [{request: r, driver: a.example.com, pool: p, device: d}]}}, devices: [{driver: a.example.com, pool: p, device: d, networkData: {ips: [10.0.0.1/24, "fd00::1/64"]}}]}}, keep: [kind]}
+    bad addresses: {PATCH: "./a/status?dryRun=All", as: merge, body: {status: {allocation: {devices: {results: [{request: r, driver: a.example.com, pool: p, device: d}]}}, devices: [{driver: a.example.com, pool: p, device: d, networkData: {ips: [10.0.0.1, 10.0.0.1/24, 10.0.0.1/24]}}]}}, keep: [kind]}
+  restart-rule-status:
+    at: /api/v1/namespaces/${ns}/pods
+    created: {POST: , body: {metadata: {name: a}, spec: {restartPolicy: Never, containers: [{name: c, image: "nginx:1"}, {name: d, image: "nginx:1", restartPolicy: Never, restartPolicyRules: [{action: Restart, exitCodes: {operator: In, values: [1]}}]}]}}, keep: [kind]}
+    failed: {PATCH: "./a/status", as: merge, body: {status: {containerStatuses: [{name: c, state: {terminated: {exitCode: 1}}}, {name: d, state: {terminated: {exitCode: 1}}}]}}, keep: [kind]}
+    both run: {PATCH: "./a/status?dryRun=All", as: merge, body: {status: {containerStatuses: [{name: c, state: {running: {}}}, {name: d, state: {running: {}}}]}}, keep: [kind]}
   pod-status:
     at: /api/v1/namespaces/${ns}/pods
     created: {POST: , body: {metadata: {name: a}, spec: {restartPolicy: OnFailure, containers: [{name: c, image: "nginx:1"}]}}, keep: [kind]}

@@ -58,19 +58,14 @@ differences:
 |---|---|
 """
 _OTHERS = """
-## Invalid statuses that we store
-
-Upstream's source has further rules for a status. We do not check:
-
-- the status of a new Node, a policy's `typeChecking`, or the conditions of DeviceTaintRules and StorageVersionMigrations;
-- a container's `user` and `allocatedResourcesStatus`, a pod's `extendedResourceClaimStatus`, or the data of a claim's devices;
-- the `qosClass` of mirror pods and of pods with pod-level resources, which our earlier kubelets change;
-- the transitions of containers in a pod with restart rules, or whether `succeeded` of an indexed Job falls.
-
 ## Published paths
 
 The tests request each path that upstream lists at `/` or in its OpenAPI document. We omit the checks of its own post-start
-hooks, and the check `log`, which tests a thread of its logging library.
+hooks, and the check `log`, which tests a thread of its logging library. They also compare the name, the parameters and
+the results of each OpenAPI operation.
+
+For security, `--profiling` is off by default ([CIS 1.2.15](security.md)). Without it, neither apiserver serves
+`/debug/pprof` or `/debug/flags/v`. If ours has several workers, a path below `/debug` applies to the worker that answers.
 
 ## Kubelet
 
@@ -87,11 +82,30 @@ later releases, timing and the words of messages, these differences remain:
 | Upstream's flaw | A mount inside a ConfigMap or Secret fails if it is a new file, or if the outer path is relative |
 | Upstream's flaw | The Referer of a redirected probe contains the fragment of its path |
 """
+_OBJECTS = """
+## Objects with all fields
+
+The tests also store objects in which every field of every kind occurs. `tests/recorded/object_deviations.yaml` contains the
+differences:
+
+| reason |
+|---|
+"""
+_STATUSES = """## Invalid statuses that we store
+
+A rejected status would freeze a pod's phase, readiness and addresses. So the apiserver accepts all that our kubelets can
+report, also the earlier ones during an upgrade. It does not check:
+
+- the `qosClass` of mirror pods and of pods with pod-level resources, because our earlier kubelets change it;
+- a container's `user`, because kubelets copy it from the runtime, and an image can name any number;
+- a container's `allocatedResourcesStatus`, because kubelets repeat an ID if devices share their first CDI name;
+- whether a restart rule matches the exit code, because the kubelet can decide on a run that the stored status lacks."""
 _SECTIONS = (
     ("Gap: ", "## Missing behavior"),
     ("Security: ", "## Security restrictions"),
     ("Cost: ", "## Differences with a measured cost"),
     ("Invalid request: ", "## Other answers to invalid requests"),
+    ("Kubelets: ", _STATUSES),
     ("", "## Other messages, and changes in releases after 1.34"),
 )
 
@@ -113,6 +127,8 @@ def page(scenarios: Sequence[Scenario], deviations: Deviations) -> str:
         text += "".join(f"| {_sentence(why.removeprefix(prefix))} | {where} |\n" for why, where in chosen.items())
     text += "\n## Messages with other words\n\n| reason |\n|---|\n"
     text += "".join(f"| {_sentence(one.why)} |\n" for one in deviations.wordings)
+    complete = Deviations.load(RECORDED / "object_deviations.yaml").rows
+    text += _OBJECTS + "".join(f"| {_sentence(row.why)} |\n" for row in complete)
     text += _MUTATIONS.format(count=len(mutations.list_mutations()))
     invalid = Deviations.load(mutations.DEVIATIONS).rows
     text += "".join(f"| {_sentence(row.why)} | {len(row.where)} |\n" for row in invalid)

@@ -11,7 +11,7 @@ from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.validation.devices import validate_resource_claim_status
-from k8sfromscratch.api.validation.status import cluster, conditions, jobs, pods
+from k8sfromscratch.api.validation.status import cluster, conditions, devices, jobs, pods
 from k8sfromscratch.api.validation.status.counts import Counts
 
 _REPLICAS = ("replicas", "observedGeneration")
@@ -46,6 +46,12 @@ RULES: Mapping[Resource, tuple[Callable[[Object, Object], list[Cause]], ...]] = 
     r.RESOURCE_QUOTAS: (cluster.validate_resource_quota,),
     r.PERSISTENT_VOLUME_CLAIMS: (cluster.validate_volume_claim,),
     r.VOLUME_ATTACHMENTS: (cluster.validate_volume_attachment,),
-    r.RESOURCE_CLAIMS: (validate_resource_claim_status, conditions.validate_device_conditions),
-    r.VALIDATING_ADMISSION_POLICIES: (conditions.validate_conditions,),
+    r.RESOURCE_CLAIMS: (
+        validate_resource_claim_status,
+        conditions.validate_device_conditions,
+        devices.validate_devices,
+    ),
+    r.DEVICE_TAINT_RULES: (conditions.validate_conditions,),
+    r.STORAGE_VERSION_MIGRATIONS: (conditions.validate_conditions,),
+    r.VALIDATING_ADMISSION_POLICIES: (conditions.validate_conditions, cluster.validate_type_checking),
 }

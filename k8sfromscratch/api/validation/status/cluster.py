@@ -1,4 +1,4 @@
-"""Validates the status of load balancers, namespaces, nodes, quotas and volumes.
+"""Validates the status of load balancers, namespaces, nodes, quotas, volumes and admission policies.
 
 Source: pkg/apis/core/validation, pkg/apis/networking/validation and pkg/apis/storage/validation.
 """
@@ -107,3 +107,8 @@ def validate_volume_attachment(new: Object, old: Object) -> list[Cause]:
         for key in ("attachError", "detachError")
         if len((status_of(new).get(key) or {}).get("message", "").encode()) > _VOLUME_ERROR_BYTES_MAX
     ]
+
+
+def validate_type_checking(new: Object, old: Object) -> list[Cause]:
+    warnings = f.iterate_items(status_of(new).get("typeChecking") or {}, "expressionWarnings", "status.typeChecking")
+    return [cause for at, entry in warnings for cause in f.check_required_keys(entry, at, "warning", "fieldRef")]

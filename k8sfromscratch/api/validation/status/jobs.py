@@ -60,14 +60,21 @@ def _check_conditions(kinds: set[str], old_kinds: set[str]) -> Iterator[str]:
 def _validate_counts(spec: Object, status: Object, before: Object) -> Iterator[Cause]:
     if "ready" in status and status["ready"] > status.get("active", 0):
         yield invalid("status.ready", status["ready"], "cannot set more ready pods than active")
-    # An indexed Job that becomes smaller loses completed indexes.
-    for key in ("failed",) if spec.get("completionMode") == "Indexed" else ("failed", "succeeded"):
+    for key in ("failed",) if _can_lose_successes(spec, before) else ("failed", "succeeded"):
         if status.get(key, 0) < before.get(key, 0):
             yield invalid(f"status.{key}", status.get(key, 0), f"cannot decrease the {key} counter")
     uncounted, path = status.get("uncountedTerminatedPods") or {}, "status.uncountedTerminatedPods"
     uids = [*iterate_items(uncounted, "succeeded", path), *iterate_items(uncounted, "failed", path)]
     yield from (invalid(at, uid, "must not be empty") for at, uid in uids if not uid)
     yield from find_duplicates(uids)
+
+
+def _can_lose_successes(spec: Object, before: Object) -> bool:
+    """Returns whether an indexed Job can become smaller, or counts more successes than it has valid indexes."""
+    if spec.get("completionMode") != "Indexed":
+        return False
+    _, count = check_indexes(before.get("completedIndexes") or "", spec.get("completions", 0))
+    return bool(spec.get("completions") == spec.get("parallelism") or count < before.get("succeeded", 0))
 
 
 def _validate_indexes(spec: Object, status: Object) -> Iterator[Cause]:

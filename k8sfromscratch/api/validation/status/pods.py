@@ -80,16 +80,36 @@ def _validate_claims(status: Object, key: str, old: Object) -> list[Cause]:
     return causes
 
 
+def _validate_extended_claim(status: Object, key: str, old: Object) -> list[Cause]:
+    claim, path = status[key], f"status.{key}"
+    known = {container.get("name") for container in _list_containers(old)}
+    causes = f.check_required_keys(claim, path, "requestMappings")
+    for at, mapping in f.iterate_items(claim, "requestMappings", path):
+        if (name := mapping.get("containerName", "")) not in known:
+            causes.append(f.invalid(f"{at}.containerName", name, "must match the name of a container"))
+        causes += f.check_string(f"{at}.requestName", mapping.get("requestName", ""), names.check_dns_label)
+    name = claim.get("resourceClaimName", "")
+    return causes + f.check_string(f"{path}.resourceClaimName", name, names.check_dns_subdomain)
+
+
+def _list_containers(pod: Object) -> list[Object]:
+    return [*(spec_of(pod).get("initContainers") or ()), *(spec_of(pod).get("containers") or ())]
+
+
 def _validate_containers(status: Object, key: str, old: Object) -> list[Cause]:
     """Checks that a terminated container stays terminated, unless its restart policy allows another run."""
     spec = spec_of(old)
     policy = "Never" if key == "ephemeralContainerStatuses" else spec.get("restartPolicy")
     if policy == "Always":
         return []
-    containers = [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
-    if any(container.get("restartPolicyRules") for container in containers):  # a rule can restart all containers
+    containers = _list_containers(old)
+    actions = {rule.get("action") for container in containers for rule in container.get("restartPolicyRules") or ()}
+    if "RestartAllContainers" in actions:
         return []
-    policies = {container.get("name"): container.get("restartPolicy") for container in containers}
+    policies = {
+        container.get("name"): "Always" if container.get("restartPolicyRules") else container.get("restartPolicy")
+        for container in containers
+    }
     alive = {entry.get("name"): entry for entry in status[key] if _find_end(entry, "state") is None}
     return [
         f.forbidden(f"{at}.state", "may not be transitioned to non-terminated state")
@@ -119,6 +139,7 @@ _RULES: Mapping[str, Callable[[Object, str, Object], list[Cause]]] = {
     "podIPs": _validate_addresses,
     "hostIPs": _validate_host_addresses,
     "resourceClaimStatuses": _validate_claims,
+    "extendedResourceClaimStatus": _validate_extended_claim,
     "containerStatuses": _validate_containers,
     "initContainerStatuses": _validate_containers,
     "ephemeralContainerStatuses": _validate_containers,

@@ -98,7 +98,8 @@ class Allocations:
     def _build_write(self, service: Object, stored: Object | None) -> Write:
         allocations = AllocationChanges()
         old = service_needs.read_allocated(stored) if stored is not None else Needs()
-        error = service_needs.find_family_error(service, self.ranges.families, stored)
+        family_error = service_needs.find_family_error(service, self.ranges.families, stored)
+        error = family_error or service_needs.find_port_error(service, stored)
         if error is not None:
             field, value, reason = error
             text = orjson.dumps(value).decode()

@@ -113,6 +113,12 @@ def prepare_for_update(resource: Resource, obj: Object, old: Object, subresource
     count_generation(resource, obj, old, subresource)
 
 
+def finish_update(resource: Resource, obj: Object, old: Object, subresource: str) -> None:
+    """Restores allocated values. It runs after managedFields are computed, so that the client does not own them."""
+    if resource.group_resource == "services" and not subresource:
+        keep_allocated(obj, old)
+
+
 def keep_system_metadata(obj: Object, old: Object) -> None:
     """Restores system fields that are missing in the request.
 
@@ -341,7 +347,6 @@ _ON_STATUS: dict[str, Callable[[Object, Object, str], None]] = {
 }
 _ON_UPDATE: dict[str, Callable[[Object, Object], None]] = {
     "namespaces": _update_namespace,
-    "services": keep_allocated,
     "jobs.batch": _default_labels,
     "customresourcedefinitions.apiextensions.k8s.io": _update_definition,
 }

@@ -346,6 +346,7 @@ class Writes:
             self._owners.set_for_update(call, obj, old)
         else:
             self._owners.write(obj, owners())
+        strategies.finish_update(call.served.stored, obj, old, call.info.subresource)
         self._decoder.validate_changed(call, obj, old)
 
     async def _is_missing(self, call: Call) -> bool:

@@ -20,6 +20,7 @@ from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import name_family
 
 HEADLESS = "None"
+_NODE_PORT_TYPES = ("NodePort", "LoadBalancer")
 
 
 @record
@@ -48,7 +49,7 @@ def read_allocated(service: Object) -> Needs:
     if spec.get("type") == "ExternalName":
         return Needs()
     addresses = [*(spec.get("clusterIPs") or []), spec.get("clusterIP") or ""]
-    ports = {port["nodePort"] for port in spec.get("ports") or [] if port.get("nodePort")}
+    ports = _list_node_ports(spec)
     if spec.get("healthCheckNodePort"):
         ports.add(spec["healthCheckNodePort"])
     return Needs(frozenset(normalize_address(a) for a in addresses if a and a != HEADLESS), frozenset(ports))
@@ -88,7 +89,7 @@ def compute_wanted(service: Object, families: Sequence[str], old: Object | None 
     selected = [*spec["ipFamilies"]] if _keeps_preferred(spec, old) else _select_families(spec, given, families)
     _set_families(spec, selected)
     addresses = [(family, given[index] if index < len(given) else "") for index, family in enumerate(selected)]
-    return Wanted(addresses, _wanted_ports(spec))
+    return Wanted(addresses, _wanted_ports(spec, is_new=old is None))
 
 
 def find_family_error(
@@ -128,6 +129,24 @@ def find_family_error(
     return None
 
 
+def find_port_error(service: Object, old: Object | None) -> tuple[str, int, str] | None:
+    """Finds a new node port that the same Service uses for another purpose. Returns the field, its value and the error."""
+    spec, before = service["spec"], _read_spec(old)
+    if spec.get("type") not in _NODE_PORT_TYPES:
+        return None
+    health_port, old_health_port = spec.get("healthCheckNodePort"), before.get("healthCheckNodePort")
+    stored, reason = _list_node_ports(before), "provided port is already allocated"
+    if health_port and health_port != old_health_port and health_port in _list_node_ports(spec):
+        return "spec.healthCheckNodePort", health_port, reason
+    owners: dict[int, int] = {}
+    for index, port in enumerate(spec.get("ports") or ()):
+        if not (number := port.get("nodePort")) or number in stored:
+            continue
+        if number == old_health_port or (old is None and owners.setdefault(number, port["port"]) != port["port"]):
+            return f"spec.ports[{index}].nodePort", number, reason
+    return None
+
+
 def set_addresses(service: Object, addresses: Sequence[str], families: Sequence[str]) -> None:
     if addresses:
         service["spec"] |= {"clusterIP": addresses[0], "clusterIPs": list(addresses), "ipFamilies": list(families)}
@@ -151,35 +170,45 @@ def keep_allocated(service: Object, old: Object) -> None:
                 if len(spec.get(key) or ()) > 1 and spec[key] == before.get(key):
                     spec[key] = spec[key][:1]
     if needs_node_ports(spec) and needs_node_ports(before):
-        ports = {(p.get("protocol", "TCP"), p["port"]): p.get("nodePort") for p in before.get("ports") or []}
-        spec["ports"] = [
-            _with_node_port(port, ports.get((port.get("protocol", "TCP"), port["port"])))
-            for port in spec.get("ports") or []
-        ]
-    elif not needs_node_ports(spec) and needs_node_ports(before):
-        # Node ports of the former type are released. Validation rejects node ports that the user sets for a ClusterIP
-        # Service.
-        spec["ports"] = [
-            {key: value for key, value in port.items() if key != "nodePort"} for port in spec.get("ports") or []
-        ]
-    if spec.get("type") != "LoadBalancer" or spec.get("externalTrafficPolicy") != "Local":
-        _drop_unchanged(spec, before, "healthCheckNodePort")
-    elif not spec.get("healthCheckNodePort") and before.get("healthCheckNodePort"):
+        # The name identifies a port. A node port that the request assigns to another port has moved.
+        used = _list_node_ports(spec)
+        kept = {
+            p.get("name", ""): p.get("nodePort") for p in before.get("ports") or () if p.get("nodePort") not in used
+        }
+        spec["ports"] = [_with_node_port(port, kept.get(port.get("name", ""))) for port in spec.get("ports") or ()]
+    if _has_health_check(spec) and not spec.get("healthCheckNodePort") and before.get("healthCheckNodePort"):
         spec["healthCheckNodePort"] = before["healthCheckNodePort"]
-    # Fields that are unchanged since the former type, but not valid for the new one, are removed without an error.
+    _drop_fields_of_former_type(spec, before)
+    if spec.get("type") != "LoadBalancer" and status_of(service).get("loadBalancer"):
+        service["status"] = {**service["status"], "loadBalancer": {}}
+    service["spec"] = spec
+
+
+def _drop_fields_of_former_type(spec: Object, before: Object) -> None:
+    """Removes unchanged fields that are not valid for the new type. Validation rejects changed ones."""
+    loses_node_ports = before.get("type") in _NODE_PORT_TYPES and spec.get("type") not in _NODE_PORT_TYPES
+    if loses_node_ports and spec.get("ports") and _list_node_ports(spec) <= _list_node_ports(before):
+        spec["ports"] = [{key: value for key, value in port.items() if key != "nodePort"} for port in spec["ports"]]
+    if not _has_health_check(spec):
+        _drop_unchanged(spec, before, "healthCheckNodePort")
     if spec.get("type") == "ExternalName" and before.get("type") != "ExternalName":
         _drop_unchanged(spec, before, "clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy")
     if _is_external(before) and not _is_external(spec):
         _drop_unchanged(spec, before, "externalTrafficPolicy")
     if spec.get("type") != "LoadBalancer":
         _drop_unchanged(spec, before, "allocateLoadBalancerNodePorts", "loadBalancerClass")
-        if status_of(service).get("loadBalancer"):
-            service["status"] = {**service["status"], "loadBalancer": {}}
-    service["spec"] = spec
+
+
+def _list_node_ports(spec: Object) -> set[int]:
+    return {port["nodePort"] for port in spec.get("ports") or () if port.get("nodePort")}
+
+
+def _has_health_check(spec: Object) -> bool:
+    return spec.get("type") == "LoadBalancer" and spec.get("externalTrafficPolicy") == "Local"
 
 
 def _is_external(spec: Object) -> bool:
-    return spec.get("type") in ("NodePort", "LoadBalancer") or bool(spec.get("externalIPs"))
+    return spec.get("type") in _NODE_PORT_TYPES or (spec.get("type") == "ClusterIP" and bool(spec.get("externalIPs")))
 
 
 def _drop_unchanged(spec: Object, before: Object, *keys: str) -> None:
@@ -198,33 +227,29 @@ def _with_node_port(port: Object, before: int | None) -> Object:
     return {**port, "nodePort": before} if before and not port.get("nodePort") else dict(port)
 
 
-def _wanted_ports(spec: Object) -> list[tuple[Callable[[int], None], int]]:
-    """Returns the node ports that the Service needs. A port with both TCP and UDP has one node port for both."""
+def _wanted_ports(spec: Object, *, is_new: bool) -> list[tuple[Callable[[int], None], int]]:
+    """Returns the node ports that the Service needs. Only in a new Service do the protocols of a port share one."""
     found: list[tuple[Callable[[int], None], int]] = []
     spec["ports"] = [dict(port) for port in spec.get("ports") or []]
     if not spec["ports"]:
         del spec["ports"]
         return found
     needed = needs_node_ports(spec)
-    ports_by_number: dict[int, list[Object]] = {}
-    for port in spec["ports"]:
+    groups: dict[int, list[Object]] = {}
+    for index, port in enumerate(spec["ports"]):
         if needed or port.get("nodePort"):
-            ports_by_number.setdefault(port["port"], []).append(port)
-    for ports in ports_by_number.values():
-        given = {port["nodePort"] for port in ports if port.get("nodePort")}
-        protocols = [port.get("protocol", "TCP") for port in ports]
-        if len(given) <= 1 and len(set(protocols)) == len(protocols):
-            found.append((partial(_write_all, ports), next(iter(given), 0)))
-        else:
-            found += [(partial(_write_all, [port]), port.get("nodePort") or 0) for port in ports]
-    if spec.get("type") == "LoadBalancer" and spec.get("externalTrafficPolicy") == "Local":
+            groups.setdefault(port["port"] if is_new else index, []).append(port)
+    for ports in groups.values():
+        given = [port["nodePort"] for port in ports if port.get("nodePort")]
+        found += [(partial(_fill_node_ports, ports), number) for number in given or [0]]
+    if _has_health_check(spec):
         found.append((partial(_write, spec, "healthCheckNodePort"), spec.get("healthCheckNodePort") or 0))
     return found
 
 
-def _write_all(ports: Sequence[Object], value: int) -> None:
+def _fill_node_ports(ports: Sequence[Object], value: int) -> None:
     for port in ports:
-        port["nodePort"] = value
+        port["nodePort"] = port.get("nodePort") or value
 
 
 def _write(target: Object, key: str, value: int) -> None:

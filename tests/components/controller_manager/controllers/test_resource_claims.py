@@ -122,7 +122,10 @@ def test_drivers_report_only_about_their_own_devices(play):
         spec = {"driver": "gpu.example.com", "pool": {"name": "n1-1", "resourceSliceCount": 1}, "nodeName": "n1-1"}
         await cluster.apply(RESOURCE_SLICES, "n1-1-gpu", {**spec, "devices": [{"name": "gpu-0"}]})
         await cluster.apply(DEVICE_CLASSES, "gpu.example.com", {})
-        await cluster.apply(RESOURCE_CLAIMS, "shared", CLAIM)
+        other = {**spec, "driver": "nic.example.com", "devices": [{"name": "gpu-0"}]}
+        await cluster.apply(RESOURCE_SLICES, "n1-1-nic", other)
+        both = {"name": "gpu", "exactly": {"deviceClassName": "gpu.example.com", "count": 2}}
+        await cluster.apply(RESOURCE_CLAIMS, "shared", {"devices": {"requests": [both]}})
         await cluster.apply(PODS, "app", pod_with(resourceClaimName="shared"))
         await cluster.until(lambda: allocated(cluster))
         group = ["resource.k8s.io"]
