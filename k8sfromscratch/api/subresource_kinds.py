@@ -3,6 +3,8 @@
 pods/exec            PodExecOptions, v1
 deployments/scale    Scale, autoscaling/v1
 pods/status          Pod, v1 (the object itself)
+
+The kind that a DELETE returns also depends on the resource: see RETURNS_DELETED.
 """
 
 from k8sfromscratch.api.resource import Resource
@@ -20,6 +22,33 @@ _SUBRESOURCES: dict[str, tuple[str, str, str, tuple[str, ...]]] = {
 }
 _PROXY_KINDS = {"pods": "PodProxyOptions", "services": "ServiceProxyOptions", "nodes": "NodeProxyOptions"}
 _PROXY_VERBS = ("create", "delete", "get", "patch", "update")
+
+RETURNS_DELETED = frozenset(
+    {
+        "pods",
+        "services",
+        "serviceaccounts",
+        "persistentvolumes",
+        "persistentvolumeclaims",
+        "podtemplates",
+        "resourcequotas",
+        *(
+            f"{name}.storage.k8s.io"
+            for name in ("csidrivers", "csinodes", "storageclasses", "volumeattachments", "volumeattributesclasses")
+        ),
+        *(
+            f"{name}.resource.k8s.io"
+            for name in (
+                "deviceclasses",
+                "devicetaintrules",
+                "resourceclaims",
+                "resourceclaimtemplates",
+                "resourceslices",
+            )
+        ),
+    }
+)
+"""Resources whose DELETE returns the deleted object. Others return a Status with its name."""
 
 
 def describe_subresource(resource: Resource, name: str) -> tuple[str, str, str, tuple[str, ...]]:

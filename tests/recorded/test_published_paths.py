@@ -1,20 +1,24 @@
 """Our apiserver serves the paths that kube-apiserver 1.34.3 publishes.
 
 `paths.json` has the paths of its answer for `/`, without the checks of its post-start hooks, and those with a GET in its
-`/openapi/v2`.
+`/openapi/v2`. `openapi.json` has its operations, and the index of its `/openapi/v3`.
 """
 
+import asyncio
 import json
+import logging
 import re
 from pathlib import Path
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.components.apiserver import app
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.storage.local import LocalStorage
 from tests.support.faults.virtual import run_virtual
+from tests.support.recorded.openapi import RECORDING, summarize_operations
 
 PATHS = json.loads(Path(__file__).with_name("paths.json").read_text())
 OMITTED = ["/healthz/log", "/livez/log", "/readyz/log"]
@@ -57,3 +61,19 @@ def test_the_indicators_count_the_health_checks() -> None:
     _, body = request_all(["/readyz", "/readyz/ping", "/metrics/slis"])["/metrics/slis"]
     assert b'kubernetes_healthcheck{name="etcd",type="readyz"} 1\n' in body
     assert b'kubernetes_healthchecks_total{name="ping",status="success",type="readyz"} 2\n' in body
+
+
+def test_the_openapi_documents_have_upstreams_operations() -> None:
+    recorded = json.loads(RECORDING.read_text())
+    answers = request_all(["/openapi/v2", "/openapi/v3", *(f"/openapi/v3/{name}" for name in recorded["documents"])])
+    assert [path for path, (status, _) in answers.items() if status != 200] == []
+    v2, index, *documents = (json.loads(body) for _, body in answers.values())
+    assert set(recorded["documents"]) <= set(index["paths"])
+    assert sorted(recorded["operations"].items() - summarize_operations(v2).items()) == []
+    assert set(recorded["operations"]) <= set(re.findall(r'"operationId": "(\w+)"', json.dumps(documents)))
+
+
+def test_the_verbosity_switches_the_log_of_requests() -> None:
+    for body, level in ((b"4", logging.DEBUG), (b"0", logging.NOTSET)):
+        asyncio.run(app.set_verbosity(Request("PUT", "/debug/flags/v", {}, {}, body), UserInfo("admin", ())))
+        assert app.requests_log.level == level

@@ -11,11 +11,13 @@ the paths and the hashes of the documents.
 """
 
 from collections.abc import Iterable, Mapping
+from itertools import chain
 from typing import Any
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api import registry
 from k8sfromscratch.api.openapi import custom as openapi_custom
+from k8sfromscratch.api.openapi.operations import V3_PREFIX, build_paths, build_root_paths
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema import data as schema_data
 from k8sfromscratch.api.schema.decode import find_definition_name, find_descriptions, find_structure
@@ -23,50 +25,11 @@ from k8sfromscratch.api.schema.decode import find_definition_name, find_descript
 Document = dict[str, Any]
 CustomResources = Iterable[tuple[Resource, Mapping[str, Any]]]
 """Served custom resources with their structural schemas."""
+_Parameters = dict[tuple[str, str], dict[str, Any]]
+"""Converted parameters by their place and name. Operations share them, which saves memory."""
 
-_V3_PREFIX = "#/components/schemas/"
 _V2_PREFIX = "#/definitions/"
 _INT_OR_STRING = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
-
-_PATCH_TYPES = (
-    "application/json-patch+json",
-    "application/merge-patch+json",
-    "application/strategic-merge-patch+json",
-    "application/apply-patch+yaml",
-)
-# (HTTP method, whether the path ends with a name) by verb.
-_METHODS: Mapping[str, tuple[str, bool]] = {
-    "get": ("get", True),
-    "update": ("put", True),
-    "patch": ("patch", True),
-    "delete": ("delete", True),
-    "list": ("get", False),
-    "create": ("post", False),
-    "deletecollection": ("delete", False),
-}
-_ACTIONS = {"update": "put", "create": "post"}
-_WRITE_PARAMETERS = ("dryRun", "fieldManager", "fieldValidation")
-_LIST_PARAMETERS = (
-    "allowWatchBookmarks",
-    "continue",
-    "fieldSelector",
-    "labelSelector",
-    "limit",
-    "resourceVersion",
-    "resourceVersionMatch",
-    "timeoutSeconds",
-    "watch",
-)
-_DELETE_PARAMETERS = ("dryRun", "gracePeriodSeconds", "orphanDependents", "propagationPolicy")
-_PARAMETERS = {
-    "create": _WRITE_PARAMETERS,
-    "update": _WRITE_PARAMETERS,
-    "patch": (*_WRITE_PARAMETERS, "force"),
-    "list": _LIST_PARAMETERS,
-    "delete": _DELETE_PARAMETERS,
-}
-_BOOLEANS = frozenset({"allowWatchBookmarks", "watch", "force", "orphanDependents"})
-_INTEGERS = frozenset({"limit", "timeoutSeconds", "gracePeriodSeconds"})
 
 
 def build_openapi_v3(group: str, version: str, served_customs: CustomResources = ()) -> Document:
@@ -85,10 +48,12 @@ def build_openapi_v3(group: str, version: str, served_customs: CustomResources =
     ]
     if custom_resources:
         definitions += [openapi_custom.OBJECT_META, openapi_custom.LIST_META]
-    schemas = {name: build_v3_schema(name) for name in _find_reachable(definitions)}
+    schemas: dict[str, Any] = {}
     for resource, schema in custom_resources:
-        schemas |= openapi_custom.build_definitions(resource, schema, _V3_PREFIX, v3=True)
-    return build_v3_document([*resources, *(resource for resource, _ in custom_resources)], schemas)
+        schemas |= openapi_custom.build_definitions(resource, schema, V3_PREFIX, v3=True)
+    resources += [resource for resource, _ in custom_resources]
+    paths = {path: item for resource in resources for path, item in build_paths(resource).items()}
+    return build_v3_document(paths, definitions, schemas)
 
 
 def _load_built_in(version: str) -> tuple[Iterable[Resource], Mapping[tuple[str, str], str]]:
@@ -100,29 +65,43 @@ def _load_built_in(version: str) -> tuple[Iterable[Resource], Mapping[tuple[str,
     return beta_versions.RESOURCES, beta_versions.load_definition_names()
 
 
-def build_v3_document(resources: Iterable[Resource], schemas: Mapping[str, Any]) -> Document:
+def build_v3_document(
+    paths: Mapping[str, Any], definitions: Iterable[str], custom_schemas: Mapping[str, Any]
+) -> Document:
+    """Returns a document with `definitions`, `custom_schemas`, and the built-in schemas that the paths need."""
+    used = {
+        content["schema"].get("$ref", "").removeprefix(V3_PREFIX)
+        for item in paths.values()
+        for method in item.keys() - {"parameters"}
+        for message in (item[method].get("requestBody", {}), item[method]["responses"]["200"])
+        for content in message.get("content", {}).values()
+    }
+    names = _find_reachable([*definitions, *(used - {"", *custom_schemas})])
     return {
         "openapi": "3.0.0",
         "info": {"title": "Kubernetes", "version": KUBERNETES_VERSION},
-        "paths": {path: item for resource in resources for path, item in _build_paths(resource).items()},
-        "components": {"schemas": dict(schemas)},
+        "paths": dict(paths),
+        "components": {"schemas": {**{name: build_v3_schema(name) for name in names}, **custom_schemas}},
     }
 
 
 def build_openapi_v2(served_customs: CustomResources = (), served_betas: Iterable[Resource] = ()) -> Document:
     """Returns the document of the stable versions, and of the given other resources."""
     served_customs, served_betas = list(served_customs), list(served_betas)
-    betas = (_find_definition_name(beta, kind) for beta in served_betas for kind in (beta.kind, beta.list_kind))
+    betas = (
+        find_definition_name(beta.api_version, kind) for beta in served_betas for kind in (beta.kind, beta.list_kind)
+    )
     definitions = build_v2_definitions({*schema_data.load_structures(), *_find_reachable(filter(None, betas))})
     for resource, schema in served_customs:
         definitions |= openapi_custom.build_definitions(resource, schema, _V2_PREFIX, v3=False)
     resources = [*registry.RESOURCES, *served_betas, *(resource for resource, _ in served_customs)]
+    roots = build_root_paths(resource.group for resource in resources if not resource.custom)
+    items = (item for paths in chain([roots], map(build_paths, resources)) for item in paths.items())
+    parameters: _Parameters = {}
     return {
         "swagger": "2.0",
         "info": {"title": "Kubernetes", "version": KUBERNETES_VERSION},
-        "paths": {
-            path: _convert_item_to_v2(item) for resource in resources for path, item in _build_paths(resource).items()
-        },
+        "paths": {path: _convert_item_to_v2(item, parameters) for path, item in items},
         "definitions": definitions,
     }
 
@@ -133,7 +112,7 @@ def build_v2_definitions(names: Iterable[str]) -> dict[str, Any]:
 
 def build_v3_schema(name: str) -> dict[str, Any]:
     """Returns a definition with its descriptions, as in `components.schemas`."""
-    return _build_definition(name, _V3_PREFIX, v3=True)
+    return _build_definition(name, V3_PREFIX, v3=True)
 
 
 def _build_definition(name: str, prefix: str, *, v3: bool) -> dict[str, Any]:
@@ -197,106 +176,39 @@ def _find_references(schema: Mapping[str, Any]) -> list[str]:
     return references
 
 
-def _build_paths(resource: Resource) -> dict[str, Any]:
-    collection = resource.path("{namespace}")
-    items: dict[str, Any] = {}
-    for verb in resource.verbs:
-        if verb not in _METHODS:
-            continue
-        method, has_name = _METHODS[verb]
-        path = f"{collection}/{{name}}" if has_name else collection
-        items.setdefault(path, {"parameters": _build_path_parameters(resource, has_name)})[method] = _build_operation(
-            resource, verb
-        )
-    if "list" in resource.verbs and resource.namespaced:
-        items[resource.path()] = {"get": _build_operation(resource, "list", is_all_namespaces=True)}
-    return items
-
-
-def _build_operation(resource: Resource, verb: str, *, is_all_namespaces: bool = False) -> dict[str, Any]:
-    definition, list_definition = (
-        _find_definition_name(resource, kind) for kind in (resource.kind, resource.list_kind)
-    )
-    result = list_definition if verb == "list" else definition
-    scope = "Namespaced" if resource.namespaced and not is_all_namespaces else ""
-    group = "".join(part.capitalize() for part in (resource.group or "core").removesuffix(".k8s.io").split("."))
-    suffix = "ForAllNamespaces" if is_all_namespaces else ""
-    operation: dict[str, Any] = {
-        "tags": [f"{group.lower()}_{resource.version}"],
-        "operationId": f"{verb}{group}{resource.version.capitalize()}{scope}{resource.kind}{suffix}",
-        "parameters": [_build_query_parameter(name) for name in _PARAMETERS.get(verb, ())],
-        "responses": {
-            "200": {
-                "description": "OK",
-                **({"content": {"application/json": {"schema": {"$ref": _V3_PREFIX + result}}}} if result else {}),
-            }
-        },
-        "x-kubernetes-action": _ACTIONS.get(verb, verb),
-        "x-kubernetes-group-version-kind": {
-            "group": resource.group,
-            "version": resource.version,
-            "kind": resource.kind,
-        },
-    }
-    if verb == "patch":
-        types = [name for name in _PATCH_TYPES if not (resource.custom and "strategic" in name)]
-        operation["requestBody"] = {"content": {name: {"schema": {"type": "object"}} for name in types}}
-    elif verb in ("create", "update") and definition:
-        operation["requestBody"] = {"content": {"*/*": {"schema": {"$ref": _V3_PREFIX + definition}}}}
-    return operation
-
-
-def _find_definition_name(resource: Resource, kind: str) -> str | None:
-    if resource.custom:
-        return openapi_custom.build_definition_name(resource, kind)
-    return find_definition_name(resource.api_version, kind)
-
-
-def _build_query_parameter(name: str) -> dict[str, Any]:
-    kind = "boolean" if name in _BOOLEANS else "integer" if name in _INTEGERS else "string"
-    return {"name": name, "in": "query", "schema": {"type": kind, "uniqueItems": True}}
-
-
-def _build_path_parameters(resource: Resource, has_name: bool) -> list[dict[str, Any]]:
-    names = [*(["name"] if has_name else []), *(["namespace"] if resource.namespaced else [])]
-    return [
-        {"name": name, "in": "path", "required": True, "schema": {"type": "string", "uniqueItems": True}}
-        for name in names
-    ]
-
-
-def _convert_item_to_v2(item: Mapping[str, Any]) -> dict[str, Any]:
+def _convert_item_to_v2(item: Mapping[str, Any], known: _Parameters) -> dict[str, Any]:
     return {
-        key: [_convert_parameter_to_v2(parameter) for parameter in value]
-        if key == "parameters"
-        else _convert_operation_to_v2(value)
+        key: _convert_parameters_to_v2(value, known) if key == "parameters" else _convert_operation_to_v2(value, known)
         for key, value in item.items()
     }
 
 
-def _convert_parameter_to_v2(parameter: Mapping[str, Any]) -> dict[str, Any]:
-    return {**{key: value for key, value in parameter.items() if key != "schema"}, **parameter["schema"]}
+def _convert_parameters_to_v2(parameters: Iterable[Mapping[str, Any]], known: _Parameters) -> list[dict[str, Any]]:
+    converted = []
+    for parameter in parameters:
+        if (key := (parameter["in"], parameter["name"])) not in known:
+            known[key] = {**parameter, **parameter["schema"]}
+            del known[key]["schema"]
+        converted.append(known[key])
+    return converted
 
 
-def _convert_operation_to_v2(operation: Mapping[str, Any]) -> dict[str, Any]:
-    converted = {key: value for key, value in operation.items() if key not in ("requestBody", "responses")}
-    converted["parameters"] = [_convert_parameter_to_v2(parameter) for parameter in operation["parameters"]]
-    content = operation.get("requestBody", {}).get("content", {})
-    if content:
-        schema = next(iter(content.values()))["schema"]
+def _convert_operation_to_v2(operation: Mapping[str, Any], known: _Parameters) -> dict[str, Any]:
+    converted = {**operation, "parameters": _convert_parameters_to_v2(operation.get("parameters", ()), known)}
+    if body := converted.pop("requestBody", None):
         converted["parameters"].append(
-            {"name": "body", "in": "body", "required": True, "schema": _convert_reference_to_v2(schema)}
+            {"name": "body", "in": "body", "required": "required" in body, "schema": _convert_schema_to_v2(body)}
         )
-        converted["consumes"] = list(content)
-    response_schema = operation["responses"]["200"].get("content", {}).get("application/json", {}).get("schema")
+        converted["consumes"] = list(body["content"])
+    schema = _convert_schema_to_v2(operation["responses"]["200"])
     converted["responses"] = {
-        "200": {
-            "description": "OK",
-            **({"schema": _convert_reference_to_v2(response_schema)} if response_schema else {}),
-        }
+        code: {"description": response["description"], "schema": schema}
+        for code, response in operation["responses"].items()
     }
     return converted
 
 
-def _convert_reference_to_v2(schema: Mapping[str, Any]) -> dict[str, Any]:
-    return {"$ref": schema["$ref"].replace(_V3_PREFIX, _V2_PREFIX)} if "$ref" in schema else dict(schema)
+def _convert_schema_to_v2(message: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the schema of a request body or a response."""
+    schema = next(iter(message["content"].values()))["schema"]
+    return {"$ref": schema["$ref"].replace(V3_PREFIX, _V2_PREFIX)} if "$ref" in schema else dict(schema)

@@ -11,11 +11,6 @@ import orjson
 
 from k8sfromscratch.api.encoding.protobuf_wire import encode_chunk, encode_integer
 
-MEDIA_TYPE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
-"""The type that clients accept."""
-CONTENT_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
-"""The type of the response. Clients cannot parse `MEDIA_TYPE`, because it is not a valid media type."""
-
 _METHODS = {"get": 2, "put": 3, "post": 4, "delete": 5, "options": 6, "head": 7, "patch": 8}
 
 

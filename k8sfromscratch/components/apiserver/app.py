@@ -18,12 +18,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.enablement import select_betas
+from k8sfromscratch.api.errors import BadRequest, NotAcceptable
 from k8sfromscratch.component_base import memory
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import HTTP2_STREAMS_MAX, Server, serve
-from k8sfromscratch.component_base.telemetry.profiling import Profiling
+from k8sfromscratch.component_base.telemetry.profiling import TEXT, Profiling
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
 from k8sfromscratch.component_base.tls.protocol import protocol_of
@@ -50,6 +52,7 @@ from k8sfromscratch.core.apiserver.admission.chain import (
     build_chain,
 )
 from k8sfromscratch.core.apiserver.admission.configuration import AdmissionConfiguration
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.network.families import format_host, get_version, name_family
 from k8sfromscratch.storage.interface import Storage
@@ -189,7 +192,7 @@ def build_options(
         components=component_statuses.PORTS,
         routes=create_routes(guard, kubelets),
         extensions=create_metrics_api(kubelets),
-        paths={**guard.paths, **(Profiling().paths if flags.profiling else {})},
+        paths={**guard.paths, **({**Profiling().paths, "/debug/flags/v": set_verbosity} if flags.profiling else {})},
         hooks=list_hooks(guard),
         ranges=ranges,
         route_by_endpoint=flags.enable_aggregator_routing,
@@ -301,6 +304,16 @@ def _join_client_cas(flags: ApiServerFlags) -> Iterator[str]:
             raise StartError(f"{error.filename}: {error.strerror}") from error
         bundle.flush()
         yield bundle.name
+
+
+async def set_verbosity(request: Request, user: UserInfo) -> Response:
+    """Serves PUT /debug/flags/v, which changes --v in this process."""
+    if request.method != "PUT":
+        raise NotAcceptable("unsupported http method")
+    if not request.body.isdigit() or len(request.body) > 9:
+        raise BadRequest("the body must be a number")
+    requests_log.setLevel(logging.DEBUG if int(request.body) >= _V_REQUESTS else logging.NOTSET)
+    return Response(200, b"successfully set klog.logging.verbosity to %s\n" % request.body, TEXT)
 
 
 def _find_address(bind_address: str, version: int) -> str:

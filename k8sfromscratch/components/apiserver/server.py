@@ -282,6 +282,7 @@ class ApiServer:
 
     def _create_handler(self) -> RequestHandler:
         limits = self.options.max_requests_inflight, self.options.max_mutating_requests_inflight
+        flow_control = FlowControl(sum(limits) if all(limits) else 0, self.catalog, self.metrics.flows, self.env.clock)
         paths = Paths(
             self.catalog,
             Discovery(self.catalog, self.aggregation),
@@ -290,6 +291,7 @@ class ApiServer:
             self.collect_metrics,
             self.options.paths,
             self.options.other_workers,
+            flow_control,
         )
         return RequestHandler(
             clock=self.env.clock,
@@ -297,9 +299,7 @@ class ApiServer:
             whole=self.whole,
             feed=self.feed,
             access=self.access,
-            flow_control=FlowControl(
-                sum(limits) if all(limits) else 0, self.catalog, self.metrics.flows, self.env.clock
-            ),
+            flow_control=flow_control,
             streams=self._streams,
             routes=Routes(self.verbs, self.options.routes(self)),
             paths=paths,

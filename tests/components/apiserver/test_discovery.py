@@ -93,6 +93,10 @@ def test_openapi_v3_documents_have_a_hash_in_their_url(with_api: RunWithApi) -> 
         content = await api.json("GET", path)
         assert "io.k8s.api.apps.v1.Deployment" in content["components"]["schemas"]
         assert (await api.request("GET", path, headers={"if-none-match": f'"{digest}"'})).status == 304
+        wanted = "application/com.github.proto-openapi.spec.v3@v1.0+protobuf"
+        protobuf = await api.request("GET", path, headers={"accept": wanted})
+        assert (protobuf.status, protobuf.content_type) == (200, wanted.replace("@", "."))
+        assert protobuf.body.startswith(b"\x0a\x053.0.0") and b"\x2a\x1ereadAppsV1NamespacedDeployment" in protobuf.body
 
     with_api(main)
 

@@ -198,7 +198,10 @@ def test_the_steps_of_large_requests_run_in_a_thread(monkeypatch: pytest.MonkeyP
 
 def test_openapi_documents_are_built_in_a_thread_and_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """On an emulated master, the first `kubectl apply` blocked the apiserver until the leaders lost their leases."""
-    v2, v3 = (record_calls(monkeypatch, documents, f"build_openapi_{v}", threading.get_ident) for v in ("v2", "v3"))
+    v2, v3 = (
+        record_calls(monkeypatch, documents, name, threading.get_ident)
+        for name in ("build_openapi_v2", "build_v3_document")
+    )
 
     async def main() -> None:
         async with serving(Env()) as api:

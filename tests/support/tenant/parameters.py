@@ -1,7 +1,6 @@
 """Generates cases with a large query parameter or header, for each verb and each connection to a pod or a Service.
 
-The apiserver's OpenAPI document names the parameters of the verbs. The options of connections have no published schema,
-so a table lists them.
+The apiserver's OpenAPI document names the parameters of the verbs. A table lists the others.
 """
 
 from collections.abc import Callable, Hashable, Iterator, Mapping
@@ -26,7 +25,6 @@ _STREAMS = ("container", "stdin", "stdout", "stderr", "tty")
 _UNPUBLISHED: Mapping[str, tuple[str, ...]] = {
     "get": ("resourceVersion", "pretty", "includeObject", "timeout"),
     "list": ("includeObject",),
-    "watch": ("sendInitialEvents",),
     "log": (
         *("container", "follow", "previous", "timestamps", "tailLines", "limitBytes", "sinceSeconds", "sinceTime"),
         *("stream", "insecureSkipTLSVerifyBackend"),
@@ -36,7 +34,7 @@ _UNPUBLISHED: Mapping[str, tuple[str, ...]] = {
     "portforward": ("ports",),
     "proxy": ("path",),
 }
-"""The parameters that the OpenAPI document does not contain, by verb or subresource."""
+"""The parameters that `_read_published` does not return, by verb or subresource."""
 _HEADERS: Mapping[str, tuple[str, ...]] = {
     "get": ("accept", "accept-encoding", "user-agent", "impersonate-user", "impersonate-group", "impersonate-extra-a"),
     "create": ("content-type", "user-agent"),
@@ -150,5 +148,5 @@ def _read_published() -> dict[str, list[str]]:
         for operation in paths[path].values():
             if isinstance(operation, dict):
                 action: str = operation["x-kubernetes-action"]
-                found[verbs.get(action, action)] = [each["name"] for each in operation["parameters"]]
+                found[verbs.get(action, action)] = [each["name"] for each in operation.get("parameters", ())]
     return {**found, "watch": found["list"], "deletecollection": [*found["delete"], "labelSelector", "fieldSelector"]}

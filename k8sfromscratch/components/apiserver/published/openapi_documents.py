@@ -3,10 +3,11 @@
     /openapi/v2                  one document with all schemas
     /openapi/v3                  index of the documents below. Their URLs contain a hash, so that clients can cache them.
     /openapi/v3/apis/apps/v1     the schemas of one group version
+    /openapi/v3/apis/apps        one path that belongs to no group version
 
 Most commands of kubectl read one of them, and building one can take seconds on a slow machine. Each document is built
-in a thread at the first request. It is cached until its custom resources change, compressed to a tenth of its size: 0.7 MB
-for all.
+in a thread at the first request. It is cached until its custom resources change, compressed to a tenth of its size: 1 MB
+for all. The builders are also imported at the first request.
 """
 
 import gzip
@@ -17,7 +18,6 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.api.errors import NotAcceptable, NotFound
-from k8sfromscratch.api.openapi import documents as openapi
 from k8sfromscratch.api.openapi import protobuf as openapi_protobuf
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
@@ -29,6 +29,10 @@ from k8sfromscratch.components.apiserver.requests.responses import accepts_gzip
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 
 _JSON_TYPES = frozenset({"application/json", "*/*", "application/*"})
+_PROTOBUF_V2, _PROTOBUF_V3 = (
+    f"application/com.github.proto-openapi.spec.{name}.v1.0+protobuf" for name in ("v2", "v3")
+)
+"""Clients also ask for `@v1.0`, but cannot parse that in a response, because it is not a valid media type."""
 _ROOT = "/openapi/v3"
 # The content of a URL with the correct hash never changes.
 _FOREVER = "public, immutable, max-age=31536000"
@@ -77,18 +81,27 @@ class OpenApiDocuments:
         """Returns the document of a path under /openapi. Raises NotFound, NotAcceptable."""
         if self._cached_changes != self._catalog.changes:
             self._custom, self._cached_changes = {}, self._catalog.changes
-        if request.path == "/openapi/v2" and _prefers_protobuf(request):
+        if request.path == "/openapi/v2" and _prefers_protobuf(request, _PROTOBUF_V2):
             document = await self._plan_v2("v2.pb", openapi_protobuf.encode).find()
-            return _build_response(request, document, openapi_protobuf.CONTENT_TYPE)
-        _require_json(request)
+            return _build_response(request, document, _PROTOBUF_V2)
+        is_protobuf = request.path.startswith(_ROOT) and _prefers_protobuf(request, _PROTOBUF_V3)
+        if not is_protobuf:
+            _require_json(request)
         if request.path == "/openapi/v2":
             return _build_response(request, await self._plan_v2("v2", orjson.dumps).find())
         if request.path.removesuffix("/") == _ROOT:
             return Response(200, orjson.dumps(await self._build_index()))
-        contents = self._find_contents().get(request.path.removeprefix(f"{_ROOT}/"))
-        if contents is None or not request.path.startswith(f"{_ROOT}/"):
+        path = request.path.removeprefix(f"{_ROOT}/")
+        contents = self._find_contents().get(path)
+        recipe = self._plan_v3(*contents) if contents else self._plan_roots().get(path)
+        if recipe is None:
             raise NotFound("the server could not find the requested resource")
-        return _build_response(request, await self._plan_v3(*contents).find())
+        if is_protobuf:
+            from k8sfromscratch.api.openapi.protobuf_v3 import encode
+
+            build_json = recipe.build
+            recipe = _Recipe(recipe.cache, f"{path}.pb", lambda: encode(orjson.loads(build_json())))
+        return _build_response(request, await recipe.find(), _PROTOBUF_V3 if is_protobuf else "application/json")
 
     def _find_contents(self) -> dict[str, tuple[str, str, _CustomSchemas]]:
         """Returns the group, the version and the custom resources of each document, by its path."""
@@ -103,16 +116,32 @@ class OpenApiDocuments:
     async def _build_index(self) -> dict[str, Any]:
         recipes = {path: self._plan_v3(*contents) for path, contents in sorted(self._find_contents().items())}
         paths = {}
-        for path, recipe in recipes.items():
+        for path, recipe in (recipes | self._plan_roots()).items():
             paths[path] = {"serverRelativeURL": f"{_ROOT}/{path}?hash={(await recipe.find()).hash}"}
         return {"paths": {**self._aggregation.openapi_index(), **paths}}
 
-    def _plan_v2(self, key: str, encode: Callable[[openapi.Document], bytes]) -> _Recipe:
+    def _plan_roots(self) -> dict[str, _Recipe]:
+        from k8sfromscratch.api.openapi.documents import build_v3_document
+        from k8sfromscratch.api.openapi.operations import build_root_paths
+
+        def plan(path: str, item: Mapping[str, Any]) -> _Recipe:
+            return _Recipe(
+                self._built_in, path.strip("/"), lambda: orjson.dumps(build_v3_document({path: item}, (), {}))
+            )
+
+        groups = sorted({served.resource.group for served in self._catalog if served.custom is None})
+        return {path.strip("/"): plan(path, item) for path, item in build_root_paths(groups).items()}
+
+    def _plan_v2(self, key: str, encode: Callable[[Mapping[str, Any]], bytes]) -> _Recipe:
+        from k8sfromscratch.api.openapi import documents as openapi
+
         customs = [(served.resource, served.custom.schema.raw) for served in self._catalog if served.custom is not None]
         betas = [each.resource for each in self._catalog if each.custom is None and "beta" in each.resource.version]
         return _Recipe(self._custom, key, lambda: encode(openapi.build_openapi_v2(customs, betas)))
 
     def _plan_v3(self, group: str, version: str, customs: _CustomSchemas) -> _Recipe:
+        from k8sfromscratch.api.openapi import documents as openapi
+
         return _Recipe(
             self._custom if customs else self._built_in,
             _build_path(group, version),
@@ -140,16 +169,9 @@ def _build_path(group: str, version: str) -> str:
     return f"apis/{group}/{version}" if group else f"api/{version}"
 
 
-def _prefers_protobuf(request: Request) -> bool:
-    first = next(
-        (
-            media_type
-            for media_type in _list_accepted(request)
-            if media_type in _JSON_TYPES or media_type == openapi_protobuf.MEDIA_TYPE
-        ),
-        "",
-    )
-    return first == openapi_protobuf.MEDIA_TYPE
+def _prefers_protobuf(request: Request, protobuf_type: str) -> bool:
+    accepted = (media_type.replace("@", ".") for media_type in _list_accepted(request))
+    return next((each for each in accepted if each in _JSON_TYPES or each == protobuf_type), "") == protobuf_type
 
 
 def _require_json(request: Request) -> None:

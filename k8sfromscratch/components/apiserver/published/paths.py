@@ -13,6 +13,7 @@ from k8sfromscratch.component_base.telemetry import health
 from k8sfromscratch.components.apiserver.published.discovery import Discovery
 from k8sfromscratch.components.apiserver.published.openapi_documents import OpenApiDocuments
 from k8sfromscratch.components.apiserver.requests import responses
+from k8sfromscratch.components.apiserver.requests.flow_control import FlowControl
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.published.other_workers import OtherWorkers
 
 _INDICATORS = "/metrics/slis"
+_DUMPS = "/debug/api_priority_and_fairness/dump_"
 
 PathHandler = Callable[[Request, UserInfo], Awaitable[Response]]
 
@@ -36,11 +38,12 @@ class Paths:
         registry: "Callable[[], CollectorRegistry]",
         handlers: Mapping[str, PathHandler],
         other_workers: "OtherWorkers | None",
+        flow_control: FlowControl,
     ) -> None:
         """`registry` returns the current metrics. `handlers` contains the handlers of additional paths."""
         self._catalog, self._discovery, self._documents = catalog, discovery, documents
         self._health_checks, self._registry, self._handlers = health_checks, registry, handlers
-        self._other_workers = other_workers
+        self._other_workers, self._flow_control = other_workers, flow_control
         self._passed: dict[tuple[str, str], bool] = {}
         """The last result of each health check in this process, by its name and endpoint."""
         self._results: Counter[tuple[str, str, str]] = Counter()
@@ -51,6 +54,10 @@ class Paths:
         handler = self._handlers.get(path) or self._handlers.get(path.removesuffix("/"))
         if handler is not None:
             return await handler(request, user)
+        if path.startswith(_DUMPS):
+            from k8sfromscratch.components.apiserver.published import flow_dumps
+
+            return flow_dumps.respond(self._flow_control, path.removeprefix(_DUMPS), request)
         first = path.split("/", 2)[1]
         if first not in ("", "api", "apis", "version", "healthz", "livez", "readyz", "metrics", "openapi"):
             raise errors.NotFound("the server could not find the requested resource")

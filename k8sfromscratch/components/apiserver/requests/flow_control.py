@@ -53,18 +53,21 @@ class Flow:
     headers: Mapping[str, str]
     """Response headers with the UIDs of the schema and the level."""
     stats: FlowStats
+    user: str
 
 
 class FlowControl:
     def __init__(self, limit: int, catalog: Catalog, metrics: FlowMetrics, clock: Clock) -> None:
         """`limit` is the number of seats of the server. 0 means no limit."""
         self.levels = Levels(limit)
-        self._catalog, self._metrics, self._clock = catalog, metrics, clock
+        self._catalog, self.metrics, self.clock = catalog, metrics, clock
         self._caches = catalog.get(FLOW_SCHEMAS).cache, catalog.get(PRIORITY_LEVEL_CONFIGURATIONS).cache
         self._seen = (-1, -1)
         self._schemas: list[FlowSchema] = []
         self._flows = BoundedCache[tuple[object, ...], Flow](_CLASSIFIED_BYTES_MAX)
         self._turns: dict[Ticket, asyncio.Future[None]] = {}
+        self.requests: dict[Ticket, tuple[Flow, RequestInfo, float, float]] = {}
+        """Each waiting or running request, with the monotonic time of its arrival and the seconds of its wait."""
 
     def classify(self, info: RequestInfo, user: UserInfo) -> Flow:
         schemas, levels = self._caches
@@ -90,17 +93,19 @@ class FlowControl:
             raise Overloaded()
         if ticket.is_running:
             flow.stats.start(seats)
+        self.requests[ticket] = flow, info, self.clock.monotonic(), 0.0
         return ticket
 
     async def wait_for_seats(self, flow: Flow, ticket: Ticket) -> None:
         """Waits in the queue until the request gets its seats. Raises Overloaded after WAIT_S."""
         turn = self._turns[ticket] = asyncio.get_running_loop().create_future()
         flow.stats.waiting += 1
-        started_s = self._clock.monotonic()
+        started_s = self.clock.monotonic()
         try:
             async with asyncio.timeout(WAIT_S):
                 await turn
         except BaseException as error:
+            del self.requests[ticket]
             # The request can get its seats in the same turn of the event loop in which its wait ends.
             self._start(self.levels.finish(ticket) if ticket.is_running else self.levels.give_up(ticket))
             flow.stats.reject("time-out" if isinstance(error, TimeoutError) else "cancelled")
@@ -110,13 +115,15 @@ class FlowControl:
         finally:
             del self._turns[ticket]
             flow.stats.waiting -= 1
-            duration_s = self._clock.monotonic() - started_s
+            duration_s = self.clock.monotonic() - started_s
             flow.stats.record_wait(duration_s)
             record_wait(duration_s)
+        self.requests[ticket] = *self.requests[ticket][:3], duration_s
         flow.stats.start(ticket.seats)
 
     def leave(self, flow: Flow, ticket: Ticket, duration_s: float) -> None:
         """Returns the seats of a finished request, and starts waiting requests."""
+        del self.requests[ticket]
         flow.stats.end(ticket.seats)
         started = self.levels.finish(ticket, duration_s)
         if started:
@@ -139,8 +146,8 @@ class FlowControl:
             if schema.level in known
         ]
         self._flows.clear()
-        self._metrics.levels = self.levels
-        self._metrics.keep_only({(schema.level, schema.name) for schema in self._schemas})
+        self.metrics.levels = self.levels
+        self.metrics.keep_only({(schema.level, schema.name) for schema in self._schemas})
 
     def _find_flow(self, info: RequestInfo, user: UserInfo) -> Flow:
         resource = f"{info.resource}/{info.subresource}" if info.subresource else info.resource
@@ -150,7 +157,9 @@ class FlowControl:
         level = self.levels.by_name[schema.level]
         uids = {"X-Kubernetes-PF-FlowSchema-UID": schema.uid, "X-Kubernetes-PF-PriorityLevel-UID": level.uid}
         headers = {name: uid for name, uid in uids.items() if uid}
-        return Flow(schema, level, schema.flow(user, subject), headers, self._metrics.get(level.name, schema.name))
+        return Flow(
+            schema, level, schema.flow(user, subject), headers, self.metrics.get(level.name, schema.name), user.name
+        )
 
     def _count_seats(self, request: Request, info: RequestInfo, level: Level) -> int:
         """Returns the number of seats for a list: one for each 100 objects, up to a limit that depends on the level."""

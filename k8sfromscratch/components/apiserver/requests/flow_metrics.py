@@ -50,6 +50,9 @@ class FlowMetrics:
     def get(self, level: str, schema: str) -> FlowStats:
         return self._stats.setdefault((level, schema), FlowStats())
 
+    def list_stats(self, level: str) -> list[FlowStats]:
+        return [stats for (name, _), stats in self._stats.items() if name == level]
+
     def keep_only(self, labels: Container[tuple[str, str]]) -> None:
         """Removes the series of all other pairs of a priority level and a flow schema."""
         self._stats = {key: stats for key, stats in self._stats.items() if key in labels}

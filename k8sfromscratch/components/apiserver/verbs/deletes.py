@@ -12,6 +12,7 @@ from k8sfromscratch.api.conditions import Condition, conditions_of, with_conditi
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import JOBS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.subresource_kinds import RETURNS_DELETED
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
@@ -31,32 +32,6 @@ from k8sfromscratch.core.apiserver.verbs.deletion import DeleteOptions
 COLLECTION_WORKERS = 16
 """The number of objects of a collection that are deleted at the same time. More would delay other writes."""
 
-_RETURN_OBJECT = frozenset(
-    {
-        "pods",
-        "services",
-        "serviceaccounts",
-        "persistentvolumes",
-        "persistentvolumeclaims",
-        "podtemplates",
-        "resourcequotas",
-        *(
-            f"{name}.storage.k8s.io"
-            for name in ("csidrivers", "csinodes", "storageclasses", "volumeattachments", "volumeattributesclasses")
-        ),
-        *(
-            f"{name}.resource.k8s.io"
-            for name in (
-                "deviceclasses",
-                "devicetaintrules",
-                "resourceclaims",
-                "resourceclaimtemplates",
-                "resourceslices",
-            )
-        ),
-    }
-)
-"""Resources whose DELETE returns the deleted object. Others return a Status with its name."""
 _ORPHANED_PODS = (
     "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set"
     " propagationPolicy=Orphan to suppress this warning"
@@ -87,7 +62,7 @@ class Deletes:
         if not outcome.deleted:
             # The object has only a deletionTimestamp. Upstream returns 202 only to clients that use orphanDependents.
             return await self._reads.respond(call, outcome.entry)
-        if call.served.resource.group_resource in _RETURN_OBJECT:
+        if call.served.resource.group_resource in RETURNS_DELETED:
             return await self._reads.respond(call, outcome.entry)
         resource = call.served.resource
         details: Object = {"name": call.info.name}

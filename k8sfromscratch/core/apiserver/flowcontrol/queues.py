@@ -14,6 +14,7 @@ Source: KEP-1040.
 """
 
 from collections import deque
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from hashlib import sha256
 
@@ -62,6 +63,9 @@ class Queues:
         """The virtual time: the start of the last request that left a queue."""
         self._numbers = 0
         self.waiting = 0
+
+    def __iter__(self) -> Iterator[Queue]:
+        return iter(self._queues)
 
     def configure(self, response: Object) -> None:
         """Applies the limitResponse of a PriorityLevelConfiguration. Waiting requests stay in their queues."""

@@ -66,6 +66,27 @@ def test_a_busy_client_delays_only_its_own_requests(with_api: RunWithApi) -> Non
     with_api(test)
 
 
+def test_the_dumps_show_waiting_and_running_requests(with_api: RunWithApi) -> None:
+    async def dump(api: Api, name: str, **query: str) -> list[dict[str, str]]:
+        answer = await api.request("GET", f"/debug/api_priority_and_fairness/dump_{name}", **query)
+        head, *rows = (line.split(", ") for line in answer.body.decode().splitlines())
+        return [dict(zip(head, row, strict=True)) for row in rows if row[0] == "global-default"]
+
+    async def test(api: Api) -> None:
+        go, many = await fill_level(api, queued=3)
+        assert sum(int(row["PendingRequests"]) for row in await dump(api, "queues")) == 3
+        requests = await dump(api, "requests", includeRequestDetails="1")
+        assert [(row["UserName"], row["APIPath"]) for row in requests] == [("noisy", PATH)] * len(many)
+        await asyncio.sleep(flow_control.WAIT_S + 1)
+        (row,) = await dump(api, "priority_levels")
+        assert (row["TimedoutRequests"], row["ExecutingRequests"]) == ("3", str(len(many) - 3))
+        go.set()
+        await asyncio.gather(*many)
+        assert await dump(api, "requests") == []
+
+    with_api(test)
+
+
 def test_other_priority_levels_are_not_delayed(with_api: RunWithApi) -> None:
     async def test(api: Api) -> None:
         go, many = await fill_level(api, queued=1)
