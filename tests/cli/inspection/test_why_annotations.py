@@ -55,9 +55,13 @@ def test_the_history_shows_changed_values_but_not_those_of_secrets(
 ) -> None:
     volumes = [{"name": "a", "configMap": {"name": "web"}}, {"name": "b", "secret": {"secretName": "web"}}]
     reading = workload(1, pod_spec={"volumes": volumes})
-    for spec in (workload(1), reading):
-        cluster.apply(build("Deployment", "held", {CONFIG_HISTORY: "true"}, spec=spec))
-        cluster.advance(seconds=3)
+    cluster.apply([build("ConfigMap", "web"), build("Deployment", "held", {CONFIG_HISTORY: "true"}, spec=reading)])
+    cluster.advance(seconds=3)
+    cluster.delete("configmap/web")
+    cluster.apply(
+        build("Deployment", "held", {CONFIG_HISTORY: "true"}, spec=workload(1, pod_spec={"volumes": volumes[:1]}))
+    )
+    cluster.advance(seconds=3)
     assert make_why(cluster, capsys)("deployment/held")[0] == (
         "Deployment held is not rolled out, because ConfigMap web does not exist."
     )

@@ -15,8 +15,8 @@ template, whose copies stay in effect: a source counts as changed only if it dif
     rollout undo          B            a, b (latest) a        applying the manifest with B again changes nothing
     a corrected value     C            a, b, c (l.)  c
 
-A missing source delays a revision, except the first one: its pods may create the source, for example in an init
-container. They read the original, and its creation counts as a change.
+A missing source delays a revision only if an earlier revision has a copy of it. Otherwise the new pods may create the
+source, for example in an init container. They read the original, and its creation counts as a change.
 
 Names and seals are computed from uids, versions and the template. They reveal nothing about the values of Secrets.
 """
@@ -183,7 +183,8 @@ def plan(resource: Resource, workload: Object, observed: Observed, unsettled_s: 
     if not has_history(workload):
         return Plan((_annotate_template(resource, workload, {COPIES: None, SEAL: None}),))
     own_revisions = [revision for revision in observed.revisions if objects.is_controlled_by(revision, workload)]
-    if awaited := [source for source in missing if not all(_lacks_copy(each, source) for each in own_revisions)]:
+    copied = {source for revision in own_revisions for source in read_copies(read_template(revision))}
+    if awaited := [source for source in missing if source in copied]:
         text = f"{awaited[0]} does not exist."
         return Plan((Emit(workload, "Warning", SOURCE_MISSING, text),), requeue_after_s=REPORT_S, is_routine=True)
     steps, latest = _update_copies(resource, workload, present, copies, observed.revisions)
@@ -207,14 +208,6 @@ def _find_change(named: Mapping[Source, str], present: Mapping[Source, Object], 
             if read_values(original) not in latest:
                 return f"{source} has changed" if latest else f"{source} was created"
     return ""
-
-
-def _lacks_copy(revision: Object, source: Source) -> bool:
-    """Returns whether a revision has begun while this source was missing."""
-    template = read_template(revision)
-    references = list_config_references(spec_of(template))
-    is_used = any(Source(resource.kind, each.get(field, "")) == source for resource, each, field in references)
-    return is_used and COPIES in annotations_of(template) and source not in read_copies(template)
 
 
 def _update_copies(

@@ -239,7 +239,7 @@ def test_missing_sources_and_deleted_copies(play):
         await cluster.apply(DEPLOYMENTS, "web", workload(), metadata=ENABLED)
         await cluster.until(cluster.ready_pods)
         await change(cluster, DEPLOYMENTS, {"spec": reading()})
-        await wait_for_event(cluster, "ConfigMissing", "ConfigMap web does not exist.")
+        assert any("envFrom" in pod["spec"]["containers"][0] for pod in await cluster.every(PODS)), "it may create it"
         await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
         await asyncio.sleep(SETTLED_S)
         (pod,) = await cluster.ready_pods()
@@ -251,6 +251,10 @@ def test_missing_sources_and_deleted_copies(play):
         await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
         await asyncio.sleep(SETTLED_S)
         assert await cluster.ready_pods() == [pod]
+        await cluster.client.delete(CONFIG_MAPS, "web", "default")
+        await change(cluster, DEPLOYMENTS, {"spec": reading(image="i:4")})
+        await wait_for_event(cluster, "ConfigMissing", "ConfigMap web does not exist.")
+        assert await cluster.every(PODS) == [pod]
 
     play(story)
 
