@@ -177,7 +177,9 @@ class AgentJob:
         except Forbidden:
             report("you may not read the NetworkPolicies of other namespaces; their egress rules can cut off clients")
             policies = (await client.list(registry.NETWORK_POLICIES, name))["items"]
-        for_egress = agent_objects.build_egress_policies(job, target, namespace, policies)
+        for_egress, warnings = agent_objects.build_egress_policies(job, target, namespace, policies)
+        for warning in warnings:
+            report(warning)
         for policy in (*agent_objects.build_policies(job, target, policies), *for_egress):
             await self._ensure(registry.NETWORK_POLICIES, policy)
 

@@ -115,20 +115,25 @@ def test_a_diversion_is_undone_exactly_and_does_not_conflict_with_an_apply(clust
 
 
 def test_clients_with_an_egress_policy_reach_the_agent_or_prevent_the_intercept(cluster: BlockingCluster) -> None:
-    target = build_target(cluster.get("service/web"), [cluster.get("pod/web")])
+    pods = [cluster.get("pod/web") | {"status": {"podIPs": [{"ip": ip}]}} for ip in ("10.244.0.2", "10.244.1.2")]
+    target = build_target(cluster.get("service/web"), pods)
     job = agent_objects.build_job("agent", "image", "python3", target)
     job["metadata"] |= {"namespace": "default", "uid": "1"}
     clients, web, ports = {"matchLabels": {"app": "client"}}, {"matchLabels": {"app": "web"}}, [{"port": "http"}]
 
-    def build(namespace: str, **peer) -> list[dict]:
+    def build(namespace: str, **peer) -> list:
         spec = {"podSelector": clients, "policyTypes": ["Egress"], "egress": [{"to": [peer], "ports": ports}]}
         policy = {"metadata": {"name": "a", "namespace": namespace, "uid": "2"}, "spec": spec}
-        built = agent_objects.build_egress_policies(job, target, cluster.get("namespace/default"), [policy])
-        return [each["spec"] for each in built]
+        built, warnings = agent_objects.build_egress_policies(job, target, cluster.get("namespace/default"), [policy])
+        return [each["spec"] for each in built] + warnings
 
     rule = {"to": [{"podSelector": {"matchLabels": {agent_objects.AGENT_LABEL: "agent"}}}], "ports": ports}
     assert build("default", podSelector=web) == [{"podSelector": clients, "policyTypes": ["Egress"], "egress": [rule]}]
-    assert build("default", podSelector=clients) == build("default", ipBlock={"cidr": "10.0.0.0/8"}) == []
+    assert build("default", podSelector=clients) == build("default", ipBlock={"cidr": "::/0"}) == []
+    assert build("default", ipBlock={"cidr": "10.244.1.0/24"}) == build("default", podSelector=web)
+    assert build("default", ipBlock={"cidr": "0.0.0.0/0", "except": ["10.0.0.0/8"]}) == []
+    assert build("other", ipBlock={"cidr": "0.0.0.0/0"}) == []
+    assert "other/a cuts off its clients if" in build("other", ipBlock={"cidr": "10.244.1.0/24"})[0]
     assert build("other", podSelector=web) == build("other", namespaceSelector={}) == []
     with pytest.raises(TargetError, match="NetworkPolicy other/a"):
         build("other", podSelector=web, namespaceSelector={"matchLabels": {"kubernetes.io/metadata.name": "default"}})

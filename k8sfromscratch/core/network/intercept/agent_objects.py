@@ -160,21 +160,26 @@ def build_policies(job: Object, target: Target, policies: Sequence[Object]) -> I
         yield _own(registry.NETWORK_POLICIES, job, {"spec": spec}, suffix)
 
 
-def build_egress_policies(job: Object, target: Target, namespace: Object, policies: Sequence[Object]) -> list[Object]:
-    """Returns NetworkPolicies that let the clients of the pods connect to the agent. Raises TargetError."""
-    to_agent, built = [{"podSelector": {"matchLabels": {AGENT_LABEL: name_agent(job)}}}], []
+def build_egress_policies(
+    job: Object, target: Target, namespace: Object, policies: Sequence[Object]
+) -> tuple[list[Object], list[str]]:
+    """Returns NetworkPolicies that let the clients of the pods connect to the agent, and warnings. Raises TargetError."""
+    to_agent, built, warnings = [{"podSelector": {"matchLabels": {AGENT_LABEL: name_agent(job)}}}], [], []
+    labels = labels_of(job["spec"]["template"])
+    advice = f"in its egress rule for the Service's pods, also allow pods that have the label {AGENT_LABEL}"
     for policy in policies:
-        if not (rules := find_lost_rules(policy, namespace, target.pod, labels_of(job["spec"]["template"]))):
+        if not (rules := find_lost_rules(policy, namespace, target.pod, labels, target.addresses)):
             continue
         if policy["metadata"]["namespace"] != job["metadata"]["namespace"]:
-            raise TargetError(
-                f"the NetworkPolicy {key_of(policy)} would cut off its clients; in its egress rule for the Service's"
-                f" pods, also allow pods that have the label {AGENT_LABEL}"
-            )
+            name = f"the NetworkPolicy {key_of(policy)}"
+            if any(rule in rules for rule in find_lost_rules(policy, namespace, target.pod, labels)):
+                raise TargetError(f"{name} would cut off its clients; {advice}")
+            warnings.append(f"{name} cuts off its clients if its ipBlock lacks the agent's address; {advice}")
+            continue
         egress = [rule | {"to": to_agent} for rule in rules]
         spec = {"podSelector": policy["spec"].get("podSelector", {}), "policyTypes": ["Egress"], "egress": egress}
         built.append(_own(registry.NETWORK_POLICIES, job, {"spec": spec}, f"-{policy['metadata']['uid']}"))
-    return built
+    return built, warnings
 
 
 def _build_pods_spec(target: Target) -> Object:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object, is_deleting
+from k8sfromscratch.api.objects import Object, is_deleting, status_of
 from k8sfromscratch.api.pods.spec import is_terminal, long_running_containers
 from k8sfromscratch.core.network.intercept.diversion import find_own_selector
 
@@ -20,6 +20,8 @@ class Target:
     service: Object
     pod: Object
     pod_ports: dict[int, int]
+    addresses: tuple[str, ...] = ()
+    """The addresses of all its pods."""
 
 
 def check_service(service: Object) -> None:
@@ -50,7 +52,8 @@ def build_target(service: Object, pods: Sequence[Object]) -> Target:
         if isinstance(wanted, str) and wanted not in numbers:
             raise TargetError(f"its pod {pod['metadata']['name']} has no port named {wanted}")
         pod_ports[port["port"]] = numbers.get(wanted, wanted)
-    return Target(service, pod, pod_ports)
+    addresses = tuple(entry["ip"] for each in living for entry in status_of(each).get("podIPs") or ())
+    return Target(service, pod, pod_ports, addresses)
 
 
 def find_named_ports(pod: Object) -> dict[str, int]:
