@@ -2,12 +2,14 @@
 
 -                  the archive on the standard input: `docker save app | kfs image load -`
 app.tar            a file
+app/               a directory with an OCI layout: `skopeo copy … oci:app`
 app:1              an image of Docker or Podman, whichever has it
 """
 
 import gzip
 import shutil
 import sys
+import tarfile
 from pathlib import Path
 
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage, InvalidArchive, UnnamedImage, read_images
@@ -35,6 +37,9 @@ def find_images(names: list[str], folder: Path, architecture: str = "amd64", tag
             images += _read(_decompress(archive, folder), tag, architecture)
         elif Path(name).is_file():
             images += _read(_decompress(Path(name), folder), tag, architecture)
+        elif Path(name, "oci-layout").is_file():  # another directory can have the name of an image
+            _pack_layout(Path(name), archive)
+            images += _read(archive, tag, architecture)
         else:
             _save(name, archive)
             images += _read(archive, tag or name, architecture)
@@ -50,6 +55,15 @@ def _read(archive: Path, name: str, architecture: str) -> list[ArchivedImage]:
         raise LabError(str(error)) from error
 
 
+def _pack_layout(directory: Path, archive: Path) -> None:
+    try:
+        with tarfile.open(archive, "w") as sink:
+            for name in ("oci-layout", "index.json", "blobs"):
+                sink.add(directory / name, name)
+    except OSError as error:
+        raise LabError(f"cannot read the OCI layout in {directory}: {error}") from error
+
+
 def _save(name: str, archive: Path) -> None:
     """Saves an image of Docker or Podman."""
     problems = []
@@ -61,6 +75,8 @@ def _save(name: str, archive: Path) -> None:
             run([engine, "save", "--output", archive, name], timeout_s=SAVE_TIMEOUT_S)
             return
         problems.append(f"{engine}: {found.stderr.strip()}")
+    if Path(name).is_dir():
+        problems.insert(0, "it is a directory without an OCI layout")
     reason = "; ".join(problems) or "neither Docker nor Podman is installed"
     raise LabError(f"{name} is neither a file nor an image on this host: {reason}")
 

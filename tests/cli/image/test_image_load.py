@@ -123,6 +123,19 @@ def test_an_archive_without_a_name_needs_a_tag(make_archive, tmp_path, kind):
         find_images([str(archive)], tmp_path, tag="No:such:name")
 
 
+def test_a_directory_with_an_oci_layout(make_archive, tmp_path, monkeypatch):
+    monkeypatch.setattr(image_sources, "ENGINES", ())
+    layout = tmp_path / "layout"
+    layout.mkdir()
+    with pytest.raises(LabError, match="a directory without an OCI layout"):
+        find_images([str(layout)], tmp_path)
+    subprocess.run(["tar", "-xf", make_archive("a"), "-C", layout], check=True)
+    assert [image.reference for image in find_images([str(layout)], tmp_path)] == [APP]
+    (layout / "index.json").unlink()
+    with pytest.raises(LabError, match="cannot read the OCI layout"):
+        find_images([str(layout)], tmp_path)
+
+
 def test_an_image_for_another_architecture(make_archive):
     docker = convert_to_docker(make_archive("a"), "app:1")
 
