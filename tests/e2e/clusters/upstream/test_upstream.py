@@ -52,6 +52,11 @@ AUTOSCALED = """---
  spec: {scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: scaled}, maxReplicas: 2,
   metrics: [{type: Resource, resource: {name: memory, target: {type: AverageValue, averageValue: 1Ki}}}]}}
 """
+WITH_NEEDS = """---
+{apiVersion: batch/v1, kind: Job, metadata: {name: needs}, spec: {template: {
+ metadata: {annotations: {k8sfromscratch.io/needs: service/absent}}, spec: {restartPolicy: Never,
+  containers: [{name: c, image: "localhost/kfs-busybox:1", imagePullPolicy: Never, command: ["true"]}]}}}}
+"""
 NESTED = """
 apiVersion: v1
 kind: Pod
@@ -212,6 +217,16 @@ def test_our_components_and_addons_work_with_upstreams_apiserver(clusters: Clust
     restarts = cluster.ssh("master-1", f"systemctl show --value --property=NRestarts {' '.join(FLAG_SETTINGS)}")
     assert set(restarts.split()) == {"0"}
     assert cluster.apply()["changes"] == []
+
+
+def test_pods_with_needs_start_with_upstreams_controller_manager(clusters: Clusters) -> None:
+    """Our apiserver must add no gate, because upstream's program would never remove it."""
+    lab = prepare_lab(clusters)
+    cluster = lab.cluster
+    cluster.write(programs={"kube-controller-manager": str(lab.programs / "kube-controller-manager")})
+    cluster.apply()
+    cluster.kubectl("apply", "--filename=-", stdin=WITH_NEEDS)
+    cluster.kubectl("wait", "job/needs", "--for=condition=Complete", "--timeout=300s")
 
 
 def test_upstreams_programs_replace_our_components_and_ours_return(clusters: Clusters) -> None:
