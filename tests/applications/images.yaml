@@ -39,6 +39,8 @@ argocd:3.4.3:
     usr/local/bin/argocd-notifications: argocd
     usr/local/bin/argocd-repo-server: argocd
     usr/local/bin/argocd-server: argocd
+  # As in the official image. Otherwise, each health check waits for a name server outside the cluster.
+  variables: [GRPC_ENABLE_TXT_SERVICE_CONFIG=false]
   entrypoint: [tini, --]
   user: "999"
 jupyterhub:5.5.0:
