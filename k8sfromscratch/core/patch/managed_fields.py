@@ -7,6 +7,9 @@
 
 Managers are identified by name, operation (Apply or Update), subresource and, for updates, API version.
 
+An entry names its fields in the API version of its manager. If versions have different fields, the caller converts the
+objects and passes the `Changes` of each version.
+
 Source: apimachinery/pkg/util/managedfields, structured-merge-diff's merge.Updater.
 """
 
@@ -71,6 +74,17 @@ class Ownership(NamedTuple):
     time: str = ""
 
 
+Changes = tuple[Tree | None, Tree | None]
+"""(added or changed fields, removed fields)"""
+
+
+class ConvertedApply(NamedTuple):
+    """The merged and pruned object of an apply, and its changes in the API versions of other managers."""
+
+    result: Object
+    changes: Mapping[str, Changes]
+
+
 def read(value: Any) -> list[Ownership]:
     """Parses the metadata.managedFields of a stored object, or of one that `check` accepts."""
     entries = []
@@ -95,21 +109,43 @@ def write(entries: Sequence[Ownership]) -> list[Object]:
     ]
 
 
-def update_owners(
-    old: Object, new: Object, entries: Sequence[Ownership], manager: Manager, schema: SchemaNode | None, now: str
-) -> list[Ownership]:
-    """Returns the new owners after an update by `manager`. For a new object, `old` is empty."""
+def find_changes(old: Object, new: Object, schema: SchemaNode | None) -> Changes:
+    """Compares two objects of one API version."""
     changed, removed = compare(_remove_type(old), _remove_type(new), schema)
-    changed = _remove_unowned(changed)
+    return _remove_unowned(changed), removed
+
+
+def find_applier(entries: Sequence[Ownership], manager: Manager) -> Ownership | None:
+    """Returns the entry of the manager's last apply, in any API version."""
+    return next(
+        (entry for entry in entries if entry.manager._replace(api_version=manager.api_version) == manager), None
+    )
+
+
+def update_owners(
+    old: Object,
+    new: Object,
+    entries: Sequence[Ownership],
+    manager: Manager,
+    schema: SchemaNode | None,
+    now: str,
+    changes: Mapping[str, Changes] | None = None,
+) -> list[Ownership]:
+    """Returns the new owners after an update by `manager`. For a new object, `old` is empty.
+
+    `changes` contains the changes in other API versions.
+    """
+    changed, removed = find_changes(old, new, schema)
     touched = _unite(changed, removed)
     if touched is None:
         return list(entries)
+    touched_in = {version: _unite(*pair) for version, pair in changes.items()} if changes else {}
     result, mine = [], None
     for entry in entries:
         if entry.manager == manager:
             mine = entry
             continue
-        left = difference(entry.fields, touched)
+        left = _subtract(entry.fields, touched_in.get(entry.manager.api_version, touched))
         if left is not None:
             result.append(entry if left == entry.fields else entry._replace(fields=left))
     fields = _unite(mine.fields if mine else None, changed)
@@ -129,6 +165,7 @@ def apply(
     *,
     force: bool,
     conflict_free: Tree | None = None,
+    converted: ConvertedApply | None = None,
 ) -> tuple[Object, list[Ownership]]:
     """Applies a server-side apply request. Returns the new object and its owners. Raises Conflict.
 
@@ -143,42 +180,29 @@ def apply(
             if whole is not None
             else []
         )
-    # The API version does not identify a manager that applies.
-    mine = next(
-        (entry for entry in entries if entry.manager._replace(api_version="") == manager._replace(api_version="")), None
-    )
+    mine = find_applier(entries, manager)
     others = [entry for entry in entries if entry is not mine]
     wanted = _remove_unowned(build_field_tree(_remove_type(applied), schema))
-    result = merge(live, applied, schema)
-    if mine is not None:
+    result = merge(live, applied, schema) if converted is None else converted.result
+    if mine is not None and converted is None:
         kept = union(wanted or {SELF: LEAF}, *(entry.fields for entry in others))
         result = prune(result, mine.fields, kept, schema)
-    changed, removed = compare(_remove_type(live), _remove_type(result), schema)
-    if changed is not None:
-        conflicts = [(entry, common) for entry in others if (common := intersection(entry.fields, changed)) is not None]
-        unresolved = (
-            []
-            if force
-            else [
-                (entry, left) for entry, common in conflicts if (left := _subtract(common, conflict_free)) is not None
-            ]
-        )
-        if unresolved:
-            raise _build_conflict(unresolved)
-        taken = {entry.manager: common for entry, common in conflicts}
-        others = [
-            entry._replace(fields=left)
-            for entry in others
-            if (left := _subtract(entry.fields, taken.get(entry.manager))) is not None
-        ]
-    if removed is not None:
-        others = [
-            entry._replace(fields=left) for entry in others if (left := difference(entry.fields, removed)) is not None
-        ]
+    changes = find_changes(live, result, schema)
+    owners: list[Ownership] = []
+    conflicts: list[tuple[Ownership, Tree]] = []
+    for entry in others:
+        changed, removed = changes if converted is None else converted.changes.get(entry.manager.api_version, changes)
+        taken = None if changed is None else intersection(entry.fields, changed)
+        if not force and (conflicting := _subtract(taken, conflict_free)) is not None:
+            conflicts.append((entry, conflicting))
+        if (left := _subtract(_subtract(entry.fields, taken), removed)) is not None:
+            owners.append(entry._replace(fields=left))
+    if conflicts:
+        raise _build_conflict(conflicts)
     if wanted is not None:
         unchanged = mine is not None and mine == (manager, wanted, mine.time)
-        others.append(mine if mine is not None and unchanged else Ownership(manager, wanted, now))
-    return result, others
+        owners.append(mine if mine is not None and unchanged else Ownership(manager, wanted, now))
+    return result, owners
 
 
 def check(value: Any) -> None:
@@ -204,8 +228,8 @@ def _remove_unowned(tree: Tree | None) -> Tree | None:
     return None if tree is None else difference(tree, _UNOWNED)
 
 
-def _subtract(fields: Tree, taken: Tree | None) -> Tree | None:
-    return fields if taken is None else difference(fields, taken)
+def _subtract(fields: Tree | None, taken: Tree | None) -> Tree | None:
+    return fields if fields is None or taken is None else difference(fields, taken)
 
 
 def _unite(a: Tree | None, b: Tree | None) -> Tree | None:

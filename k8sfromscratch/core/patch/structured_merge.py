@@ -103,7 +103,7 @@ def merge(live: Any, applied: Any, schema: SchemaNode | None) -> Any:
 
 
 def prune(value: Any, last: Tree, kept: Tree, schema: SchemaNode | None, *, top: bool = True) -> Any:
-    """Removes the fields of `last`, except those in `kept`. Always keeps the first level of the object.
+    """Removes the fields of `last`, except those in `kept`. Keeps the object's type and its top-level maps.
 
     `last` contains the fields that a manager has applied before. `kept` contains all fields that it and the others own
     now.
@@ -114,7 +114,7 @@ def prune(value: Any, last: Tree, kept: Tree, schema: SchemaNode | None, *, top:
             key = element[2:]
             if not element.startswith("f:") or key not in result:
                 continue
-            if element in kept or top:
+            if element in kept or (top and (child or isinstance(result[key], dict) or key in ("apiVersion", "kind"))):
                 result[key] = prune(
                     result[key],
                     child,

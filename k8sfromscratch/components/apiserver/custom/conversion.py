@@ -53,6 +53,7 @@ class WebhookConversion:
             version for version in webhook["conversionReviewVersions"] if version in conversion.REVIEW_VERSIONS
         )
         self._versions = {version.resource.api_version: version for version in versions}
+        self.schemas = {api_version: version.node for api_version, version in self._versions.items()}
         self._stored = stored.resource.api_version
         self._client = client
         self._new_uid = new_uid
@@ -72,6 +73,11 @@ class WebhookConversion:
         if obj["apiVersion"] == api_version:
             return obj
         return (await self._call([obj], api_version))[0]
+
+    async def convert_partial(self, objects: Sequence[Object], api_version: str) -> list[Object]:
+        if objects[0]["apiVersion"] == api_version:
+            return list(objects)
+        return await self._send_review([copy_object(obj) for obj in objects], api_version)
 
     async def convert_entries(self, entries: Sequence[Entry], api_version: str) -> list[Entry]:
         missing = [entry for entry in entries if entry.in_version(api_version) is None]
@@ -109,6 +115,9 @@ class WebhookConversion:
                     f"request to convert CR from an invalid group/version: {obj['apiVersion']}", reason=""
                 )
         originals = [self._versions[obj["apiVersion"]].from_stored(copy_object(obj)) for obj in objects]
+        return await self._send_review(originals, api_version)
+
+    async def _send_review(self, originals: Sequence[Object], api_version: str) -> list[Object]:
         uid = self._new_uid()
         review = conversion.build_review(self._review_version, uid, originals, api_version)
         try:

@@ -18,6 +18,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, LEASES, PODS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.component_base.long_work import call_on_loop
 from k8sfromscratch.components.apiserver.store import field_labels, keys
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
@@ -35,13 +36,22 @@ DECODED_PODS_BYTES_MAX = 1024**2
 
 
 class Conversion(Protocol):
-    """Converts the objects of a CustomResourceDefinition by its webhook. Both methods raise ApiError."""
+    """Converts the objects of a CustomResourceDefinition by its webhook. Conversions raise ApiError."""
 
     async def convert_entries(self, entries: Sequence[Entry], api_version: str) -> list[Entry]:
         """Returns the objects in another version. Each entry is converted once and keeps the result."""
         ...
 
     async def convert(self, obj: Object, api_version: str) -> Object: ...
+
+    async def convert_partial(self, objects: Sequence[Object], api_version: str) -> list[Object]:
+        """Converts objects of one version with at most one call. Sets no defaults, so removed fields stay absent."""
+        ...
+
+    @property
+    def schemas(self) -> Mapping[str, SchemaNode]:
+        """The schema of each apiVersion."""
+        ...
 
     @property
     def stored_version(self) -> str:

@@ -78,6 +78,15 @@ def prepare_for_create(resource: Resource, obj: Object) -> None:
         _DATED[name](obj, None, obj["metadata"]["creationTimestamp"])
 
 
+def preview_default_metadata(resource: Resource, obj: Object) -> Object:
+    """Returns a new object with the metadata that its creator owns although `prepare_for_create` sets it later."""
+    set_default = _DEFAULT_METADATA.get(resource.group_resource)
+    if set_default is not None:
+        obj = {**obj, "metadata": copy_object(obj["metadata"])}
+        set_default(obj)
+    return obj
+
+
 @cache
 def _build_initial_status(resource: Resource) -> Object:
     """Returns `{"status": …}` with the fields that are always written, or {} for kinds without such a status."""
@@ -338,6 +347,10 @@ _ON_CREATE: dict[str, Callable[[Object], None]] = {
     "namespaces": _create_namespace,
     "persistentvolumes": _create_persistent_volume,
     "customresourcedefinitions.apiextensions.k8s.io": _create_definition,
+}
+_DEFAULT_METADATA: dict[str, Callable[[Object], None]] = {
+    "daemonsets.apps": count_template_generation,
+    "jobs.batch": _default_labels,
 }
 _ON_STATUS: dict[str, Callable[[Object, Object, str], None]] = {
     "pods": _update_pod_status,

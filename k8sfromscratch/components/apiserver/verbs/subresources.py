@@ -101,8 +101,7 @@ class Subresources:
         check_namespace(call, scale)
         target: Object = {"metadata": {"name": call.info.name}}
         applied = {**apply_scale(target, scale, paths), "apiVersion": resource.api_version, "kind": resource.kind}
-        merged, owners = self._writes.build_merge(call, applied)
-        return self._build_scale_response(call, (await self._writes.change_object(call, merged, owners=owners)).entry)
+        return self._build_scale_response(call, (await self._writes.change_object(call, applied)).entry)
 
     def _build_scale_response(self, call: Call, entry: Entry) -> Response:
         scale = build_scale(entry.decode(), _find_scale_paths(call))

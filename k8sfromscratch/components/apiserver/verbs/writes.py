@@ -1,6 +1,6 @@
 """CREATE, UPDATE and PATCH.
 
-    body ─► object with types and defaults ─► mutating admission ─► strategy ─► validation ─► validating admission ─► store
+    body ─► types and defaults ─► owners ─► mutating admission ─► strategy ─► validation ─► validating admission ─► store
 
 If the store reports a conflict, an update runs all steps again, because each of them can depend on the present object.
 `Call.run` moves the steps of a large write out of the event loop.
@@ -32,7 +32,13 @@ from k8sfromscratch.components.apiserver.store.scope import Scope
 from k8sfromscratch.components.apiserver.verbs import strategies
 from k8sfromscratch.components.apiserver.verbs.generation import count_generation
 from k8sfromscratch.components.apiserver.verbs.object_decoder import ObjectDecoder
-from k8sfromscratch.components.apiserver.verbs.ownership import Owners, check_applied, check_manager, check_options
+from k8sfromscratch.components.apiserver.verbs.ownership import (
+    Owners,
+    check_applied,
+    check_manager,
+    check_options,
+    restore_malformed_owners,
+)
 from k8sfromscratch.components.apiserver.verbs.patches import APPLY_PATCH, build_patcher
 from k8sfromscratch.components.apiserver.verbs.preconditions import check_identity, check_name, check_uid
 from k8sfromscratch.components.apiserver.verbs.reads import Reads
@@ -40,7 +46,6 @@ from k8sfromscratch.core.apiserver.admission.plugins.serviceaccount import DEFAU
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.verbs import deletion
 from k8sfromscratch.core.apiserver.verbs.updates import CREATED_BY_UPDATE
-from k8sfromscratch.core.patch.managed_fields import Ownership
 from k8sfromscratch.core.patch.values import copy_object
 
 _GENERATE_ATTEMPTS = 8
@@ -67,9 +72,6 @@ Mutate = Callable[[Object], Object]
 
 The present object must not be changed, and the result must not share values with it. It can run in a thread.
 """
-
-
-OwnersAfter = Callable[[], list[Ownership]]
 
 
 class Writes:
@@ -125,8 +127,8 @@ class Writes:
         self._set_review_fields(request, call)
         if served.stored == PODS:
             await self._await_service_account(call.objects, call.namespace, obj)
-        await self._admission.mutate(request)
-        obj = _get_admitted_object(request)
+        await call.run(self._owners.set_for_create, call, obj)
+        obj = await self._mutate(call, request)
         if served.stored == LIMIT_RANGES and not any(map(obj["metadata"].get, ("name", "generateName"))):
             obj["metadata"]["name"] = self._env.uid()  # upstream requires a name for all other kinds
         if obj["metadata"].get("name"):
@@ -173,7 +175,6 @@ class Writes:
 
     def _finish_new(self, call: Call, obj: Object) -> None:
         strategies.prepare_for_create(call.served.stored, obj)
-        self._owners.set_for_create(call, obj)
         self._decoder.validate_new(call, obj)
 
     async def _await_service_account(self, scope: Scope, namespace: str, pod: Object) -> None:
@@ -196,6 +197,15 @@ class Writes:
                 ):
                     return
                 await scope.open_related(SERVICE_ACCOUNTS).wait_for_change(remaining_s)
+
+    async def _mutate(self, call: Call, request: AdmissionRequest) -> Object:
+        """Returns the object after mutating admission. Plugins change it in place, but webhooks replace it."""
+        assert request.obj is not None
+        owners = request.obj["metadata"].get("managedFields")
+        await self._admission.mutate(request)
+        if request.obj["metadata"].get("managedFields") != owners:
+            await call.run(restore_malformed_owners, call, request.obj, owners)
+        return request.obj
 
     def _set_review_fields(self, request: AdmissionRequest, call: Call) -> None:
         """Sets the other fields of the request, which few plugins, webhooks and policies need."""
@@ -247,24 +257,9 @@ class Writes:
             self._owners.write(obj, self._owners.apply_to_new(work, applied))
             return self._decoder.convert_to_stored(work, obj)
 
-        merged, owners = self.build_merge(work, applied)
         create_missing = None if call.info.subresource else build_missing
-        outcome = await self.change_object(work, merged, create_missing=create_missing, owners=owners)
+        outcome = await self.change_object(work, applied, create_missing=create_missing)
         return await self._reads.respond(call, outcome.entry, 201 if outcome.created else 200)
-
-    def build_merge(self, call: Call, applied: Object) -> tuple[Mutate, OwnersAfter]:
-        """Returns a function that merges `applied` into the present object.
-
-        The second function returns the new owners of the fields after the merge.
-        """
-        owners: list[Ownership] = []
-
-        def merged(old: Object) -> Object:
-            nonlocal owners
-            result, owners = self._owners.apply(call, old, applied)
-            return self._decoder.complete(call, result)
-
-        return merged, lambda: owners
 
     async def change(self, call: Call, mutate: Mutate) -> Response:
         """Changes an object and returns the response."""
@@ -273,14 +268,13 @@ class Writes:
     async def change_object(
         self,
         call: Call,
-        mutate: Mutate,
+        change: Mutate | Object,
         *,
         create_missing: Callable[[], Object] | None = None,
-        owners: OwnersAfter | None = None,
     ) -> Outcome:
         """Changes an object. `create_missing` creates it if it does not exist.
 
-        `owners` returns the owners of the fields after `mutate`. Without it, they result from the changes.
+        `change` is a function, or the body of a server-side apply.
         """
         served = call.served
         key = call.key
@@ -291,7 +285,7 @@ class Writes:
             is_gone = old is None
             if old is None:
                 raise errors.not_found(served.resource.plural, call.info.name, served.resource.group)
-            obj, sent_spec = await call.run(self._prepare_change, call, mutate, old)
+            obj, sent_spec = await self._build_changed(call, change, old)
             request = AdmissionRequest(
                 "UPDATE",
                 served.stored,
@@ -307,9 +301,8 @@ class Writes:
             )
             self._set_review_fields(request, call)
             request.sent_spec = sent_spec
-            await self._admission.mutate(request)
-            obj = _get_admitted_object(request)
-            await call.run(self._finish_change, call, obj, old, owners)
+            obj = await self._mutate(call, request)
+            await call.run(self._finish_change, call, obj, old)
             await self._admission.validate(request)
             obj["metadata"].pop("resourceVersion", None)
             if deletion.is_removable(served.stored, obj):
@@ -331,6 +324,20 @@ class Writes:
                 # Another client has deleted it, and the cache did not know yet: create it.
         return await call.objects.update(key, step, dry_run=call.dry_run)
 
+    async def _build_changed(self, call: Call, change: Mutate | Object, old: Object) -> tuple[Object, Object]:
+        """Returns the result of `_prepare_change` with the new managedFields."""
+        if isinstance(change, dict):
+            live = await call.run(self._decoder.convert_to_served, call, old)
+            merged, owners = await self._owners.apply(call, live, change)
+            obj, sent_spec = await call.run(
+                self._prepare_change, call, lambda _: self._decoder.complete(call, merged), old
+            )
+            await call.run(self._owners.write, obj, owners)
+        else:
+            obj, sent_spec = await call.run(self._prepare_change, call, change, old)
+            await self._owners.set_for_update(call, obj, old)
+        return obj, sent_spec
+
     def _prepare_change(self, call: Call, mutate: Mutate, old: Object) -> tuple[Object, Object]:
         """Returns the changed object, and the spec that it had before the strategy restored any fields."""
         obj = self._decoder.convert_to_stored(call, mutate(self._decoder.convert_to_served(call, old)))
@@ -339,13 +346,9 @@ class Writes:
         strategies.prepare_for_update(call.served.stored, obj, old, call.info.subresource, now)
         return obj, sent_spec
 
-    def _finish_change(self, call: Call, obj: Object, old: Object, owners: OwnersAfter | None) -> None:
+    def _finish_change(self, call: Call, obj: Object, old: Object) -> None:
         if not call.info.subresource:  # admission may have changed the spec, or restored it
             count_generation(call.served.stored, obj, old, "")
-        if owners is None:
-            self._owners.set_for_update(call, obj, old)
-        else:
-            self._owners.write(obj, owners())
         strategies.finish_update(call.served.stored, obj, old, call.info.subresource)
         self._decoder.validate_changed(call, obj, old)
 
@@ -363,9 +366,3 @@ def _describe(call: Call, write: Write) -> Write:
 def _parse_version(text: str) -> int:
     """Returns the number of a resourceVersion, or 0 for other text. Upstream ignores such text in new objects."""
     return int(text) if text.isascii() and text.isdigit() and len(text) <= 20 and int(text) < 1 << 64 else 0
-
-
-def _get_admitted_object(request: AdmissionRequest) -> Object:
-    """Returns the object after admission. Plugins change it in place, but webhooks replace it."""
-    assert request.obj is not None
-    return request.obj

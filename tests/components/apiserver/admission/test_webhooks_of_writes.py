@@ -83,6 +83,7 @@ def test_mutating_webhooks_see_a_new_object_before_the_server_names_it(reviewed:
     async def test(api: Api, asked: Any) -> None:
         created = await api.json("POST", CONFIG_MAPS, {"metadata": {"generateName": "a-"}}, status=201)
         early, late = asked
+        assert early["object"]["metadata"].pop("managedFields")
         assert "name" not in early and early["object"]["metadata"] == {"generateName": "a-", "namespace": "default"}
         assert (late["name"], late["object"]["metadata"]["uid"]) == (
             created["metadata"]["name"],
@@ -130,3 +131,14 @@ def test_policies_change_an_object_before_webhooks_and_both_run_again(reviewed: 
         assert created["data"] == both and created["metadata"]["annotations"] == {"keys": "2"}
 
     reviewed(test, [{"op": "add", "path": "/data/more", "value": "w"}])
+
+
+@pytest.mark.parametrize("path", ["/data/added", "/metadata/managedFields/0/operation"])
+def test_a_client_owns_only_the_fields_that_it_has_sent(reviewed: Run, path: str) -> None:
+    async def test(api: Api, asked: Any) -> None:
+        for method, url, key in (("POST", CONFIG_MAPS, "first"), ("PUT", f"{CONFIG_MAPS}/a", "second")):
+            written = await api.json(method, url, {"metadata": {"name": "a"}, "data": {key: "1"}})
+            (entry,) = written["metadata"]["managedFields"]
+            assert (entry["operation"], entry["fieldsV1"]) == ("Update", {"f:data": {".": {}, f"f:{key}": {}}})
+
+    reviewed(test, [{"op": "add", "path": path, "value": "x"}])

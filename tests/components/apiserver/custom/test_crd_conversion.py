@@ -427,3 +427,30 @@ def test_a_manager_can_change_the_version_that_it_applies(converted: Run) -> Non
         assert (entry["apiVersion"], entry["fieldsV1"]) == (f"{GROUP}/v2", {"f:spec": {"f:host": {}}})
 
     converted(test)
+
+
+def test_owners_follow_a_renamed_field(converted: Run) -> None:
+    async def test(s: Setting) -> None:
+        async def apply(manager: str, version: str, status: int, **spec: Any) -> Any:
+            body = {"apiVersion": f"{GROUP}/{version}", "kind": "Server", "spec": spec}
+            path = f"{V1 if version == 'v1' else V2}/a"
+            return await s.api.json("PATCH", path, body, headers=APPLY, status=status, fieldManager=manager)
+
+        await apply("one", "v1", 201, hostPort="x:2")
+        await apply("one", "v1", 200, hostPort="x:1")
+        assert s.hook.calls == []
+        assert (await apply("two", "v2", 409, port=2))["details"]["causes"][0]["field"] == ".spec.hostPort"
+        await apply("two", "v2", 200, host="x", port=1)
+        assert (await apply("one", "v1", 200, replicas=1))["spec"] == {"hostPort": "x:1", "replicas": 1}
+        assert (await apply("two", "v1", 200, replicas=1))["spec"] == {"replicas": 1}
+
+        await apply("two", "v2", 200, host="x", port=1)
+        patched = await s.api.json("PATCH", f"{V1}/a", {"spec": {"hostPort": "x:2"}}, headers=MERGE, status=200)
+        owners = {entry["manager"]: entry["fieldsV1"] for entry in patched["metadata"]["managedFields"]}
+        assert owners["two"] == {"f:spec": {"f:host": {}}}
+
+        s.hook.change = lambda _: {}
+        await apply("one", "v1", 500, replicas=2)
+        await s.api.json("PATCH", f"{V1}/a", {"spec": {"replicas": 2}}, headers=MERGE, status=200)
+
+    converted(test)

@@ -234,3 +234,23 @@ def test_only_apply_accepts_force(with_api: RunWithApi) -> None:
         await api.json("PATCH", f"{CONFIG_MAPS}/a", {"data": {"k": "v"}}, headers=MERGE, force="true", status=422)
 
     with_api(main)
+
+
+def test_apply_removes_a_top_level_field_that_it_no_longer_sends(with_api: RunWithApi) -> None:
+    async def main(api: Api) -> None:
+        await apply(api, f"{CONFIG_MAPS}/a", {**config_map(k="1"), "immutable": False}, status=201)
+        assert "immutable" not in await apply(api, f"{CONFIG_MAPS}/a", config_map(k="1"), status=200)
+
+    with_api(main)
+
+
+def test_the_creator_of_a_job_owns_its_default_labels_but_not_the_generated_ones(with_api: RunWithApi) -> None:
+    async def main(api: Api) -> None:
+        template = deployment({"name": "c", "image": "i"})["spec"]["template"]
+        template["spec"]["restartPolicy"] = "Never"
+        job = {"metadata": {"name": "j"}, "spec": {"template": template}}
+        (fields,) = owners(await api.json("POST", "/apis/batch/v1/namespaces/default/jobs", job, status=201)).values()
+        assert fields["f:metadata"] == {"f:labels": {".": {}, "f:app": {}}}
+        assert "f:selector" not in fields["f:spec"]
+
+    with_api(main)
