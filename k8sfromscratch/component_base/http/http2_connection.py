@@ -61,6 +61,7 @@ class Http2ServerConnection(asyncio.Protocol):
             streams=streams_max,
             frame_bytes=frames.DEFAULT_FRAME_BYTES,
             header_bytes=HEAD_MAX_BYTES,
+            excess_header_bytes=HEAD_MAX_BYTES,
             stream_window_bytes=frames.DEFAULT_WINDOW_BYTES,
             is_refilled=False,
             is_lingering=True,

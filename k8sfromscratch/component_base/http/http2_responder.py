@@ -18,7 +18,7 @@ from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http.answer import answer, error_response
 from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.component_base.http.reader import build_body_error
+from k8sfromscratch.component_base.http.reader import HEAD_MAX_BYTES, build_body_error, build_head_error
 from k8sfromscratch.component_base.http.shared import (
     BODY_READ_S,
     LINGER_S,
@@ -83,6 +83,8 @@ class Responder:
         self._stream, self._head_bytes = event.stream, event.size_bytes
         self._is_complete, self.has_responded = event.ended, False
         try:
+            if event.size_bytes > HEAD_MAX_BYTES:
+                raise build_head_error(431)
             head = self._head = read_request(event.headers)
         except ApiError as error:
             self._refusal = error.status()

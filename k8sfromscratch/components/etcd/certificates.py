@@ -23,7 +23,10 @@ log = logging.getLogger(__name__)
 ClientTls = Callable[[], ssl.SSLContext | None]
 """Returns the context for the next connection to another member, or None without TLS."""
 
-_SERVED = ("h2", "http/1.1")
+_SERVED = ("http/1.1", "h2")
+"""In the order of preference. Only gRPC is served with HTTP/2, and its clients do not offer HTTP/1.1. curl and probes
+offer both.
+"""
 
 
 class Certificates:

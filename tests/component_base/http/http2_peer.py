@@ -31,6 +31,7 @@ class Http2Peer(Wire):
     def __init__(self, shared: Shared, *, window_bytes: int = 2**24, streams_max: int = 100) -> None:
         super().__init__()
         self.answers = defaultdict[int, Answer](Answer)
+        self.settings: dict[int, int] = {}
         self.pings: list[bytes] = []
         self.goaways: list[tuple[int, int]] = []
         """The last stream and the error code of each."""
@@ -48,8 +49,15 @@ class Http2Peer(Wire):
     def request(self, method: str, path: str, headers: dict[str, str] | None = None, *, end: bool = True) -> int:
         self._last_stream += 2
         fields = {":method": method, ":scheme": "https", ":path": path, **(headers or {})}
-        flags = frames.END_HEADERS | (frames.END_STREAM if end else 0)
-        self.send(frames.HEADERS, flags, self._last_stream, self._encoder.encode(fields))
+        kind, flags, block = (
+            frames.HEADERS,
+            frames.END_STREAM if end else 0,
+            self._encoder.encode(fields, huffman=False),
+        )
+        while block:
+            part, block = block[: frames.DEFAULT_FRAME_BYTES], block[frames.DEFAULT_FRAME_BYTES :]
+            self.send(kind, flags if block else flags | frames.END_HEADERS, self._last_stream, part)
+            kind, flags = frames.CONTINUATION, 0
         return self._last_stream
 
     def upload(self, stream: int, data: bytes, *, end: bool = True) -> None:
@@ -80,6 +88,8 @@ class Http2Peer(Wire):
                 answer.reset = int.from_bytes(payload)
             elif kind == frames.WINDOW_UPDATE:
                 answer.granted_bytes += int.from_bytes(payload)
+            elif kind == frames.SETTINGS:
+                self.settings.update(struct.iter_unpack("!HL", payload))
             elif kind == frames.PING:
                 self.pings.append(payload)
             elif kind == frames.GOAWAY:

@@ -248,6 +248,19 @@ def test_strangers_lose_the_streams_that_exceed_their_budget(monkeypatch, kind):
     play(story)
 
 
+def test_headers_above_the_announced_limit_fail_only_their_stream():
+    async def story(site):
+        peer = site.connect()
+        value = "x" * peer.settings[frames.MAX_HEADER_LIST_SIZE]
+        streams = [peer.request("GET", "/watch", headers) for headers in ({}, {"long": value, "a": "b"}, {"a": "b"})]
+        await asyncio.sleep(0.5)
+        assert [peer.answers[each].statuses for each in streams] == [[200], [431], [200]] and site.open == 2
+        peer.request("GET", "/watch", {"long": 2 * value})
+        assert peer.goaways and peer.closed
+
+    play(story)
+
+
 def test_streams_above_the_limit_are_refused():
     async def story(site):
         peer = site.connect(streams_max=2)
@@ -315,7 +328,7 @@ def test_a_header_block_has_a_limited_size():
     async def story(site):
         peer = site.connect()
         peer.send(frames.HEADERS, 0, 1)
-        for count in range(7):
+        for count in range(13):
             assert not peer.closed and peer.connection.account.charged > count * 16_000
             peer.send(frames.CONTINUATION, 0, 1, bytes(16_000))
         assert peer.goaways == [(0, frames.ENHANCE_YOUR_CALM)] and peer.closed

@@ -208,6 +208,9 @@ def test_upgraded_connections_are_forwarded(setting: Any, tmp_path: Path) -> Non
             assert await reader.readexactly(5) == b"hello"
             assert len(s.requests_of("ann")) == 1
             writer.close()
+            reply = await unprivileged(Request("DELETE", NODES, {}, {"connection": "Upgrade", "upgrade": "h2c"}, b"{}"))
+            assert [chunk async for chunk in reply.body]
+            assert s.requests_of("ann")[-1].body == b"{}"
         finally:
             await front.close(0.1)
 

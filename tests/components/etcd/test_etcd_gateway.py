@@ -157,3 +157,8 @@ def test_any_json_is_decoded_or_invalid(path: str, value: object) -> None:
         assert str(error).encode()
     else:
         route.request.FromString(message)
+
+
+def test_base64_can_have_line_breaks() -> None:
+    route = ROUTES["/v3/kv/range"]
+    assert decode_requests(route, rb'{"key": "YW\r\nJjZA=\n=\n"}') == decode_requests(route, b'{"key": "YWJjZA=="}')

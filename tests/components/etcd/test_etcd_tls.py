@@ -117,6 +117,16 @@ def test_client_rejects_a_server_of_another_ca(endpoint: str, certificates: Cert
     asyncio.run(main())
 
 
+def test_curl_gets_pages_and_the_gateway(endpoint: str, certificates: Certificates, needs: Callable[..., None]) -> None:
+    """curl offers HTTP/2 and HTTP/1.1."""
+    needs("curl")
+    files = certificates.client
+    curl = ["curl", "-sSf", "--cacert", certificates.ca, "--cert", files.cert_file, "--key", files.key_file]
+    assert b'"true"' in subprocess.check_output([*curl, f"{endpoint}/health"], timeout=WITHIN_S)
+    read = [*curl, f"{endpoint}/v3/kv/range", "-d", '{"key": "YQ=="}']
+    assert b'"revision"' in subprocess.check_output(read, timeout=WITHIN_S)
+
+
 def test_etcdctl_with_a_certificate(endpoint: str, certificates: Certificates, needs: Callable[..., None]) -> None:
     needs("etcdctl")
     argv = [

@@ -126,7 +126,8 @@ class Aggregation:
         target = request.raw_path or f"{quote(request.path)}?{urlencode(request.query, doseq=True)}"
         identity = [("Host", f"{remote.server_name}:{remote.port}"), *identity_headers(user)]
         request.headers = self._front_proxy.remove_identity(request.headers)
-        if "upgrade" in request.headers.get("connection", "").lower():
+        # A tunnel sends no body, so a request with a body is forwarded without its offer to upgrade (RFC 9110 §7.8).
+        if "upgrade" in request.headers.get("connection", "").lower() and not request.body:
             from k8sfromscratch.components.apiserver.nodes.tunnel import tunnel
 
             return tunnel(request, endpoint, target, identity)

@@ -14,9 +14,11 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.components.kubelet.probes.http_response import BODY_BYTES_MAX, LINES_BYTES_MAX, ResponseReader
 from k8sfromscratch.core.kubelet.lifecycle.probe_request import (
+    add_credentials,
     build_http2_request,
     build_request,
     is_websocket_request,
+    remove_credentials,
     resolve_location,
 )
 from k8sfromscratch.core.network.families import format_host
@@ -60,7 +62,7 @@ async def fetch(url: str, headers: Sequence[tuple[str, str]], timeout_s: float, 
     try:
         async with asyncio.timeout(timeout_s):
             for _ in range(REDIRECTS_MAX):
-                async with _send(url, sent, is_hook=is_hook) as response:
+                async with _send(url, add_credentials(url, sent), is_hook=is_hook) as response:
                     status, location = await response.read_head()
                     following = resolve_location(url, location) if location and status in _REDIRECTS else ""
                     if urlsplit(following).hostname != urlsplit(url).hostname:
@@ -70,7 +72,7 @@ async def fetch(url: str, headers: Sequence[tuple[str, str]], timeout_s: float, 
                     # The probe's own Host header applies only to relative redirects.
                     headers = [(name, value) for name, value in headers if name != "Host"]
                 has_referer = "Referer" in dict(headers) or (url.startswith("https:") and scheme == "http")
-                url, sent = following, headers if has_referer else [*headers, ("Referer", url)]
+                url, sent = following, headers if has_referer else [*headers, ("Referer", remove_credentials(url))]
         reason = f"stopped after {REDIRECTS_MAX} redirects"
     except TimeoutError:
         step = "reading body" if is_in_body else "awaiting headers"
@@ -80,7 +82,9 @@ async def fetch(url: str, headers: Sequence[tuple[str, str]], timeout_s: float, 
         if getattr(error, "reason", "") in _NO_TLS:
             failure, reason = NoTls, "http: server gave HTTP response to HTTPS client"
     # The URL and the reason can quote the pod's answer, with bytes that are not UTF-8.
-    message = f'Get "{url}": {reason}'.encode(errors="replace")[:BODY_BYTES_MAX].decode(errors="ignore")
+    message = f'Get "{remove_credentials(url)}": {reason}'.encode(errors="replace")[:BODY_BYTES_MAX].decode(
+        errors="ignore"
+    )
     raise BrokenBody(message) if is_in_body else failure(message)
 
 

@@ -160,8 +160,11 @@ def _keep_known(descriptor: Any, value: object) -> dict[str, object]:
         if field.message_type is not None:
             inner = field.message_type
             part = [_keep_known(inner, each) for each in part] if isinstance(part, list) else _keep_known(inner, part)
-        elif field.type == field.TYPE_BYTES and not (isinstance(part, str) and _BASE64.fullmatch(part)):
-            raise ValueError(f"illegal base64 data in the field {field.name}")
+        elif field.type == field.TYPE_BYTES:
+            if isinstance(part, str):
+                part = part.replace("\r", "").replace("\n", "")  # the program base64 wraps its lines
+            if not (isinstance(part, str) and _BASE64.fullmatch(part)):
+                raise ValueError(f"illegal base64 data in the field {field.name}")
         known[field.name] = part
     return known
 

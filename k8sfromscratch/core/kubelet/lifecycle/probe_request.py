@@ -5,6 +5,7 @@ the packages net/url and net/http of Go, so this module has their rules.
 """
 
 import re
+from binascii import b2a_base64
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 from urllib.parse import quote, unquote_to_bytes, urlsplit
@@ -16,6 +17,7 @@ _ENCODED = re.compile(r"[-._~!$&'()*+,;=:@\[\]%/A-Za-z0-9]*")
 _KEPT = "$&+,/:;=@"
 """The reserved characters that Go does not encode in a path."""
 _URL = re.compile(r"([A-Za-z][-+.A-Za-z0-9]*:)?(//[^/?#]*)?([^?#]*)(\?[^#]*)?.*", re.DOTALL)
+_AUTHORITY = re.compile(r"//([-._:~!$&'()*+,;=%@A-Za-z0-9]*@)?(\[[^@]*\](:[0-9]*)?|[^ :@\\^`{|}]*(:[0-9]*)?)")
 _OF_THE_BODY = ("Content-Length", "Trailer", "Transfer-Encoding")
 _ONLY_HTTP1 = ("Connection", "Host", "Keep-Alive", "Proxy-Connection", "Upgrade")
 
@@ -106,9 +108,21 @@ def build_http2_request(url: str, headers: Sequence[tuple[str, str]]) -> list[tu
 
 
 def resolve_location(url: str, location: str) -> str:
-    """Returns the URL to which a redirect leads (RFC 3986 §5.2). `urljoin` would drop empty segments and queries."""
+    """Returns the URL to which a redirect leads (RFC 3986 §5.2). `urljoin` would drop empty segments and queries.
+
+    Raises ValueError if `location` is no valid URL. Its query can have any escapes.
+    """
     old_scheme, old_host, old_path, old_query = _split_url(url)
     scheme, host, path, query = _split_url(location)
+    target, _, fragment = location.partition("#")
+    is_opaque = scheme and not path.startswith("/")
+    if (
+        _CONTROL.search(target)
+        or _BAD_ESCAPE.search(f"{host} {'' if is_opaque else path} {fragment}")
+        or (host and not _AUTHORITY.fullmatch(host))
+        or (not scheme and ":" in path.partition("/")[0])
+    ):
+        raise ValueError(f'failed to parse Location header "{location}"')
     if not scheme and not host:
         host = old_host
         if not path:
@@ -122,6 +136,20 @@ def resolve_location(url: str, location: str) -> str:
         elif segment != ".":
             kept.append(segment)
     return f"{scheme or old_scheme}{host}{encode_target('/' + '/'.join(kept) + query)}"
+
+
+def add_credentials(url: str, headers: Sequence[tuple[str, str]]) -> Sequence[tuple[str, str]]:
+    """Returns the headers with Basic authorization for the URL's user, unless they have their own authorization."""
+    parts = urlsplit(url)
+    if parts.username is None or dict(reversed(headers)).get("Authorization"):
+        return headers
+    encoded = b2a_base64(unquote_to_bytes(f"{parts.username}:{parts.password or ''}"), newline=False).decode()
+    return [*(line for line in headers if line[0] != "Authorization"), ("Authorization", f"Basic {encoded}")]
+
+
+def remove_credentials(url: str) -> str:
+    """Returns the URL without user and password, for the header Referer and for messages."""
+    return re.sub(r"^([^/]*//)[^/?#]*@", r"\1", url)
 
 
 def _split_url(url: str) -> tuple[str, ...]:

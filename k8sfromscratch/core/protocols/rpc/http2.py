@@ -35,6 +35,8 @@ class Limits:
     """Further concurrent streams are refused, and the client may retry them. Each watch of etcd's clients uses one."""
     frame_bytes: int = 2**20
     header_bytes: int = 2**16
+    excess_header_bytes: int = 0
+    """Headers may exceed the announced limit by this much without a connection error. The caller must reject them."""
     stream_window_bytes: int = WINDOW_BYTES
     is_refilled: bool = True
     """If false, only `open_window` lets a stream receive more than its first window."""
@@ -104,7 +106,7 @@ class Http2Connection(Sender):
         self._needed = 0
         """The buffer size from which on the first frame in it may be complete."""
         self._preface_missing = not client
-        self._headers = HeaderReader(limits.header_bytes, limits.cached_blocks)
+        self._headers = HeaderReader(limits.header_bytes + limits.excess_header_bytes, limits.cached_blocks)
         self._received = 0
         self._block: tuple[int, int, bytearray] | None = None
         """An incomplete header block: stream, flags, bytes."""
@@ -260,7 +262,7 @@ class Http2Connection(Sender):
             if self._block is None:
                 raise _ConnectionError(frames.PROTOCOL_ERROR, "CONTINUATION without a header block")
             self._block[2].extend(payload)
-            if len(self._block[2]) > self._limits.header_bytes:
+            if len(self._block[2]) > self._limits.header_bytes + self._limits.excess_header_bytes:
                 raise _ConnectionError(frames.ENHANCE_YOUR_CALM, "the header block is too large")
             if flags & END_HEADERS:
                 started, first_flags, block = self._block

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from k8sfromscratch.components.kubelet.probes.handlers import HandlerResult, Handlers, Target
-from k8sfromscratch.core.kubelet.lifecycle.probe_request import resolve_location
+from k8sfromscratch.core.kubelet.lifecycle.probe_request import add_credentials, remove_credentials, resolve_location
 from k8sfromscratch.node_interfaces.cri.interface import ExecResult
 from tests.runners.pod_scenarios.generated.handlers import ANSWERS, OK
 
@@ -20,6 +20,7 @@ def exchange(answer: str, *, is_hook: bool = False, **action) -> tuple[HandlerRe
 
     async def handle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         text = OK if requests else answer.replace("ORIGIN", f"http://127.0.0.1:{action['port']}")
+        text = text.replace("ADDRESS", f"127.0.0.1:{action['port']}")
         requests.append(await reader.read(1 << 16))
         writer.write(text.encode())
         writer.close()
@@ -71,3 +72,16 @@ def test_only_the_command_of_a_probe_gets_the_literal_variables(is_hook, expecte
     target = Target({"env": [{"name": "A", "value": "1"}, {"name": "B", "valueFrom": {}}]}, "c1", "")
     handlers, action = Handlers(SimpleNamespace(exec_sync=echo)), {"command": ["$(A)|$(B)|$(C)|$$"]}
     assert asyncio.run(handlers.run("exec", action, target, 60, is_hook=is_hook)).message == expected
+
+
+def test_the_user_of_a_redirect_becomes_basic_authorization():
+    _, (_, request) = exchange("HTTP/1.1 302 Found\r\nLocation: http://u:%70@ADDRESS/b?%zz\r\n\r\n")
+    assert b"\r\nAuthorization: Basic dTpw\r\n" in request and b"@" not in request
+    assert add_credentials("http://u:p@h/", [("Authorization", "own")]) == [("Authorization", "own")]
+    assert remove_credentials("http://u:p@h/a@b") == "http://h/a@b"
+
+
+@pytest.mark.parametrize("location", ["/100%zz", "/#%", "//other/%", "//other:x/", "//a b/", "1:2", "/a\tb"])
+def test_a_redirect_to_an_invalid_url_fails(location):
+    result, (_,) = exchange(f"HTTP/1.1 302 Found\r\nLocation: {location}\r\n\r\n")
+    assert not result.success and "failed to parse Location header" in result.message
