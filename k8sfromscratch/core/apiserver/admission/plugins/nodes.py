@@ -3,7 +3,7 @@
 Source: plugin/pkg/admission/nodetaint and podtopologylabels.
 """
 
-from k8sfromscratch.api.objects import labels_of, metadata_of
+from k8sfromscratch.api.objects import labels_of, metadata_of, spec_of
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
@@ -54,4 +54,4 @@ def _find_node_name(request: AdmissionRequest) -> str:
     if request.subresource == "binding":
         target = obj.get("target") or {}
         return str(target.get("name") or "") if target.get("kind") == "Node" else ""
-    return str((obj.get("spec") or {}).get("nodeName") or "") if request.creates(PODS) else ""
+    return str(spec_of(obj).get("nodeName") or "") if request.creates(PODS) else ""
