@@ -15,6 +15,7 @@ from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver import app
 from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.apiserver.handler import requests_log
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.storage.local import LocalStorage
 from tests.support.faults.virtual import run_virtual
@@ -76,4 +77,4 @@ def test_the_openapi_documents_have_upstreams_operations() -> None:
 def test_the_verbosity_switches_the_log_of_requests() -> None:
     for body, level in ((b"4", logging.DEBUG), (b"0", logging.NOTSET)):
         asyncio.run(app.set_verbosity(Request("PUT", "/debug/flags/v", {}, {}, body), UserInfo("admin", ())))
-        assert app.requests_log.level == level
+        assert requests_log.level == level

@@ -65,8 +65,9 @@ def _flatten(pod: Object) -> Iterator[tuple[str, str]]:
 
 
 def _format(value: Any) -> str:
+    """Omits unset times, for which the apiserver writes `null`."""
     if isinstance(value, dict):
-        return "{" + ", ".join(f"{key}: {_format(value[key])}" for key in sorted(value)) + "}"
+        return "{" + ", ".join(f"{key}: {_format(value[key])}" for key in sorted(value) if value[key] is not None) + "}"
     if isinstance(value, list):
         return f"[{', '.join(map(_format, value))}]"
     return value if isinstance(value, str) else json.dumps(value)
