@@ -28,6 +28,8 @@ data:
         name = "multiply"
         auth_method = "service-account"
         kubernetes_namespace = "luigi"
+        # By default, Luigi waits only 5 s for its pod. After an apiserver's restart, controllers can need longer.
+        pod_creation_wait_interal = 20  # Luigi's spelling
         print_pod_logs_on_exit = True
         spec_schema = {
             "containers": [{"name": "task", "image": "luigi:3.6.0", "command": ["python3", "-c", "print('product', 6 * 7)"]}]
