@@ -131,6 +131,7 @@ def test_invalid_settings_are_rejected_before_a_machine_is_changed(
 def test_containerd_reads_the_directories(needs: Callable[..., None], tmp_path: Path) -> None:
     needs("containerd")
     values = {"pause_image": "pause", "patience": 1, "cgroup_driver": "cgroupfs", "plugins": "/usr/lib/cni"}
-    (tmp_path / "config.toml").write_text(render("containerd/config.toml.j2", registries="/a:/b", **values))
+    text = render("containerd/config.toml.j2", registries="/a:/b", uses_crun=False, **values)
+    (tmp_path / "config.toml").write_text(text)
     command = ["containerd", "--config", tmp_path / "config.toml", "config", "dump"]
     assert 'config_path = "/a:/b"' in subprocess.run(command, capture_output=True, text=True, check=True).stdout
