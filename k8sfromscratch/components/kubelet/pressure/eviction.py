@@ -27,13 +27,15 @@ from k8sfromscratch.components.kubelet.pressure.image_collector import ImageColl
 from k8sfromscratch.components.kubelet.pressure.pod_storage import measure_storage
 from k8sfromscratch.components.kubelet.pressure.spare_space import adjust_spare_space
 from k8sfromscratch.components.kubelet.volumes.volume_files import LARGE_POD_BYTES
+from k8sfromscratch.core.kubelet.containers.cgroup_tree import ROOT, locate_slice
 from k8sfromscratch.core.kubelet.pressure.eviction import PodUsage, build_eviction, rank_pods
 from k8sfromscratch.core.kubelet.pressure.signals import Observation, Pressure, list_unresolved
 from k8sfromscratch.core.kubelet.pressure.storage_limits import STORAGE, PodStorage, find_excess, has_storage_limits
-from k8sfromscratch.core.kubelet.pressure.thresholds import SIGNALS, Threshold
+from k8sfromscratch.core.kubelet.pressure.thresholds import PODS_MEMORY, SIGNALS, Threshold
 from k8sfromscratch.core.kubelet.runtime_state import Ending
 from k8sfromscratch.core.kubelet.volumes import PAGE_BYTES
 from k8sfromscratch.linux.cgroup_usage import GroupReader
+from k8sfromscratch.linux.cgroups import read_memory_limit
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure
 
@@ -177,6 +179,7 @@ class Evictions:
         images = os.statvfs((None if self._images is None else self._images.directory) or self._root)
         return {
             "memory.available": Observation(found.memory_available_bytes, found.memory_bytes),
+            PODS_MEMORY: _measure_pods_memory(),
             "nodefs.available": Observation(found.filesystem_available_bytes, found.filesystem_bytes),
             "nodefs.inodesFree": Observation(found.filesystem_inodes_free, found.filesystem_inodes),
             "imagefs.available": Observation(images.f_bavail * images.f_frsize, images.f_blocks * images.f_frsize),
@@ -199,6 +202,16 @@ class Evictions:
         uids = {each.pod["metadata"]["uid"] for each in running}
         uids |= {uid for uid, storage in storages.items() if _has_large_volumes(storage, resource)}
         return [_storage_usage(pod, storages[uid], resource) for uid, pod in active.items() if uid in uids]
+
+
+def _measure_pods_memory() -> Observation:
+    """Measures the group of all pods. After a change of the cgroup driver, two exist, and the fuller one counts."""
+    found = [
+        Observation(max(limit_bytes - usage.working_set_bytes, 0), limit_bytes)
+        for group in (ROOT, locate_slice(ROOT))
+        if (limit_bytes := read_memory_limit(group)) and (usage := GroupReader().read(group))
+    ]
+    return min(found, key=lambda each: each.available, default=Observation(0, 0))
 
 
 def _has_large_volumes(storage: PodStorage, resource: str) -> bool:

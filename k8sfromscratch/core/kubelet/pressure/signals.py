@@ -16,7 +16,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.api.records import record
-from k8sfromscratch.core.kubelet.pressure.thresholds import CONDITIONS, SIGNALS, Amount, Threshold
+from k8sfromscratch.core.kubelet.pressure.thresholds import CONDITIONS, PODS_MEMORY, SIGNALS, Amount, Threshold
 from k8sfromscratch.core.pods.tolerations import tolerates
 
 CRITICAL_PRIORITY = 2_000_000_000
@@ -39,7 +39,10 @@ class Pressure:
 
     def __init__(self, thresholds: Sequence[Threshold], transition_s: float = 300.0) -> None:
         order = list(SIGNALS)
-        self._thresholds = sorted(thresholds, key=lambda threshold: order.index(threshold.signal))
+        # If the services do not use their reserve, the pods reach their limit while the machine still has memory.
+        hard = (each for each in thresholds if each.signal == "memory.available" and each.is_hard)
+        of_pods = [Threshold(PODS_MEMORY, each.minimum, each.reclaim) for each in hard]
+        self._thresholds = sorted([*thresholds, *of_pods], key=lambda threshold: order.index(threshold.signal))
         self._transition = timedelta(seconds=transition_s)
         self._met_since: dict[Threshold, datetime] = {}
         self._reclaiming: frozenset[Threshold] = frozenset()

@@ -28,8 +28,11 @@ class Signal:
     resource: str
 
 
+PODS_MEMORY = "allocatableMemory.available"
+"""The memory that remains below the shared limit of all pods."""
 SIGNALS = {
     "memory.available": Signal("MemoryPressure", "memory"),
+    PODS_MEMORY: Signal("MemoryPressure", "memory"),
     "nodefs.available": Signal("DiskPressure", "ephemeral-storage"),
     "nodefs.inodesFree": Signal("DiskPressure", "inodes"),
     "imagefs.available": Signal("DiskPressure", "ephemeral-storage"),

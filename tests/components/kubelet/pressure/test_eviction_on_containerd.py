@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.registry import EVENTS, NODES
+from k8sfromscratch.components.kubelet.pressure import eviction
 from k8sfromscratch.components.kubelet.pressure.eviction import EvictionSettings
 from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits
 from k8sfromscratch.core.kubelet.pressure.thresholds import build_thresholds
@@ -55,6 +56,19 @@ def test_memory_pressure_evicts_pods_in_order(run_story):
         assert late["status"]["message"] == "Pod was rejected: The node had condition: [MemoryPressure]. "
 
     run_story(story)
+
+
+def test_a_pod_is_evicted_near_the_limit_of_all_pods(run_story, monkeypatch):
+    """Other tests share the group of all pods, so its limit only appears to be low."""
+
+    async def story(made):
+        await made.create("greedy")
+        await made.running("greedy")
+        monkeypatch.setattr(eviction, "read_memory_limit", lambda group: 4096)
+        status = (await made.ended("greedy", "Failed"))["status"]
+        assert status["message"].startswith("The node was low on resource: memory. Threshold quantity: 1Mi, ")
+
+    run_story(story, eviction=EvictionSettings(build_thresholds("memory.available<1Mi"), check_s=0.3))
 
 
 def test_a_full_disk_first_costs_unused_images(run_story, containerd, tmp_path):

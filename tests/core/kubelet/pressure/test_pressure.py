@@ -47,6 +47,14 @@ def usage(name: str, used: int, *containers: dict, resource: str = "memory", **s
 # Thresholds
 
 
+def test_only_the_hard_threshold_of_memory_also_applies_to_the_limit_of_all_pods():
+    thresholds = build_thresholds("memory.available<100Mi", "memory.available<500Mi", {"memory.available": "0s"})
+    pressure, signal = Pressure(thresholds), "allocatableMemory.available"
+    assert pressure.observe(memory(GI) | {signal: Observation(100 * MI, GI)}, at(0)) == []
+    due = pressure.observe(memory(GI) | {signal: Observation(99 * MI, GI)}, at(1))
+    assert (due, pressure.conditions) == ([Threshold(signal, Amount(100 * MI))], ("MemoryPressure",))
+
+
 def test_thresholds_of_all_flags():
     found = build_thresholds(
         "memory.available<100Mi,nodefs.available<10%,nodefs.inodesFree<0%",

@@ -66,7 +66,10 @@ def test_memory_pressure_evicts_the_pod_that_exceeds_its_request_most(
         for name, size_mi in (("within-request", 250), ("urgent", 300), ("small", 100)):
             use_memory(namespace, name, size_mi)
         summary = json.loads(lab.kubectl("get", "--raw", f"/api/v1/nodes/{worker}/proxy/stats/summary"))
-        use_memory(namespace, "large", summary["node"]["memory"]["availableBytes"] // MI - 60)
+        # The reserve of the services gives all pods together a lower limit than that of the machine.
+        (pods,) = (each for each in summary["node"]["systemContainers"] if each["name"] == "pods")
+        available = min(each["memory"]["availableBytes"] for each in (summary["node"], pods))
+        use_memory(namespace, "large", available // MI - 60)
         failed = "--for=jsonpath={.status.phase}=Failed"
         namespace.kubectl("wait", "pod/large", failed, "--timeout=120s", timeout_s=130)
         status = namespace.get("pod", "large")["status"]
