@@ -30,18 +30,19 @@ def machine(built_box, needs, tmp_path_factory) -> Iterator[VirtualMachine]:
     with running(built_box, directory) as machine:
         _copy(machine, "/opt/kfs/image.tar", (directory / "image.tar").read_bytes())
         _copy(machine, "/opt/kfs/run.py", SCRIPT.encode())
-        _copy(machine, "/opt/kfs/code.tar", _pack_code())
+        _copy(machine, "/opt/kfs/code.tar", pack_code())
         machine.ssh("cd /opt/kfs && tar -xf code.tar && python3 run.py image.tar true")
         yield machine
 
 
-def _pack_code() -> bytes:
+def pack_code() -> bytes:
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as archive:
         for name in (
             "__init__.py",
             "api/__init__.py",
             "api/bounded_cache.py",
+            "api/records.py",
             "cli/__init__.py",
             "cli/main.py",
             "cli/options.py",
