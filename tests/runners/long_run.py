@@ -1,7 +1,7 @@
 """Runs the groups of `make nightly` or `make soak`, continues an interrupted run, and writes a report.
 
     groups of steps ─► run each (`tests.runners.steps`): log, JUnit, times ─► index.html, junit/*.xml, logs/*.log
-                                                                     └► unfinished.json, until all groups have ended
+                                                                     └► unfinished.json, finally results.json
 
 `--group KEY` selects a group and can be repeated. Groups start in the given order, `--jobs` of them at a time. The
 report is updated after each group. The exit code is 0 only if every step passed.
@@ -175,7 +175,7 @@ def main(
     except KeyboardInterrupt:
         print("Interrupted. The cleanup steps have run. Run the same command again to continue.", file=sys.stderr)
         return 130
-    file.unlink()
+    file.replace(directory / "results.json")
     minutes = (time.monotonic() - started_s) / 60
     print(f"{name} {progress.result} in {minutes:.0f} minutes. Report: {page}")
     return 0 if progress.result == "passed" else 1
