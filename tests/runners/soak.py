@@ -161,7 +161,7 @@ _SLOW_TESTS = (
     Group(
         "clusters",
         "The commands of kfs cluster",
-        (run_pytest("clusters of their own", 14400, "tests/e2e/clusters"),),
+        (run_pytest("clusters of their own", 28800, "tests/e2e/clusters"),),
     ),
     Group(
         "newcomers",

@@ -62,7 +62,7 @@ def test_aliases_of_ssh_and_a_user_with_sudo(clusters: Clusters, tmp_path: Path)
 
 @pytest.mark.skipif(sys.version_info[:2] != (3, 11), reason="the machine's Python uses the packages of this one")
 def test_the_machine_itself_as_control_host(clusters: Clusters) -> None:
-    artifacts.ensure()
+    artifacts.ensure(is_lab=False)
     machines = clusters.boot(LAB_SHARED_DIRECTORY=str(ROOT))
     machines.ssh("master-1", PROTECT_CACHE)
     packages = Path("/mnt/shared") / Path(sysconfig.get_path("purelib")).relative_to(ROOT)

@@ -241,7 +241,7 @@ if SEEDS >= 20:
                 process.communicate()
         assert process.returncode == 1
         assert re.search(r"^worker-1: .* failed$", said, re.MULTILINE), said
-        assert "which starts the machine if it has stopped" in said
+        assert "run the command again. If the connection to the machine broke, check its console" in said, said
         assert re.search(r"^# [\d.]+ master-1 done", lab.log(), re.MULTILINE), "the others finish"
         lab.up()
         lab.up()
