@@ -32,6 +32,21 @@ _SAMPLE = ("--match=^(?!combination|many)", "--once", "--every=13")
 _UNUSED_RIGHTS = Step("unused rights of add-ons", (sys.executable, "-m", "tests.runners.unused_rights"), 300)
 _SLOW = (sys.executable, "-m", "tests.runners.slow_clients")
 _NODE = (sys.executable, "-m", "tests.runners.hostile_node")
+_WITHOUT_ROOT = "tests/newcomers/test_without_root.py"
+_CLUSTER_TESTS = {
+    "releases": "test_releases.py test_life.py",
+    "upgrades": "test_upgrade.py",
+    "keys": "test_keys.py",
+    "backups": "test_backup.py test_backup_bucket.py test_external_etcd.py test_snapshots.py",
+    "plans": "test_plan.py test_members.py",
+    "installations": "test_from_the_wheel.py test_bundle.py test_arm64.py",
+    "repairs": "damaged/test_repairs.py damaged/test_interrupted.py",
+    "checks": "damaged/test_check.py",
+    "dead-machines": "damaged/test_dead_machines.py damaged/test_lost_masters.py damaged/test_volumes.py",
+    "settings": "settings daily_work",
+    "upstream": "upstream",
+}
+"""Groups with parts of tests/e2e/clusters, because the whole folder takes hours. The group `clusters` has the rest."""
 
 
 def plan(driver: str = "qemu") -> tuple[Group, ...]:
@@ -141,6 +156,15 @@ def _lab_with_families(name: str, title: str, families: str, lab: str, cidr: str
     return Group(name, title, run_in_lab(run_lab_tests(3600), directory), variables)
 
 
+def _divide_cluster_tests() -> Iterator[Group]:
+    folder = "tests/e2e/clusters"
+    parts = {key: [f"{folder}/{name}" for name in names.split()] for key, names in _CLUSTER_TESTS.items()}
+    for key, paths in parts.items():
+        yield Group(key, f"kfs cluster: {key.replace('-', ' ')}", (run_pytest("tests", 7200, *paths),))
+    ignored = (f"--ignore={path}" for paths in parts.values() for path in paths)
+    yield Group("clusters", "kfs cluster: all other tests", (run_pytest("tests", 7200, folder, *ignored),))
+
+
 _SLOW_TESTS = (
     Group(
         "killed",
@@ -154,19 +178,25 @@ _SLOW_TESTS = (
         (
             run_pytest("interruptions of all shapes", 1800, "tests/provisioning/procedures", "--timeout=900"),
             Step("5,000 sequences of damage", (sys.executable, "-m", "tests.runners.damage"), 7200),
-            Step("mutants", (sys.executable, "-m", "tests.runners.mutants", "--tests-s=60"), 14400),
         ),
         {"KFS_INTERRUPTIONS": "all"},
     ),
     Group(
-        "clusters",
-        "The commands of kfs cluster",
-        (run_pytest("clusters of their own", 28800, "tests/e2e/clusters"),),
+        "mutants",
+        "Small changes of the procedures, which their tests must notice",
+        (Step("mutants", (sys.executable, "-m", "tests.runners.mutants", "--tests-s=60"), 14400),),
+        {"KFS_INTERRUPTIONS": "all"},
     ),
+    *_divide_cluster_tests(),
     Group(
         "newcomers",
         "README, a tutorial and guides on new machines",
-        (run_pytest("first steps", 10800, "tests/newcomers", "--timeout=3600"),),
+        (run_pytest("first steps", 10800, "tests/newcomers", f"--ignore={_WITHOUT_ROOT}", "--timeout=3600"),),
+    ),
+    Group(
+        "without-root",
+        "README's test command on new machines",
+        (run_pytest("as a user", 7200, _WITHOUT_ROOT, "--timeout=3600"),),
     ),
     *(
         Group(key, f"Virtual machines: {key}", (run_pytest("a cluster", 9000, file),))
@@ -253,6 +283,12 @@ _SLOW_TESTS = (
             # A thread does not help within one call of orjson, pydantic-core or the garbage collector.
             Step("combinations with 256 KiB", (*_TENANT, "--bytes=262144", "--match=^combination", "--turn-s=1"), 1800),
             Step("a sample with 2.5 MB", (*_TENANT, "--bytes=2500000", *_SAMPLE, "--turn-s=1"), 3600),
+        ),
+    ),
+    Group(
+        "hostile-node",
+        "A hostile tenant's input to nodes",
+        (
             Step("each image, answer, log and packet with 64 KiB", (*_NODE, "--bytes=65536"), 7200),
             Step("each image, answer, log and packet with 1 MiB", (*_NODE, "--bytes=1048576"), 14400),
         ),
