@@ -35,6 +35,8 @@ from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 
 COMPONENTS = Path(components.__path__[0])
 METRIC_TYPES = ("counter", "gauge", "histogram")
+SUBCOMMANDS = {"PkiFlags": " ensure", "RenewFlags": " renew"}
+"""The word between the program and its flags, by the name of the `Flags` class."""
 
 
 @dataclass(frozen=True, order=True)
@@ -53,7 +55,7 @@ def find_flags() -> Iterator[tuple[str, type[Flags]]]:
         module = importlib.import_module(f"{components.__name__}.{name}")
         for value in vars(module).values():
             if isinstance(value, type) and issubclass(value, Flags) and value.__module__ == module.__name__:
-                yield name.removesuffix(".config"), value
+                yield name.removesuffix(".config") + SUBCOMMANDS.get(value.__name__, ""), value
 
 
 def find_metrics(source: str) -> Iterator[Metric]:

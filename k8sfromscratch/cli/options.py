@@ -37,5 +37,5 @@ def parse_port(text: str) -> int:
 
 def parse_limit(text: str) -> int:
     if text != "-1" and (not text.isdigit() or not int(text)):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a positive number, and not -1 for all lines")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive number, and not -1 for all")
     return int(text)

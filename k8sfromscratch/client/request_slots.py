@@ -1,8 +1,7 @@
 """Limits the concurrent requests of a client, so that a few open connections serve all of them.
 
-In HTTP/1.1 each concurrent request needs its own connection, and a TLS handshake costs more than a request. More
-concurrent requests do not end sooner either: they wait in the apiserver and delay those of other clients. HTTP/2 would need a
-second server in the apiserver.
+This client uses HTTP/1.1, so each concurrent request needs its own connection, and a TLS handshake costs more than a
+request. More concurrent requests do not end sooner either: they wait in the apiserver and delay those of other clients.
 
     a slot is free                        the request starts
     all slots are in use                  it waits for one, in the order of arrival

@@ -49,6 +49,11 @@ def test_every_command_is_listed_with_its_arguments(reference: ModuleType) -> No
     assert "(default: 127.0.0.1)" in text
 
 
+def test_each_table_of_flags_has_its_own_command(reference: ModuleType) -> None:
+    commands = [command for command, _ in reference.find_flags()]
+    assert len(commands) == len(set(commands)) and {"pki ensure", "pki renew"} <= set(commands)
+
+
 def served_metrics(url: str | urllib.request.Request, **options: object) -> set[tuple[str, str]]:
     with urllib.request.urlopen(url, **options) as answer:
         served = re.findall(r"^# TYPE (\w+) (\w+)$", answer.read().decode(), re.MULTILINE)

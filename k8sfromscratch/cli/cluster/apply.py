@@ -37,7 +37,9 @@ def run(arguments: argparse.Namespace) -> int:
         else:
             status = selection.NOT_CONFIRMED
     if arguments.json:
-        selection.print_json(cluster.describe_outcome() | {"kubeconfig": str(cluster.kubeconfig)})
+        selection.print_json(
+            cluster.describe_outcome() | {"succeeded": status == 0, "kubeconfig": str(cluster.kubeconfig)}
+        )
     elif status == selection.NOT_CONFIRMED:
         print("The other changes are applied. `kfs cluster apply --prune` removes the rest.")
     elif status == 0:

@@ -6,17 +6,19 @@ user needs only the permission to list the objects:
     GET …/deployments?fieldSelector=metadata.name=web&resourceVersion=811&resourceVersionMatch=Exact
 
 The answer contains the version that was valid at revision 811. Its own revision leads to the version before it.
+The revision of a deletion comes from a watch of past events, or else from a search in such lists.
 
 For a workload with a configuration history, the answer begins with the changed values of each rollout revision.
 """
 
 import argparse
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import pairwise
 from typing import Any
 
-from k8sfromscratch.api.errors import Forbidden, Gone, NotFound
+from k8sfromscratch.api.errors import ApiError, Forbidden, Gone, NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.api.resource import Resource
@@ -35,7 +37,7 @@ WITH_REVISIONS = {resource.group_resource for resource in WORKLOADS}
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("target", metavar="TYPE/NAME", help="the object, such as deployment/web; it may be deleted")
     parser.add_argument(
-        "--limit", type=options.parse_limit, default=20, help="number of changes (default: %(default)s)"
+        "--limit", type=options.parse_limit, default=20, help="number of changes, or -1 for all (default: %(default)s)"
     )
     options.add_namespace(parser)
 
@@ -82,10 +84,10 @@ class _Past:
     async def read_versions(self, limit: int) -> tuple[list[Object], bool]:
         """Returns up to `limit` + 1 versions, the latest first, and whether the oldest one is the object's creation.
 
-        Raises NotFound if etcd keeps no version of the object.
+        A limit of -1 returns all. Raises NotFound if etcd keeps no version of the object.
         """
         versions = [await self._find_latest()]
-        while len(versions) <= limit:
+        while limit < 0 or len(versions) <= limit:
             try:
                 earlier = await self._read(int(versions[-1]["metadata"]["resourceVersion"]) - 1)
             except Gone:
@@ -111,14 +113,35 @@ class _Past:
         try:
             return await self._client.get(self._resource, self._name, self._namespace)
         except NotFound as error:
+            with suppress(ApiError):  # the user may not watch, or etcd has compacted the last version
+                self.deleted_at = await self._find_deletion_event()
+                if self.deleted_at and (last := await self._read(self.deleted_at - 1)):
+                    return last
             listed = await self._client.list(self._resource, self._namespace, limit=1)
             last = await self._find_deleted(int(listed["metadata"]["resourceVersion"]))
             if last is None:
                 raise error
             return last
 
+    async def _find_deletion_event(self, after: int = 1) -> int:
+        """Returns the revision of the last deletion among the events that the apiserver keeps, or 0. Raises ApiError."""
+        events = self._client.watch(
+            self._resource,
+            self._namespace,
+            resource_version=str(after),
+            field_selector=f"metadata.name={self._name}",
+            timeout_s=1,
+        )
+        try:
+            deleted = [event.object async for event in events if event.type == "DELETED"]
+        except Gone as error:
+            # "too old resource version: 1 (811)" names the oldest revision from which a watch can start.
+            oldest = re.search(r"\((\d+)\)$", error.message)
+            return await self._find_deletion_event(int(oldest[1])) if oldest and after == 1 < int(oldest[1]) else 0
+        return int(deleted[-1]["metadata"]["resourceVersion"]) if deleted else 0
+
     async def _find_deleted(self, now: int) -> Object | None:
-        """Searches a revision at which the object existed, in steps that double.
+        """Searches a revision at which the object existed, in steps that double. They can skip a short lifetime.
 
         invariant: the object does not exist at `absent`, and `compacted` cannot be read.
         """

@@ -193,7 +193,10 @@ class JournalLog:
         query = [("query", self.unit), *_build_extent(self._cursor, self._since, tail_lines)]
         async for raw in self.client.stream_lines(f"{NODES.path(None, self.node, 'proxy')}/logs/", query=query):
             if raw.startswith(b"<pre>"):
-                raise InspectionError("the kubelet answers no queries: set enableSystemLogQuery in its configuration")
+                raise InspectionError(
+                    "the kubelet answers no queries: set enableSystemLogQuery in its configuration"
+                    " (the node of `kfs up` has no journals)"
+                )
             if raw.startswith((b"options present and query resolved to log files", b"log not found for")):
                 raise _NoJournal(f"the node {self.node} has no journal of {self.unit}")
             line = parse_journal_line(raw, self.now())

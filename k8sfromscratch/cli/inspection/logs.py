@@ -16,8 +16,8 @@ import zlib
 from collections.abc import AsyncIterator, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 
-from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object, labels_of, spec_of
+from k8sfromscratch.api.errors import ApiError, Forbidden, NotFound
+from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.regexes import BadPattern, compile_pattern
 from k8sfromscratch.api.registry import NODES, PODS
@@ -39,6 +39,8 @@ TAIL_LINES = 100
 """Lines of each log without --since, --tail and --grep."""
 ALL_LINES = -1
 """Value of --tail, as for `kubectl logs`."""
+RUNTIME_UNITS = {"docker": ("cri-dockerd", "docker"), "native": ()}
+"""Services of the runtimes other than containerd, by the name in a node's `containerRuntimeVersion`."""
 COLORS = (36, 33, 32, 35, 34, 96, 93, 92, 95, 94)
 """ANSI colors of the sources. Red is left out, because it means an error."""
 
@@ -63,7 +65,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--unit",
         action="append",
-        help="service whose journal is printed; can be repeated (default: kubelet,containerd)",
+        help="service whose journal is printed; can be repeated (default: the kubelet and the runtime)",
     )
     parser.add_argument(
         "-f", "--follow", action="store_true", help="print new lines too, also of new pods, until Ctrl-C"
@@ -212,12 +214,32 @@ class _Selection:
         names = [name for text in self._arguments.node for name in text.split(",")]
         is_all = "all" in names
         if is_all:
-            names = [node["metadata"]["name"] for node in (await self.client.list(NODES))["items"]]
-        units = [unit for text in self._arguments.unit or ["kubelet,containerd"] for unit in text.split(",")]
-        return [JournalLog(self.client, name, unit, f"{name}/{unit}", is_all) for name in names for unit in units]
+            nodes = {node["metadata"]["name"]: node for node in (await self.client.list(NODES))["items"]}
+        else:
+            nodes = {name: await self._read_node(name) for name in names}
+        runtimes = {name: _get_runtime(node) for name, node in nodes.items()}
+        if "simulated" in runtimes.values():
+            self.problems.append("simulated nodes have no journals: omit --node to read the logs of their pods")
+        units = [unit for text in self._arguments.unit or () for unit in text.split(",")]
+        return [
+            JournalLog(self.client, name, unit, f"{name}/{unit}", is_all)
+            for name, runtime in runtimes.items()
+            if runtime != "simulated"
+            for unit in units or ("kubelet", *RUNTIME_UNITS.get(runtime, ("containerd",)))
+        ]
+
+    async def _read_node(self, name: str) -> Object:
+        try:
+            return await self.client.get(NODES, name)
+        except (Forbidden, NotFound):
+            return {}  # the request for a journal needs only nodes/proxy, and reports a wrong name
 
     def watch_pods(self) -> Informer:
         return Informer(self.client, PODS, Env(), namespace=self.namespace, label_selector=self._arguments.selector)
+
+
+def _get_runtime(node: Object) -> str:
+    return str(status_of(node).get("nodeInfo", {}).get("containerRuntimeVersion", "")).partition(":")[0]
 
 
 def _is_pod(target: str) -> bool:

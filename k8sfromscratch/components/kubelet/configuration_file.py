@@ -88,12 +88,16 @@ BEHAVIOR: Mapping[str, Any] = {
     "authorization.webhook.cacheUnauthorizedTTL": "30s",
     "cgroupsPerQOS": True,
     "cpuCFSQuota": True,
+    "enableControllerAttachDetach": True,
     "enableDebuggingHandlers": True,
     "enableServer": True,
     "enforceNodeAllocatable": ["pods"],
     "failSwapOn": False,
+    "localStorageCapacityIsolation": True,
 }
-"""Values of other fields that describe what this kubelet does."""
+"""Values of other fields that describe what this kubelet does. In these fields, `false` and `[]` do not stand for the
+default: they turn a feature off.
+"""
 
 
 class KubeletCommandLine(KubeletFlags):
@@ -133,7 +137,8 @@ def read_configuration(document: object, file: Path) -> dict[str, list[str]]:
             if value:
                 texts["tracing_config_file"] = [str(file)]
         elif flag is None:
-            if not _is_zero(value) and BEHAVIOR.get(field) != value:
+            is_unset = value in (None, "0s", "0") if field in BEHAVIOR else _is_zero(value)
+            if not is_unset and BEHAVIOR.get(field) != value:
                 raise FlagError(f"--config={file}: {field} with this value is not supported")
         elif value not in (None, "", "0s") and not (value == 0 and flag in ZERO_IS_DEFAULT):
             texts[flag] = [str(file.parent / value) if flag in PATHS else _format_value(flag, value)]

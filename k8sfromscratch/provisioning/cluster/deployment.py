@@ -228,8 +228,11 @@ class Machine(Node):
 
     def read_flag(self, setting: str, name: str) -> str:
         """Returns the user's value of a flag, or ""."""
-        texts = f"{getattr(self.settings, setting)} {getattr(self._own_settings, setting)}"
-        return read_flags(setting, texts).get(name, [""])[-1]
+        return self.read_user_flags(setting).get(name, [""])[-1]
+
+    def read_user_flags(self, setting: str) -> dict[str, list[str]]:
+        """Returns the values of each flag by field: first those of the cluster, then this node's own."""
+        return read_flags(setting, f"{getattr(self.settings, setting)} {getattr(self._own_settings, setting)}")
 
     @property
     def etcd_quota_bytes(self) -> int:

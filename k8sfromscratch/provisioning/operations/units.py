@@ -1,9 +1,9 @@
-"""Describes systemd services. A service restarts if and only if something that it was started with has changed.
+"""Describes systemd services. A service restarts if something that it was started with has changed.
 
 The control host calculates a hash of everything that a service depends on: its unit, the files that it reads, and the
 installed code. These *inputs* are in the unit's environment (KFS_INPUTS). The operation `services` compares them with
 those of the running process in /proc/PID/environ. If a deployment was interrupted between writing a file and restarting
-the service, the next one therefore restarts it.
+the service, the next one therefore restarts it. `services` also restarts a service after drift, such as an edited unit.
 """
 
 import hashlib

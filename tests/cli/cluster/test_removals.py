@@ -64,5 +64,6 @@ def test_removals_need_a_confirmation(
         ["cluster", "apply", "--json", f"-f{tmp_path}/cluster.yaml", *words]
     )
     assert (arguments.run_subcommand(arguments), pruned) == (status, runs)
-    assert json.loads(capsys.readouterr().out)["pending_removals"] == ([] if runs[-1] else REMOVALS)
+    result = json.loads(capsys.readouterr().out)
+    assert (result["succeeded"], result["pending_removals"]) == (status == 0, [] if runs[-1] else REMOVALS)
     assert ((home / "cluster.yaml").read_text() == EARLIER) != runs[-1], "`destroy` still finds a kept machine"

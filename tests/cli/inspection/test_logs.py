@@ -88,6 +88,8 @@ def test_the_pods_of_a_service(pods: BlockingCluster, capsys: pytest.CaptureFixt
         (["--since", "noon"], "kfs: --since 'noon' is no time: write a duration such as 5m, or a time such as"),
         (["web"], 'kfs: there is no pod "web" in the namespace printed; name other objects with their type'),
         (["web-0", "-c", "d"], 'kfs: no container has the name "d"; the pods have c\n'),
+        (["--node=all"], "kfs: simulated nodes have no journals: "),
+        (["--node=node-1", "--unit=kubelet"], "kfs: simulated nodes have no journals: "),
         (["node/node-1"], "kfs: node/node-1 selects no pods: name a pod, a workload or a Service\n"),
     ],
 )
@@ -110,6 +112,34 @@ def test_a_pod_that_cannot_start_is_reported(pods: BlockingCluster, capsys: pyte
     expected = "kfs: no container has started yet: `kfs why pod/waiting-0` explains the reason\n"
     assert read(pods, capsys, "-l", "app=waiting") == (1, [], expected)
     pods.delete("pod/waiting-0", namespace=NAMESPACE)
+
+
+@pytest.mark.parametrize(
+    ("runtime", "units"), [("docker", ["kubelet", "cri-dockerd", "docker"]), ("containerd", ["kubelet", "containerd"])]
+)
+def test_the_default_journals_follow_the_runtime(
+    cluster: BlockingCluster,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+    runtime: str,
+    units: list[str],
+) -> None:
+    queried = []
+
+    async def stream_lines(_client: Client, _path: str, *, query: Any) -> AsyncGenerator[bytes]:
+        queried.append(dict(query)["query"])
+        yield b"-- No entries --"
+
+    get = Client.get
+
+    async def get_node(client: Client, resource: Any, name: str, *rest: Any, **options: Any) -> dict:
+        if name != "real":
+            return await get(client, resource, name, *rest, **options)
+        return {"status": {"nodeInfo": {"containerRuntimeVersion": f"{runtime}://1"}}}
+
+    monkeypatch.setattr(Client, "stream_lines", stream_lines)
+    monkeypatch.setattr(Client, "get", get_node)
+    assert (read(cluster, capsys, "--node=real")[0], queried) == (0, units)
 
 
 def test_following_shows_new_lines_new_pods_and_restarts(cluster: BlockingCluster) -> None:

@@ -303,6 +303,8 @@ def test_names_in_rules_are_quoted(served):
         ("whitelist_source_range", "fe80::1%eth0", "must not have a zone"),
         pytest.param("whitelist_source_range", "::/0," * 25_000 + "::/0", "is above 50000", id="many networks"),
         ("auth_url", "http://auth", "without it the access would be unrestricted"),
+        ("configuration_snippet", "deny all;", "configuration-snippet is not supported"),
+        ("server_snippet", "deny all;", "server-snippet is not supported"),
         ("auth_type", "basic", "need each other"),
         ("canary_weight", "101", "is higher than"),
     ],

@@ -118,7 +118,7 @@ volumeStatsAggPeriod: 0s
 
 def test_the_configuration_of_kubeadm_is_accepted(tmp_path):
     file = tmp_path / "config.yaml"
-    file.write_text(KUBEADM)
+    file.write_text(KUBEADM + "failSwapOn: false\nenableServer: true\ncpuCFSQuota: null\n")
     words = ["--kubeconfig=k", "--tls-cert-file=c", "--tls-private-key-file=p"]
     flags = KubeletCommandLine.parse([*words, f"--config={file}", "--cluster-domain=other"])
     expected = KubeletFlags.parse(
@@ -165,6 +165,12 @@ def test_configz_and_the_configuration_file_are_inverse(tmp_path):
         ({"hairpinMode": "none"}, "hairpinMode with this value is not supported"),
         ({"authentication": {"webhook": {"cacheTTL": "1h"}}}, "authentication.webhook.cacheTTL with this value"),
         ({"featureGates": {"UserNamespacesSupport": True}}, "featureGates with this value is not supported"),
+        *(
+            ({field: False}, f"{field} with this value is not supported")
+            for field in ("enableDebuggingHandlers", "enableServer", "cpuCFSQuota", "cgroupsPerQOS")
+        ),
+        ({"localStorageCapacityIsolation": False}, "localStorageCapacityIsolation with this value"),
+        ({"enforceNodeAllocatable": []}, "enforceNodeAllocatable with this value"),
         ({"maxPodz": 5}, r'--config=\S+config.yaml: unknown field "maxPodz"$'),
         ({"authentication": {"webhook": {"ttl": "1h"}}}, 'unknown field "authentication.webhook.ttl"$'),
         ({"maxPods": "50"}, "config.yaml: maxPods: Input should be a valid integer$"),

@@ -82,3 +82,11 @@ def test_a_deployed_machine_needs_less_free_space(hosts: list[SimulatedHost]) ->
         run_deploy(deploy, hosts)
     hosts[0].facts["deployed"] = True
     assert run_deploy(deploy, hosts).has_changed
+
+
+@pytest.mark.parametrize("flags", ["--resolv-conf=/etc/pods.conf", "--resolv-conf="])
+def test_the_flags_of_a_node_solve_only_its_own_problem(tmp_path: Path, flags: str) -> None:
+    hosts = build_hosts(cluster_data(tmp_path, nodes={"master-1": {"kubelet_flags": flags}}))
+    for host in hosts:
+        host.facts = {"name_servers": ("127.0.0.1",)}
+    assert list(run_deploy(deploy, hosts, is_dry=True).report.problems) == ["worker-1"]

@@ -116,8 +116,12 @@ PARSERS: Mapping[str, Callable[[str], Any]] = {
 
 ALIASES = {"allowlist-source-range": "whitelist-source-range"}
 
-RESTRICTIONS = re.compile(r"auth-|denylist-|limit-|satisfy|enable-modsecurity|modsecurity-|enable-global-auth")
-"""Unsupported annotations that would protect the application. An Ingress with one of them is not served."""
+RESTRICTIONS = re.compile(
+    r"auth-|denylist-|limit-|satisfy|enable-modsecurity|modsecurity-|enable-global-auth|.*-snippet$"
+)
+"""Unsupported annotations that would protect the application. An Ingress with one of them is not served.
+A snippet can contain any rule, such as `deny all`. ingress-nginx also rejects snippets by default.
+"""
 
 
 def is_canary(annotations: Mapping[str, str]) -> bool:

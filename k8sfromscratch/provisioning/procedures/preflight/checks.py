@@ -111,7 +111,7 @@ def _check_machine(machine: Machine) -> list[str]:
         machine.sysctls,
         allows_swap=settings.swap == "allow",
         is_compact=settings.control_plane == "compact",
-        has_resolv_conf="--resolv-conf" in settings.kubelet_flags,
+        has_resolv_conf="resolv_conf" in machine.read_user_flags("kubelet_flags"),
     )
     problems = find_unmet_requirements(facts, wanted, (before_s, after_s))
     return problems if problems or facts.deployed else _check_firewall(machine)
