@@ -126,6 +126,9 @@ def test_every_list_of_the_typed_client_can_be_read(api: client.ApiClient, clust
                     listed += 1
                 except ApiException as error:
                     unserved[f"{name}.{method}"] = error.status
+                except ValueError as error:
+                    # In upstream too, the slice of a Service without pods has `endpoints: null`.
+                    assert "`endpoints`" in str(error) and int(client.__version__.split(".")[0]) < 36, error
     assert listed > 40
     # The client also contains APIs that became stable after the served release.
     assert set(unserved.values()) <= {404} and len(unserved) <= 8, unserved
