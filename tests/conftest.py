@@ -18,6 +18,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from k8sfromscratch.component_base.interrupts import raise_on_signals
+from k8sfromscratch.component_base.memory import YOUNG_MAX
 
 # Examples have no time limit, because Hypothesis would otherwise fail one that takes 200 ms on a busy machine. The
 # examples are the same in each run, so that only a change of the code can change the result. KFS_FUZZ=all selects new
@@ -51,6 +52,7 @@ E2E_PATHS = (
 )
 
 _ROOT = Path(__file__).parents[1]
+_E2E_PREFIXES = tuple(f"{_ROOT}/{path}" for path in E2E_PATHS)
 _IS_E2E = pytest.StashKey[bool]()
 """Whether the running test has the mark `e2e`."""
 
@@ -58,6 +60,7 @@ _IS_E2E = pytest.StashKey[bool]()
 def pytest_configure() -> None:
     """Finalizes the fixtures after SIGTERM, and after SIGINT even if a shell started the tests in the background."""
     raise_on_signals()
+    gc.set_threshold(YOUNG_MAX)  # the services' value: Python's default costs a tenth of a test with a cluster
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -66,12 +69,18 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Keeps `make test` from importing the `E2E_PATHS`. None leaves the decision to pytest's `--ignore`."""
+    if config.getoption("markexpr") == "not e2e" and f"{collection_path}/".startswith(_E2E_PREFIXES):
+        return True
+    return None
+
+
 @pytest.hookimpl(tryfirst=True)  # before pytest selects tests by their marks
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Sets the mark `e2e`, and shuffles the tests for `--shuffle`."""
-    paths = tuple(f"{_ROOT}/{path}" for path in E2E_PATHS)
     for item in items:
-        if "needs" in getattr(item, "fixturenames", ()) or str(item.path).startswith(paths):
+        if "needs" in getattr(item, "fixturenames", ()) or str(item.path).startswith(_E2E_PREFIXES):
             item.add_marker(pytest.mark.e2e)
     if (seed := config.getoption("--shuffle")) is not None:
         rng = random.Random(seed)

@@ -4,6 +4,7 @@ Missing fields and unusual values must not cause errors.
 """
 
 from datetime import UTC, datetime
+from functools import cache
 from typing import Any
 
 import orjson
@@ -45,6 +46,7 @@ NUMBERS = st.sampled_from([0, 1, -1, 80, 2**31 - 1])
 QUANTITIES = st.sampled_from(["0", "1", "-1", "1500m", "1Gi", "1e3"])
 
 
+@cache  # Hypothesis validates each new strategy, which takes longer than drawing from it
 def objects(node: SchemaNode, depth: int = 0) -> st.SearchStrategy[Any]:
     if node.is_int_or_string:
         return st.one_of(NUMBERS, WORDS)
@@ -62,21 +64,26 @@ def objects(node: SchemaNode, depth: int = 0) -> st.SearchStrategy[Any]:
         case "boolean", _:
             return st.booleans()
         case "array", _ if node.items is not None and depth < DEPTH_MAX:
-            return st.lists(st.deferred(lambda: objects(node.items, depth + 1)), max_size=2)
+            return st.lists(objects(node.items, depth + 1), max_size=2)
         case "object", _ if node.is_struct and depth < DEPTH_MAX:
             return struct(node, depth)
         case "object", _ if node.additional is not None and depth < DEPTH_MAX:
-            return st.dictionaries(WORDS, st.deferred(lambda: objects(node.additional, depth + 1)), max_size=2)
+            return st.dictionaries(WORDS, objects(node.additional, depth + 1), max_size=2)
         case "array", _:
             return st.just([])
         case _:
             return st.just({})
 
 
+@cache
+def field_names(node: SchemaNode) -> st.SearchStrategy[list[str]]:
+    return st.lists(st.sampled_from(sorted(node.properties)), unique=True, max_size=6)
+
+
 @st.composite
 def struct(draw: st.DrawFn, node: SchemaNode, depth: int) -> dict[str, Any]:
     """Draws some of the fields, so that many fields are missing."""
-    names = draw(st.lists(st.sampled_from(sorted(node.properties)), unique=True, max_size=6))
+    names = draw(field_names(node))
     return {
         name: draw(objects(node.properties[name], depth + 1)) for name in names if name not in ("apiVersion", "kind")
     }

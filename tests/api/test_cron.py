@@ -2,6 +2,7 @@
 
 import re
 from datetime import UTC, datetime, timedelta
+from itertools import accumulate
 from zoneinfo import ZoneInfo
 
 import hypothesis.strategies as st
@@ -118,7 +119,7 @@ def test_results_equal_those_of_a_simple_search(parts, offset):
             moment.minute in schedule.minutes and moment.hour in schedule.hours and (any(days) if both else all(days))
         )
 
-    window = [start + timedelta(minutes=i) for i in range(1, 60 * 24 * 9)]
+    window = list(accumulate([timedelta(minutes=1)] * (60 * 24 * 9 - 1), initial=start))[1:]
     naive = [moment for moment in window if named(moment)]
     found = schedule.next_after(start)
     assert (found if found is not None and found <= window[-1] else None) == (naive[0] if naive else None)

@@ -262,7 +262,8 @@ def test_the_duration_of_each_role_is_read_from_a_deployment(tmp_path: Path) -> 
     assert phases([], 5.0) == (Phase("before the roles", 5.0),)
 
 
-def test_pytests_results_are_read(tmp_path: Path) -> None:
+def test_pytests_results_are_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     file = tmp_path / "test_it.py"
     file.write_text(
         "import pytest\ndef test_a(): pass\ndef test_b(): assert 1 == 2\n@pytest.mark.skip(reason='too slow')\ndef"

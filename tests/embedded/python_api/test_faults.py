@@ -1,5 +1,7 @@
 """`inject`: faults between a client that uses the kubeconfig and the apiserver."""
 
+from __future__ import annotations  # `client.CoreV1Api` loads for a second, which each worker would do to collect
+
 from collections.abc import Iterator
 from typing import Any
 

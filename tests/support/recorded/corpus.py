@@ -183,7 +183,7 @@ def _filled(value: Any, variables: Mapping[str, str]) -> Any:
             return value
 
 
-class _UniqueKeys(yaml.SafeLoader):
+class _UniqueKeys(yaml.CSafeLoader):
     """YAML loader that rejects duplicate keys, which would silently hide steps."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:

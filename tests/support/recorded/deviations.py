@@ -13,6 +13,7 @@ Every pattern must match a difference. Otherwise the row is out of date.
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -29,8 +30,8 @@ class Row:
     used: set[str] = field(default_factory=set)
 
     def explains(self, step: str, difference: str) -> bool:
-        where = [pattern for pattern in self.where if _glob(pattern, step)]
-        what = [pattern for pattern in self.differs if _glob(pattern, difference)]
+        where = [pattern for pattern in self.where if _compile_glob(pattern).fullmatch(step)]
+        what = [pattern for pattern in self.differs if _compile_glob(pattern).fullmatch(difference)]
         if not where or not what:
             return False
         self.used |= {*where, *what}
@@ -56,7 +57,7 @@ class Deviations:
 
     @classmethod
     def load(cls, path: Path) -> "Deviations":
-        document = yaml.safe_load(path.read_text())
+        document = yaml.load(path.read_text(), Loader=yaml.CSafeLoader)
         return cls(
             [Row(one["why"], one["differs"], one["in"]) for one in document["deviations"]],
             [Wording(re.compile(one["was"]), one["is"], one["why"]) for one in document["wordings"]],
@@ -158,5 +159,6 @@ def _values(path: str, recorded: Any, ours: Any) -> Iterator[str]:
         yield f"~{path}: {recorded!r} → {ours!r}"
 
 
-def _glob(pattern: str, text: str) -> bool:
-    return re.fullmatch(".*".join(map(re.escape, pattern.split("*"))), text, re.DOTALL) is not None
+@cache
+def _compile_glob(pattern: str) -> re.Pattern[str]:
+    return re.compile(".*".join(map(re.escape, pattern.split("*"))), re.DOTALL)

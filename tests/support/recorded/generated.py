@@ -2,6 +2,7 @@
 
 import copy
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -49,8 +50,14 @@ class Seeds(NamedTuple):
         return (self.seeds.get(kind) or self.later[kind])[-1]
 
 
+@cache
+def _parse_seeds() -> Any:
+    return yaml.load(SEEDS.read_text(), Loader=yaml.CSafeLoader)
+
+
 def load_seeds() -> Seeds:
-    document = yaml.safe_load(SEEDS.read_text())
+    """Returns copies, which the caller may change."""
+    document = _parse_seeds()
     return Seeds(
         *(
             {kind: [_named(kind, one) for one in objs] for kind, objs in document[name].items()}

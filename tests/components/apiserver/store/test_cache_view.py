@@ -21,6 +21,7 @@ def test_reading_all_pods_needs_the_memory_of_a_few(reader: str, monkeypatch: py
     for revision, name in enumerate(names, 1):
         pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "annotations": {"a": "x" * POD_BYTES}}}
         catalog.get(PODS).cache.put(f"default/{name}", orjson.dumps(pod), revision)
+    view.get(PODS, names[-1], "default")  # loads the schema, unless an earlier test has
     tracemalloc.start()
     try:
         if reader == "get":

@@ -4,6 +4,7 @@ It knows only the expressions that the rules use. The tests with real packets sh
 """
 
 import re
+from functools import cache
 from ipaddress import ip_address, ip_network
 from typing import NamedTuple
 
@@ -28,28 +29,27 @@ class _Done(Exception):
 
 def is_accepted(table: Table, packet: Packet) -> bool:
     try:
-        _run_chain(table, "forward", packet)
+        _run_chain(table, "forward", _read_values(table.family, packet))
     except _Done as verdict:
         return verdict.args[0] == "accept"
     return True
 
 
-def _run_chain(table: Table, chain: str, packet: Packet) -> None:
+def _run_chain(table: Table, chain: str, values: dict[str, str]) -> None:
     for rule in table.chains[chain]:
-        verdict = _evaluate(table, rule, packet)
+        verdict = _evaluate(table, rule, values)
         word, _, target = verdict.partition(" ")
         if word in ("accept", "drop"):
             raise _Done(word)
         if word in ("jump", "goto"):
-            _run_chain(table, target, packet)
+            _run_chain(table, target, values)
         if word in ("goto", "return"):
             return
 
 
-def _evaluate(table: Table, rule: str, packet: Packet) -> str:
-    """Returns the rule's verdict, or an empty string if the packet does not match."""
-    version = table.family
-    values = {
+def _read_values(version: str, packet: Packet) -> dict[str, str]:
+    """Returns the value of each expression for the packet."""
+    return {
         f"ct original {version} saddr": packet.client,
         f"ct reply {version} saddr": packet.server,
         f"{version} saddr": packet.server if packet.is_reply else packet.client,
@@ -65,14 +65,23 @@ def _evaluate(table: Table, rule: str, packet: Packet) -> str:
         "oifname": '"cni0"' if packet.to_bridge else '"eth0"',
         "icmpv6 type": "",
     }
-    names = "|".join(re.escape(name) for name in sorted(values, key=len, reverse=True))
+
+
+@cache
+def _compile_match(expressions: tuple[str, ...]) -> re.Pattern[str]:
+    names = "|".join(re.escape(name) for name in sorted(expressions, key=len, reverse=True))
+    return re.compile(rf"((?:{names})(?: \. (?:{names}))*) (vmap |!= |)(@\S+|\{{.*?\}}|\S+) ?")
+
+
+def _evaluate(table: Table, rule: str, values: dict[str, str]) -> str:
+    """Returns the rule's verdict, or an empty string if the packet does not match."""
     while rule:
         if re.match(r"(accept|drop|return|jump \S+|goto \S+)$", rule):
             return rule
         if counter := re.match(r"counter name \S+ ", rule):
             rule = rule[counter.end() :]
             continue
-        found = re.match(rf"((?:{names})(?: \. (?:{names}))*) (vmap |!= |)(@\S+|\{{.*?\}}|\S+) ?", rule)
+        found = _compile_match(tuple(values)).match(rule)
         assert found, f"unknown expression: {rule}"
         key = " . ".join(values[name] for name in found[1].split(" . "))
         if found[2] == "vmap ":
@@ -96,6 +105,7 @@ def _look_up(table: Table, collection: str, key: str) -> str:
     return ""
 
 
+@cache
 def _contains(element: str, key: str) -> bool:
     if element == key:
         return True
