@@ -16,6 +16,8 @@ from k8sfromscratch.core.lifecycle.departures import plan_changes
 from k8sfromscratch.core.lifecycle.topology import Action, Etcd, EtcdData, Machine, Member, Role, Step, Topology
 
 CHANGES, CHANGES_OF_A_CLUSTER = 10_000, 20
+RARE_SEED = 276
+"""The first cluster that needs `explain_lost_address`. It runs first, so that the test of that condition ends early."""
 OF_ETCD = (Action.FOUND, Action.JOIN, Action.PROMOTE, Action.MOVE, Action.LEAD, Action.REMOVE_MEMBER, Action.DISCARD)
 
 
@@ -115,7 +117,10 @@ class World:
     # etcd
 
     def find_box(self, member: int) -> Box | None:
-        return next((box for box in self.boxes if box.data == EtcdData(self.cluster_id, member)), None)
+        for box in self.boxes:
+            if box.data and box.data.member_id == member and box.data.cluster_id == self.cluster_id:
+                return box
+        return None
 
     def is_healthy(self, member: int) -> bool:
         box, seat = self.find_box(member), self.seats[member]
@@ -254,7 +259,7 @@ class World:
 
 def simulate() -> Counter[str]:
     counts: Counter[str] = Counter()
-    for seed in range(CHANGES // CHANGES_OF_A_CLUSTER):
+    for seed in sorted(range(CHANGES // CHANGES_OF_A_CLUSTER), key=lambda each: each != RARE_SEED):
         world = World(seed, counts)
         try:
             for _ in range(CHANGES_OF_A_CLUSTER):

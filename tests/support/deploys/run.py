@@ -25,6 +25,7 @@ from pyinfra.api.exceptions import ConnectError
 from pyinfra.api.operations import run_ops
 from pyinfra.api.state import StateStage
 from pyinfra.connectors.base import BaseConnector
+from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.connectors.util import CommandOutput, OutputLine
 from pyinfra.context import ctx_config, ctx_host, ctx_inventory, ctx_state
 
@@ -151,7 +152,12 @@ def _build_state(hosts: Sequence[SimulatedHost], limit: Collection[str]) -> Stat
     groups: dict[str, Any] = {
         name: ([each.name for each in hosts if name in each.groups], {}) for name in ("masters", "workers")
     }
-    inventory = Inventory((names, {}), **groups)
+    # pyinfra would search all installed packages for connectors, twice for each inventory.
+    connectors = {"ssh": SSHConnector}
+    with patch.multiple(
+        "pyinfra.api.inventory", get_all_connectors=connectors.copy, get_execution_connectors=connectors.copy
+    ):
+        inventory = Inventory((names, {}), **groups)
     state = State(inventory, Config(), check_for_changes=False)
     if limit:
         state.limit_hosts = [each for each in inventory if each.name in limit]

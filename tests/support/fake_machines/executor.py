@@ -14,6 +14,8 @@ from functools import partial
 from typing import Any
 from unittest.mock import patch
 
+import gevent
+
 from k8sfromscratch import deploy, tasks
 from k8sfromscratch.core.diagnosis.machines import judge_machines
 from k8sfromscratch.core.diagnosis.observations import Observed
@@ -25,6 +27,8 @@ from k8sfromscratch.provisioning.runner.callbacks import OWN_REMEDY
 from tests.support.fake_machines.roles import Roles
 
 ROLES = {name: value for name, value in vars(deploy).items() if ".roles." in getattr(value, "__module__", "")}
+
+gevent.config.track_greenlet_tree = False  # each greenlet would copy the stack of its creator
 
 
 class Executor:
@@ -104,8 +108,9 @@ class Executor:
 def _find_lines() -> tuple[int, ...]:
     """Returns the lines of tasks.py and deploy.py that have led to this call, from the outermost one."""
     lines, frame = list[int](), inspect.currentframe()
-    while frame is not None and frame.f_code is not Executor.run.__code__:
-        if frame.f_globals is vars(deploy) or frame.f_globals is vars(tasks):
+    start, of_deploy, of_tasks = Executor.run.__code__, vars(deploy), vars(tasks)
+    while frame is not None and frame.f_code is not start:
+        if frame.f_globals is of_deploy or frame.f_globals is of_tasks:
             lines.insert(0, frame.f_lineno)
         frame = frame.f_back
     return tuple(lines)

@@ -1,7 +1,7 @@
 """Lets thousands of runs use the real code for the control host's keys, which takes most of the time of a run.
 
-The same files and the same specification get the same certificates again, and nothing waits for the disk. The
-specification is not indented, which only Python's slow encoder can do.
+The same files and the same specification get the same certificates again, and nothing waits for the disk. JSON is not
+indented, which only Python's slow encoder can do. Each test parses and verifies a certificate only once.
 """
 
 import json
@@ -12,15 +12,21 @@ from datetime import datetime
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 from unittest.mock import patch
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.pki.app import Change, ensure
 from k8sfromscratch.components.pki.config import PkiSpec
+from k8sfromscratch.core.lifecycle import keys as key_sets
 from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
-from k8sfromscratch.provisioning import keys
+from k8sfromscratch.core.lifecycle.renewal import find_certificate
+from k8sfromscratch.provisioning import fingerprints, keys
 from k8sfromscratch.provisioning.cluster import pki as certificates
 from k8sfromscratch.provisioning.procedures import rotation
+
+READ_BYTES = 65536
+"""Nearly all files are smaller, so they need no system call for their size."""
 
 
 def read_tree(directory: Path | str, prefix: str = "") -> dict[str, bytes]:
@@ -32,8 +38,9 @@ def read_tree(directory: Path | str, prefix: str = "") -> dict[str, bytes]:
                 found |= read_tree(entry.path, f"{prefix}{entry.name}/")
             else:
                 handle = os.open(entry.path, os.O_RDONLY)
-                found[prefix + entry.name] = os.read(handle, entry.stat().st_size)
+                content = os.read(handle, READ_BYTES)
                 os.close(handle)
+                found[prefix + entry.name] = content if len(content) < READ_BYTES else Path(entry).read_bytes()
     return found
 
 
@@ -41,8 +48,11 @@ def write_tree(directory: Path, wanted: Mapping[str, bytes], present: Mapping[st
     for name in present.keys() - wanted.keys():
         (directory / name).unlink()
     for name, content in wanted.items() - present.items():
-        (directory / name).parent.mkdir(parents=True, exist_ok=True)
-        (directory / name).write_bytes(content)
+        path = f"{directory}/{name}"
+        if not os.path.isdir(folder := os.path.dirname(path)):
+            os.makedirs(folder)
+        with open(path, "wb", buffering=0) as file:
+            file.write(content)
 
 
 class FastKeys:
@@ -53,11 +63,17 @@ class FastKeys:
 
     @contextmanager
     def use(self) -> Iterator[None]:
+        fast_json = SimpleNamespace(dumps=_dump_unindented, loads=json.loads)
         with (
-            patch.multiple(keys, ensure=self._ensure, _read_files=_read_files),
+            patch.multiple(
+                keys, ensure=self._ensure, _read_files=_read_files, find_certificate=cache(find_certificate)
+            ),
+            patch.object(fingerprints, "_list_public_keys", cache(fingerprints._list_public_keys)),
+            patch.object(pki, "_issuer_problem", cache(pki._issuer_problem)),
             patch.object(rotation, "create_successors", self._create_successors),
-            patch.object(pki, "parse_key", lambda data, path: self._parse_key(data, Path(path).name)),
-            patch.object(certificates, "json", SimpleNamespace(dumps=lambda spec, indent: json.dumps(spec))),
+            patch.object(pki, "parse_key", lambda data, path: self._parse_key(data, os.path.basename(path))),
+            patch.object(certificates, "json", fast_json),
+            patch.object(key_sets, "json", fast_json),
             patch.object(os, "fsync", lambda _handle: None),
         ):
             yield
@@ -78,6 +94,10 @@ class FastKeys:
         if known not in self._successors:
             self._successors[known] = keys.create_successors(present, now)
         return self._successors[known]
+
+
+def _dump_unindented(value: object, indent: int = 0, **options: Any) -> str:
+    return json.dumps(value, **options)
 
 
 def _read_keys(directory: Path) -> dict[str, bytes]:
