@@ -10,10 +10,12 @@ Only the connection to each host and the control host's artifacts are replaced.
 
 import sys
 import time
+import traceback
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
+from types import FrameType, SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
@@ -169,6 +171,14 @@ def _build_state(hosts: Sequence[SimulatedHost], limit: Collection[str]) -> Stat
     return state
 
 
+def _list_frames() -> list[tuple[FrameType, int]]:
+    return list(traceback.walk_stack(sys._getframe(1)))
+
+
+def _locate_frame(frame: FrameType) -> SimpleNamespace:
+    return SimpleNamespace(filename=frame.f_code.co_filename, lineno=frame.f_lineno)
+
+
 def run_deploy(
     function: Callable[[], object],
     hosts: Sequence[SimulatedHost],
@@ -192,6 +202,8 @@ def run_deploy(
         for context in (
             # Only pyinfra's command matches the operations of different hosts by their places in the code.
             patch.object(pyinfra, "is_cli", True),
+            # `inspect` would also look up the source text of these places, which pyinfra does not use.
+            patch.multiple("pyinfra.api.util", stack=_list_frames, getframeinfo=_locate_frame),
             patch.object(sys, "argv", ["pyinfra", "--dry" if is_dry else "--yes"]),
             patch.object(session, "Remote", lambda shell: _Remote(shell, by_name[shell.name])),
             patch.object(build, "ensure", artifacts if callable(artifacts) else lambda *_, **__: artifacts),
