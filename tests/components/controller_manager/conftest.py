@@ -29,6 +29,8 @@ from tests.support.faults.cache_guard import guard_cached_objects
 from tests.support.faults.virtual import run_virtual
 
 POLL_S = 0.05
+POLL_SHARE = 0.01
+"""A long wait pauses for this share of its duration so far. Five minutes then take 500 checks instead of 6,000."""
 CONTROLLER_MANAGER = UserInfo("system:kube-controller-manager", groups=("system:authenticated",))
 """User that fills the caches and requests tokens."""
 SCHEDULER = UserInfo("system:kube-scheduler", groups=("system:authenticated",))
@@ -40,6 +42,19 @@ def controller(account: str) -> UserInfo:
         f"system:serviceaccount:kube-system:{account}",
         ("system:serviceaccounts", "system:serviceaccounts:kube-system", "system:authenticated"),
     )
+
+
+def select_controllers(*names: str) -> Options:
+    """Returns options with only these controllers, and the one that creates the service account for pods.
+
+    Starting all controllers takes most of the time of a short test.
+    """
+    return Options(controllers=("serviceaccount", *names))
+
+
+VOLUME_CONTROLLERS = select_controllers(
+    "persistentvolume-binder", "attachdetach", "pvc-protection", "pv-protection", "nodelifecycle"
+)
 
 
 class Cluster:
@@ -69,12 +84,12 @@ class Cluster:
 
     async def until(self, check: Callable[[], Awaitable[Any]], timeout_s: float = 60.0) -> Any:
         """Calls `check` repeatedly and returns its first true value."""
-        deadline = self.env.clock.monotonic() + timeout_s
-        while self.env.clock.monotonic() < deadline:
+        started_s = self.env.clock.monotonic()
+        while (waited_s := self.env.clock.monotonic() - started_s) < timeout_s:
             value = await check()
             if value:
                 return value
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(max(POLL_S, waited_s * POLL_SHARE))
         raise AssertionError(f"still not so after {timeout_s} s: {await check()!r}")
 
     async def apply(

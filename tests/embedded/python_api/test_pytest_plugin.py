@@ -23,7 +23,8 @@ def test_that_fails(kfs_cluster, kfs_namespace):
 
 
 def run(folder: Path, *arguments: str) -> str:
-    command = [sys.executable, "-m", "pytest", "--rootdir=.", *arguments, "."]
+    without_slow_plugins = [f"-pno:{name}" for name in ("anyio", "hypothesispytest", "schemathesis", "typeguard")]
+    command = [sys.executable, "-m", "pytest", "--rootdir=.", *without_slow_plugins, *arguments, "."]
     return subprocess.run(command, cwd=folder, capture_output=True, text=True).stdout
 
 

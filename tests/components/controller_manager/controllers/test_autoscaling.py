@@ -18,9 +18,11 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.controller_manager.metric_reader import read_metrics
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from tests.components.controller_manager.conftest import select_controllers
 
 FARMS = Resource("example.com", "v1", "Farm", "farms")
 LOAD = "k8sfromscratch.io/simulated-load-cpu"
+OPTIONS = select_controllers("horizontalpodautoscaling", "deployment", "replicaset", "nodelifecycle")
 WEB = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
 
 
@@ -86,7 +88,7 @@ def test_a_custom_resource_is_scaled(play: Any, make_workload: Any) -> None:
     async def has_count(cluster: Any, count: int) -> bool:
         return (await cluster.get(FARMS, "web"))["spec"]["count"] == count
 
-    play(story)
+    play(story, options=OPTIONS)
 
 
 def test_without_metrics_the_size_stays_until_there_are_some(play: Any, make_workload: Any) -> None:
@@ -110,7 +112,7 @@ def test_without_metrics_the_size_stays_until_there_are_some(play: Any, make_wor
     async def has_replicas(cluster: Any, count: int) -> bool:
         return (await cluster.get(DEPLOYMENTS, "web"))["status"].get("readyReplicas") == count
 
-    play(story)
+    play(story, options=OPTIONS)
 
 
 def test_one_request_reads_all_metrics_of_resources() -> None:
@@ -139,7 +141,7 @@ def test_two_autoscalers_do_not_fight_for_the_same_pods(play: Any, make_workload
         reason = (await reasons(cluster)).get("ScalingActive", "")
         return reason == ("AmbiguousSelector" if expected else "ValidMetricFound")
 
-    play(story)
+    play(story, options=OPTIONS)
 
 
 def test_custom_and_external_metrics_start_and_stop_a_workload(play: Any, make_workload: Any) -> None:
@@ -202,7 +204,7 @@ def test_custom_and_external_metrics_start_and_stop_a_workload(play: Any, make_w
         return len(names) == size
 
     groups = ("v1beta1.external.metrics.k8s.io", "v1beta2.custom.metrics.k8s.io")
-    play(story, extensions=dict.fromkeys(groups, answer))
+    play(story, options=OPTIONS, extensions=dict.fromkeys(groups, answer))
     default = "namespaces/default"
     assert asked == {
         f"external.metrics.k8s.io/v1beta1/{default}/length?labelSelector=queue=a",

@@ -22,6 +22,7 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.core.controllers.nodes.node_ipam import Pool
+from tests.components.controller_manager.conftest import select_controllers
 
 PORTS = [{"name": "http", "port": 80, "targetPort": 8080}]
 
@@ -121,7 +122,7 @@ def test_endpoints_of_users_are_mirrored_into_slices(play):
         ]
         return sorted(found) == wanted
 
-    play(story)
+    play(story, options=select_controllers("endpoint", "endpointslice", "endpointslicemirroring"))
 
 
 @pytest.mark.parametrize("name", [{}, {"name": "http"}])

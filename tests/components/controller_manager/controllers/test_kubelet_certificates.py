@@ -36,7 +36,8 @@ def authority(tmp_path):
     pki.write(tmp_path / "ca.crt", pki.certificate_pem(ca), pki.CERT_MODE)
     pki.write(tmp_path / "ca.key", pki.key_pem(key), pki.KEY_MODE)
     return pki.Authority(ca, key), Options(
-        signer=Signer(str(tmp_path / "ca.crt"), str(tmp_path / "ca.key"), duration_s=LIFE.total_seconds())
+        controllers=("serviceaccount", "csrapproving", "csrsigning", "csrcleaner"),
+        signer=Signer(str(tmp_path / "ca.crt"), str(tmp_path / "ca.key"), duration_s=LIFE.total_seconds()),
     )
 
 

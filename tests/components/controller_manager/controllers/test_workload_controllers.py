@@ -19,6 +19,7 @@ from k8sfromscratch.api.registry import (
     REPLICATION_CONTROLLERS,
     STATEFUL_SETS,
 )
+from tests.components.controller_manager.conftest import select_controllers
 
 
 async def rolled_out(cluster, name="web"):
@@ -46,7 +47,7 @@ def test_a_deployment_creates_its_pods_and_reports_them(play, make_workload):
             "a settled deployment is written no more"
         )
 
-    play(story)
+    play(story, options=select_controllers("deployment", "replicaset", "nodelifecycle"))
 
 
 def test_scaling_up_and_down(play, make_workload):

@@ -17,6 +17,7 @@ from k8sfromscratch.core.apiserver.authz.impersonation import NODE_NAME_EXTRA
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.volumes.provisioning import build_node_affinity, build_volume, volume_name
 from k8sfromscratch.provisioning.files import render
+from tests.components.controller_manager.conftest import VOLUME_CONTROLLERS
 from tests.components.controller_manager.storage.test_local_path_provisioner import (
     apply_pod,
     claim_spec,
@@ -101,7 +102,7 @@ def test_the_policies_allow_the_work_of_the_provisioner(play):
         for task in tasks:
             task.cancel()
 
-    play(story)
+    play(story, options=VOLUME_CONTROLLERS)
 
 
 def test_a_node_creates_only_volumes_in_the_form_of_its_provisioner(play):
@@ -134,7 +135,7 @@ def test_a_node_creates_only_volumes_in_the_form_of_its_provisioner(play):
             await assert_denied(client_of(cluster, stranger).create(PERSISTENT_VOLUMES, volume))
         assert (await client.create(PERSISTENT_VOLUMES, volume))["metadata"]["name"] == name
 
-    play(story)
+    play(story, options=VOLUME_CONTROLLERS)
 
 
 def test_a_node_changes_no_foreign_volume_and_no_volume_in_use(play):
@@ -163,7 +164,7 @@ def test_a_node_changes_no_foreign_volume_and_no_volume_in_use(play):
             await assert_denied(client.update(PERSISTENT_VOLUMES, change(own, path, value)))
         await client.update(PERSISTENT_VOLUMES, own)
 
-    play(story)
+    play(story, options=VOLUME_CONTROLLERS)
 
 
 def test_a_node_only_selects_itself_for_claims_with_immediate_binding(play):
@@ -192,7 +193,7 @@ def test_a_node_only_selects_itself_for_claims_with_immediate_binding(play):
             await assert_denied(client.update(PERSISTENT_VOLUME_CLAIMS, wrong))
         await client.update(PERSISTENT_VOLUME_CLAIMS, change(early, selected, OWN))
 
-    play(story)
+    play(story, options=VOLUME_CONTROLLERS)
 
 
 @pytest.mark.parametrize("node, spec", [(None, {}), (OTHER, {}), (OWN, {"storageClassName": "foreign"})])
@@ -206,7 +207,7 @@ def test_a_volume_that_the_claim_did_not_request_is_not_bound(play, node, spec):
         assert (await cluster.get(PERSISTENT_VOLUME_CLAIMS, "data"))["status"]["phase"] == "Pending"
         assert "FailedBinding" in await cluster.reasons("data")
 
-    play(story)
+    play(story, options=VOLUME_CONTROLLERS)
 
 
 def test_a_node_writes_only_its_own_events(play):
@@ -221,4 +222,4 @@ def test_a_node_writes_only_its_own_events(play):
         await client.patch(EVENTS, "e", {"count": 2}, "default")
         await assert_denied(client_of(cluster, OTHER).patch(EVENTS, "e", {"source": {"host": OTHER}}, "default"))
 
-    play(story)
+    play(story, options=VOLUME_CONTROLLERS)

@@ -23,6 +23,7 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
 from k8sfromscratch.components.local_volumes.backend import Directories, SimulatedDirectories
 from k8sfromscratch.components.local_volumes.provisioner import Provisioner
+from tests.components.controller_manager.conftest import VOLUME_CONTROLLERS
 from tests.support.faults.killer import Killer
 
 NODE_NAMES = ("n1-1", "n2-1")
@@ -188,7 +189,7 @@ def test_a_provisioner_that_is_killed_leaves_no_storage(play, backends, deletes_
     async def is_missing(cluster, name):
         return await cluster.get(PERSISTENT_VOLUME_CLAIMS, name) is None
 
-    play(story)
+    play(story, options=VOLUME_CONTROLLERS)
 
 
 def test_retained_data_survives_its_volume_object(play, tmp_path):
@@ -263,4 +264,4 @@ def test_an_unsupported_claim_is_reported(play, tmp_path, spec, reason):
         events = await cluster.every(EVENTS)
         return next((event["message"] for event in events if event["reason"] == "ProvisioningFailed"), None)
 
-    play(story)
+    play(story, options=VOLUME_CONTROLLERS)

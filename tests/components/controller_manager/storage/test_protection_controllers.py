@@ -171,7 +171,10 @@ def authority(tmp_path):
     certificate = pki.issue(spec, key, None, datetime(2000, 1, 1, tzinfo=UTC))
     pki.write(tmp_path / "ca.crt", pki.certificate_pem(certificate), pki.CERT_MODE)
     pki.write(tmp_path / "ca.key", pki.key_pem(key), pki.KEY_MODE)
-    return Options(signer=Signer(str(tmp_path / "ca.crt"), str(tmp_path / "ca.key"))), certificate
+    return Options(
+        controllers=("serviceaccount", "csrapproving", "csrsigning", "csrcleaner"),
+        signer=Signer(str(tmp_path / "ca.crt"), str(tmp_path / "ca.key")),
+    ), certificate
 
 
 async def conditions(cluster, name):

@@ -8,6 +8,7 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
     STORAGE_CLASSES,
 )
+from tests.components.controller_manager.conftest import VOLUME_CONTROLLERS
 
 DEFAULT = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
 
@@ -56,7 +57,7 @@ def test_a_hundred_claims_get_different_volumes(play):
         claims = await cluster.every(PERSISTENT_VOLUME_CLAIMS)
         return claims if all(claim["status"]["phase"] == "Bound" for claim in claims) else None
 
-    play(story)
+    play(story, options=VOLUME_CONTROLLERS)
 
 
 def test_existing_claims_get_a_new_default_class(play):
@@ -73,7 +74,7 @@ def test_existing_claims_get_a_new_default_class(play):
         annotations = claim["metadata"].get("annotations", {})
         return claim if annotations.get("volume.kubernetes.io/storage-provisioner") == "example.com/disks" else None
 
-    play(story)
+    play(story, options=VOLUME_CONTROLLERS)
 
 
 def test_the_claim_of_an_ephemeral_volume_lives_as_long_as_its_pod(play):
