@@ -48,6 +48,12 @@ E2E_PATHS = (
     "tests/embedded/python_api/test_simulation.py",
     "tests/embedded/test_churn.py",
     "tests/fuzz/",
+    "tests/oracle/test_replay.py",
+    "tests/oracle/test_search.py",
+    "tests/provisioning/procedures/on_fakes/test_damage.py",
+    "tests/provisioning/procedures/on_fakes/test_interruptions.py",
+    "tests/recorded/test_generated_objects.py",
+    "tests/security/test_generated_rights.py",
     "tests/sim/",
 )
 
@@ -60,7 +66,7 @@ _IS_E2E = pytest.StashKey[bool]()
 def pytest_configure() -> None:
     """Finalizes the fixtures after SIGTERM, and after SIGINT even if a shell started the tests in the background."""
     raise_on_signals()
-    gc.set_threshold(YOUNG_MAX)  # the services' value: Python's default costs a tenth of a test with a cluster
+    gc.set_threshold(YOUNG_MAX)  # as in the services
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

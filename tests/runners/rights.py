@@ -2,7 +2,7 @@
 
     python -m tests.runners.rights                            100,000 requests
     python -m tests.runners.rights --first=4711 --count=1     repeats one of them
-    python -m tests.runners.rights --record                   stores upstream's answers for the sample of `make test`
+    python -m tests.runners.rights --record                   stores upstream's answers for the sample of `make e2e`
 
 It needs `etcd`, and `micromamba` or KFS_UPSTREAM_BIN. `tests.support.rights` describes the test.
 """

@@ -3,7 +3,6 @@
 A step is one piece of advice that the operator follows. `kfs cluster check` shows what remains, and is no step.
 """
 
-import hashlib
 import itertools
 import random
 import tempfile
@@ -135,15 +134,8 @@ def _install(shape: str) -> tuple[Saved, bytes]:
         return site.save(), file.read_bytes()
 
 
-def play(
-    shape: str, rounds: Sequence[tuple[Sequence[str], str]], seed: object, repaired: dict[bytes, int] | None = None
-) -> None:
-    """Each round has some of `STATES`, and one of `COMMANDS`. Raises AssertionError with all messages.
-
-    Many commands lead to the same state and message. `repaired` collects the number of steps from each such situation
-    to a healthy cluster, so that calls with one round do not repeat an identical repair.
-    """
-    assert repaired is None or len(rounds) == 1
+def play(shape: str, rounds: Sequence[tuple[Sequence[str], str]], seed: object) -> None:
+    """Each round has some of `STATES`, and one of `COMMANDS`. Raises AssertionError with all messages."""
     rng, (saved, backup) = random.Random(str(seed)), _install(shape)
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "home").mkdir()
@@ -155,35 +147,18 @@ def play(
                 operator.log.append(f"{', '.join(states)}: {command}")
                 for state in states:
                     STATES[state](operator, rng)
-                message = operator.attempt(partial(COMMANDS[command], operator))
-                _repair(operator, message, STEPS_MAX * len(states), repaired)
+                _repair(operator, operator.attempt(partial(COMMANDS[command], operator)), STEPS_MAX * len(states))
         except AssertionError as error:
             raise AssertionError("\n".join((shape, *operator.log, str(error)[:1500]))) from error
 
 
-def _hash_situation(operator: Operator, message: str) -> bytes:
-    """Covers everything that determines the rest of a repair."""
-    saved = operator.site.save()
-    inputs = (saved.description, saved.files, saved.elapsed_s, sorted(operator.lost), message)
-    return hashlib.sha256(repr(inputs).encode() + operator.backup.read_bytes()).digest()
-
-
-def _repair(operator: Operator, message: str, steps_max: int, repaired: dict[bytes, int] | None) -> None:
+def _repair(operator: Operator, message: str, steps_max: int) -> None:
     site, message = operator.site, "" if NOTHING_TO_REPAIR in message else message
-    steps, passed = 0, dict[bytes, int]()
+    steps = 0
     while message := message or operator.attempt(operator.check):
-        if repaired is not None:
-            situation = _hash_situation(operator, message)
-            if situation in repaired and steps + repaired[situation] <= steps_max:
-                steps += repaired[situation]
-                break
-            passed[situation] = steps
         start = len(operator.log)
         before, message = message, operator.follow(message)
         steps += "`kfs cluster check`" not in operator.log[start] or message == before
         assert steps <= steps_max, "the advice does not lead to a healthy cluster"
-    else:
-        site.require_health(site[next(iter(site.listed))].code)
-        assert site.store.objects == OBJECTS and not site.store.has_alarm
-    if repaired is not None:
-        repaired.update({situation: steps - earlier for situation, earlier in passed.items()})
+    site.require_health(site[next(iter(site.listed))].code)
+    assert site.store.objects == OBJECTS and not site.store.has_alarm

@@ -16,16 +16,10 @@ CASES = [
 ]
 
 
-@pytest.fixture(scope="module")
-def repaired() -> dict[bytes, int]:
-    """`tests.runners.mutants` ends all fixtures after each test, so no mutant inherits these results."""
-    return {}
-
-
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize(("shape", "state"), CASES)
-def test_the_advice_repairs_the_cluster(shape: str, state: str, command: str, repaired: dict[bytes, int]) -> None:
-    play(shape, [([state], command)], seed=(shape, state, command), repaired=repaired)
+def test_the_advice_repairs_the_cluster(shape: str, state: str, command: str) -> None:
+    play(shape, [([state], command)], seed=(shape, state, command))
 
 
 @pytest.mark.parametrize(
