@@ -1,4 +1,4 @@
-"""Checks `--feature-gates` and `--runtime-config` of the apiserver.
+"""Checks `--feature-gates` and `--runtime-config` of the apiserver, and `featureGates` of the kubelet.
 
 The server has the features that a release has by default, and serves the stable versions of the API. Flags that request
 this state are valid. `--runtime-config` can also turn on the resources of `api.schema.beta_versions`, and

@@ -22,7 +22,7 @@ from typing import Any
 from k8sfromscratch.lab.record import LabRecord, NetworkRecord
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.errors import LabError, RangeInUse, SpecError
 from k8sfromscratch.provisioning.shell import attempt, is_installed, run
 
 IPTABLES = ("iptables", "ip6tables")
@@ -56,9 +56,9 @@ def check_ranges(spec: ClusterSpec, leads_to_machines: Callable[[str | None], bo
             if taken.overlaps(wanted):
                 # The machines' IPv6 addresses depend on the IPv4 ones.
                 setting = field if taken.version == 4 or field == "machine_cidr" else f"{field}_ipv6"
-                raise SpecError(
-                    f"{setting}: {wanted} overlaps {taken}, which this host routes to {route.get('dev')};"
-                    " choose another range"
+                raise RangeInUse(
+                    f"{setting}: {wanted} overlaps {taken}, which this host routes to {route.get('dev')}",
+                    "choose another range",
                 )
 
 

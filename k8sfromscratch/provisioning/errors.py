@@ -2,6 +2,7 @@
 
 LabError
 ├── SpecError       the configuration is invalid; the message names the field
+│   └── RangeInUse      another network of this host overlaps an address range of the lab
 ├── MissingTool     this host lacks a program or a privilege; the message states what to install or do
 ├── CommandFailed   a program failed; the message contains its command line and its error output
 ├── NotReady        a machine did not start in time
@@ -22,6 +23,12 @@ class LabError(Exception):
 
 class SpecError(LabError):
     pass
+
+
+class RangeInUse(SpecError):
+    def __init__(self, overlap: str, remedy: str) -> None:
+        super().__init__(f"{overlap}; {remedy}")
+        self.overlap = overlap
 
 
 class MissingTool(LabError):

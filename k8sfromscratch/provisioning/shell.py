@@ -73,11 +73,14 @@ def attempt(
     cwd: Path | None = None,
     env: Mapping[str, str] | None = None,
 ) -> subprocess.CompletedProcess[str]:
-    """Runs a program that may fail. The caller checks `returncode`."""
+    """Runs a program that may fail. The caller checks `returncode`.
+
+    The program never inherits the standard input, which ssh would consume. ssh and sudo read passwords from /dev/tty.
+    """
     words = [str(word) for word in argv]
     try:
         return subprocess.run(
-            words, input=stdin, capture_output=True, text=True, timeout=timeout_s, cwd=cwd, env=env, check=False
+            words, input=stdin or "", capture_output=True, text=True, timeout=timeout_s, cwd=cwd, env=env, check=False
         )
     except FileNotFoundError as error:
         raise _build_missing_tool_error(words[0]) from error

@@ -1,4 +1,6 @@
-"""Errors of the programs that the lab runs."""
+"""Input and errors of the programs that the lab runs."""
+
+import sys
 
 import pytest
 
@@ -10,3 +12,10 @@ def test_the_error_of_a_long_output_contains_its_beginning_and_its_end() -> None
     with pytest.raises(CommandFailed, match=r"(?s)ended with 3: cause\n.*\nsummary$") as caught:
         run(["sh", "-c", "(echo cause; seq 10000; echo summary) >&2; exit 3"])
     assert len(str(caught.value)) < 5000
+
+
+@pytest.mark.parametrize("setup", ["", "from gevent import monkey; monkey.patch_all()"], ids=["kfs", "pyinfra"])
+def test_a_program_does_not_consume_the_input_of_the_user(setup: str) -> None:
+    """`kfs image load -` runs ssh before it reads the archive."""
+    script = f"{setup}\nfrom k8sfromscratch.provisioning.shell import run\nprint([run(['cat']), input()])"
+    assert run([sys.executable, "-c", script], stdin="archive") == "['', 'archive']\n"

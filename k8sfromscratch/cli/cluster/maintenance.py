@@ -17,7 +17,7 @@ def roll_back(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
     cluster.require_kubeconfig()
     if not selection.confirm(f"Restart all services of {cluster.name} with their earlier version?", arguments):
-        return selection.NOT_CONFIRMED
+        return selection.report_refusal(arguments, name=cluster.name)
     status = cluster.run_deploy(ROLLBACK)
     if arguments.json:
         selection.print_json(cluster.describe_outcome())
@@ -34,7 +34,7 @@ def reboot(arguments: argparse.Namespace) -> int:
         "Update and reboot" if arguments.update else "Reboot",
     )
     if not selection.confirm(f"{verb} {names}, one at a time? Their pods restart.", arguments):
-        return selection.NOT_CONFIRMED
+        return selection.report_refusal(arguments, name=cluster.name)
     status = cluster.run_task(REBOOT, nodes=arguments.nodes, update=arguments.update)
     if arguments.json:
         selection.print_json(cluster.describe_outcome())

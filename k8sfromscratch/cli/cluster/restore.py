@@ -13,6 +13,7 @@ from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.cli.cluster.backup import ask_passphrase
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.provisioning.backup.opening import open_backup
+from k8sfromscratch.provisioning.cluster.cluster_file import RECORDED_HEADER
 
 RESTORE = "k8sfromscratch.tasks.restore"
 
@@ -22,8 +23,9 @@ def run(arguments: argparse.Namespace) -> int:
     with open_backup(arguments.backup, arguments.identity, passphrase) as backup:
         saved, file = backup.folder / archive.CLUSTER_FILE, Path(selection.FILE_NAME)
         if not (arguments.file or arguments.name or file.exists()) and saved.exists():
+            before, _, after = saved.read_bytes().partition(RECORDED_HEADER.encode())
             with archive.create_file(file) as output:
-                output.write(saved.read_bytes())
+                output.write(before + after.partition(b"\n")[2])  # without "Do not edit" and its checksum
             print(f"Wrote the backup's {file}. For other machines, answer no and edit it.", file=sys.stderr)
     cluster = selection.select(arguments)
     cluster.variables |= passphrase

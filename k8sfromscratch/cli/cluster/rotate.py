@@ -39,7 +39,7 @@ def run(arguments: argparse.Namespace) -> int:
         raise SpecError(str(error)) from error
     effects = "".join(f"  {part}: {EFFECTS[part]}\n" for part in parts)
     if not running and not selection.confirm(f"Keys of {cluster.name}:\n{effects}Replace them?", arguments):
-        return selection.NOT_CONFIRMED
+        return selection.report_refusal(arguments, name=cluster.name)
     cluster.check_host()
     while True:
         print(TITLES[keys.rotation.stage if keys.rotation else None], file=sys.stderr, flush=True)

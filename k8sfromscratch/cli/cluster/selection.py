@@ -63,6 +63,15 @@ def report(arguments: argparse.Namespace, message: str, status: int = 0, /, **de
     return status
 
 
+def report_refusal(arguments: argparse.Namespace, **details: Any) -> int:
+    """Prints the result of a command to which the user has not agreed. Returns the exit code."""
+    if arguments.json:
+        print_json({"succeeded": False, **details})
+    else:
+        print("Nothing was changed.")
+    return NOT_CONFIRMED
+
+
 def confirm(question: str, arguments: argparse.Namespace) -> bool:
     """Returns whether the user agrees, by `--yes` or on the terminal. Without both, it prints how to agree."""
     if getattr(arguments, "yes", False):

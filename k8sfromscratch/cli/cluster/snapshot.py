@@ -30,7 +30,7 @@ def save(arguments: argparse.Namespace) -> int:
     provider, _ = find_machines(cluster, ())
     catalog = Catalog(SNAPSHOTS_DIR / cluster.name)
     if name in catalog.list_snapshots() and not selection.confirm(f"Replace the snapshot {name}?", arguments):
-        return _report_refusal(arguments)
+        return selection.report_refusal(arguments)
     with provider.home.lock():
         print("Copying the machines. They do not run meanwhile.", file=sys.stderr)
         operations.save(provider, catalog, name)
@@ -51,7 +51,7 @@ def restore(arguments: argparse.Namespace) -> int:
     provider = operations.build_target(saved, cluster, None if source is None else source.values)
     question = f"Replace the cluster {cluster}, with its keys, objects and volumes, by the snapshot {saved.name}?"
     if provider.names() and not selection.confirm(question, arguments):
-        return _report_refusal(arguments)
+        return selection.report_refusal(arguments)
     if description is not None:
         name = operations.import_file(provider, catalog, Path(name), description)
     with provider.home.lock(), operations.locked(catalog):
@@ -86,7 +86,7 @@ def export(arguments: argparse.Namespace) -> int:
     if file.is_dir() or not file.parent.is_dir():
         raise LabError(f"{file} cannot be written: name a file in an existing directory")
     if file.exists() and not selection.confirm(f"Replace {file}?", arguments):
-        return _report_refusal(arguments)
+        return selection.report_refusal(arguments)
     operations.export(catalog, name, file)
     size_bytes = file.stat().st_size
     message = f"{file} has {size_bytes >> 20} MB. It contains the cluster's keys and Secrets."
@@ -117,7 +117,7 @@ def delete(arguments: argparse.Namespace) -> int:
     catalog, _ = _find_catalog(arguments)
     catalog.get(name := arguments.snapshot)
     if not selection.confirm(f"Delete the snapshot {name}?", arguments):
-        return _report_refusal(arguments)
+        return selection.report_refusal(arguments)
     operations.delete(catalog, name)
     return selection.report(arguments, f"The snapshot {name} is deleted.", snapshot=name)
 
@@ -143,11 +143,3 @@ def _find_catalog(arguments: argparse.Namespace, default: str = "") -> tuple[Cat
     name, source = _find_cluster(arguments, default)
     selection.refuse_process(name)
     return Catalog(SNAPSHOTS_DIR / name), source
-
-
-def _report_refusal(arguments: argparse.Namespace) -> int:
-    if arguments.json:
-        selection.print_json({"succeeded": False})
-    else:
-        print("Nothing was changed.")
-    return selection.NOT_CONFIRMED

@@ -121,6 +121,7 @@ class KubeletCommandLine(KubeletFlags):
 
 def read_configuration(document: object, file: Path) -> dict[str, list[str]]:
     """Converts a KubeletConfiguration to the texts of flags. `file` is its path. Raises FlagError."""
+    from k8sfromscratch.api.enablement import check_feature_gates
     from k8sfromscratch.core.kubelet.kubelet_configuration import KubeletConfiguration  # loads pydantic
 
     if not isinstance(document, dict) or (document.get("apiVersion"), document.get("kind")) != (API_VERSION, KIND):
@@ -136,6 +137,11 @@ def read_configuration(document: object, file: Path) -> dict[str, list[str]]:
         if field == "tracing":
             if value:
                 texts["tracing_config_file"] = [str(file)]
+        elif field == "featureGates":
+            try:
+                check_feature_gates(value or {})
+            except ValueError as error:
+                raise FlagError(f"--config={file}: {field}: {error}") from error
         elif flag is None:
             is_unset = value in (None, "0s", "0") if field in BEHAVIOR else _is_zero(value)
             if not is_unset and BEHAVIOR.get(field) != value:

@@ -41,7 +41,7 @@ from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import describe_problem
-from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.errors import LabError, RangeInUse, SpecError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 log = logging.getLogger(__name__)
@@ -169,7 +169,13 @@ def build_target(description: Description, name: str, file_values: Mapping[str, 
         )
     if (architecture := provider.get_store().get_architecture()) != description.architecture:
         raise LabError(f"the snapshot's machines need {description.architecture}, but this host has {architecture}")
-    provider.check_restore()
+    try:
+        provider.check_restore()
+    except RangeInUse as error:
+        raise SpecError(
+            f"{error.overlap}; a snapshot keeps its addresses: restore it into the cluster that has them (--name),"
+            " remove that cluster or network first, or use another host"
+        ) from error
     return provider
 
 

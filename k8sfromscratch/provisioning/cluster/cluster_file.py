@@ -24,6 +24,9 @@ from k8sfromscratch.provisioning.plan import hide_secrets
 
 OWN_PROVIDER = "ssh"
 """The value of `provider` for the user's own machines."""
+RECORDED_HEADER = """# Do not edit: `make lab`, Vagrant and pyinfra write this file again with each deployment.
+# Change your inventory or inventories/lab.yaml instead. Checksum: """
+"""The beginning of a file that `recording` writes."""
 
 Location = tuple[str, ...]
 """The keys and indexes that lead to a value."""

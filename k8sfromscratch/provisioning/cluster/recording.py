@@ -17,7 +17,7 @@ import yaml
 from pyinfra.api import Host
 from pyinfra.connectors.ssh import SSHConnector
 
-from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, RECORDED_HEADER, ClusterFile
 from k8sfromscratch.provisioning.cluster.home import IS_MANAGED, LAB_DATA, ClusterHome
 from k8sfromscratch.provisioning.cluster.load import load_settings
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
@@ -28,8 +28,6 @@ from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.provisioning.permissions import write_private
 
-HEADER = """# Do not edit: `make lab`, Vagrant and pyinfra write this file again with each deployment.
-# Change your inventory or inventories/lab.yaml instead. Checksum: """
 MACHINE_FIELDS = {"node_labels": "labels", "node_taints": "taints", "programs": "programs"} | {
     name: name for name in (*COMPONENTS, "containerd_config")
 }
@@ -81,7 +79,7 @@ def _record_machines(hosts: Sequence[Host], first: Host) -> None:
 def _save(path: Path, values: dict[str, Any]) -> None:
     """Writes a recorded file. If the user has edited the last one, a copy of that stays."""
     earlier = path.read_text(errors="replace") if path.exists() else ""
-    if HEADER in earlier and earlier != _add_header(earlier.partition(HEADER)[2].partition("\n")[2]):
+    if RECORDED_HEADER in earlier and earlier != _add_header(earlier.partition(RECORDED_HEADER)[2].partition("\n")[2]):
         kept = path.with_name(f"edited-{_hash(earlier)}.yaml")
         write_private(kept, earlier)
         notify(f"This deployment ignores your changes in {path}. Move them from {kept} to your inventory or lab.yaml")
@@ -89,7 +87,7 @@ def _save(path: Path, values: dict[str, Any]) -> None:
 
 
 def _add_header(text: str) -> str:
-    return f"{HEADER}{_hash(text)}\n{text}"
+    return f"{RECORDED_HEADER}{_hash(text)}\n{text}"
 
 
 def _hash(text: str) -> str:

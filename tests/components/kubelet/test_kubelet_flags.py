@@ -164,7 +164,9 @@ def test_configz_and_the_configuration_file_are_inverse(tmp_path):
         ({"kind": "Pod"}, "contains no KubeletConfiguration"),
         ({"hairpinMode": "none"}, "hairpinMode with this value is not supported"),
         ({"authentication": {"webhook": {"cacheTTL": "1h"}}}, "authentication.webhook.cacheTTL with this value"),
-        ({"featureGates": {"UserNamespacesSupport": True}}, "featureGates with this value is not supported"),
+        ({"featureGates": {"UserNamespacesSupport": False}}, "featureGates: UserNamespacesSupport cannot be off"),
+        ({"featureGates": {"GenericWorkload": True}}, "featureGates: GenericWorkload cannot be on"),
+        ({"featureGates": {"Nope": False}}, "featureGates: unrecognized feature gate: Nope"),
         *(
             ({field: False}, f"{field} with this value is not supported")
             for field in ("enableDebuggingHandlers", "enableServer", "cpuCFSQuota", "cgroupsPerQOS")
@@ -186,3 +188,10 @@ def test_other_configurations_are_rejected(tmp_path, content, problem):
     file.write_text(yaml.safe_dump({"apiVersion": API_VERSION, "kind": "KubeletConfiguration", **content}))
     with pytest.raises(FlagError, match=problem):
         KubeletCommandLine.parse([*NEEDED, f"--config={file}"])
+
+
+@pytest.mark.parametrize("gates", [None, {}, {"UserNamespacesSupport": True, "GenericWorkload": False}])
+def test_feature_gates_may_have_their_defaults(tmp_path, gates):
+    file = tmp_path / "config.yaml"
+    file.write_text(yaml.safe_dump({"apiVersion": API_VERSION, "kind": "KubeletConfiguration", "featureGates": gates}))
+    assert KubeletCommandLine.parse([*NEEDED, f"--config={file}"]).config == str(file)

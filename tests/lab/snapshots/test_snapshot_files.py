@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from k8sfromscratch.lab import network
 from k8sfromscratch.lab.providers.table import provider_for
 from k8sfromscratch.lab.snapshots import archive
 from k8sfromscratch.lab.snapshots.catalog import Catalog, Description, Snapshot, check_name, create_uid
@@ -101,6 +102,18 @@ def test_a_cluster_file_with_other_addresses_is_rejected_with_the_right_values()
     saved = describe(name="kfs", provider="docker", machine_cidr="10.90.0.0/24", memory_mb="2048", workers="1")
     with pytest.raises(LabError, match=r"in the file: machine_cidr: 10.90.0.0/24$"):
         build_target(saved, "other", {"provider": "docker", "memory_mb": 1024, "workers": 5})
+
+
+def test_a_restore_beside_its_cluster_does_not_advise_other_addresses(
+    home: ClusterHome, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    provider = provider_for(ClusterSpec(provider="nspawn"), home)
+    monkeypatch.setattr(network, "_list_routes", lambda _: [{"dst": "10.90.0.0/24", "dev": "br7"}])
+    monkeypatch.setattr(type(provider), "check_host", lambda lab: network.check_ranges(lab.spec, lambda _: False))
+    saved = describe(name="kfs", provider="nspawn", machine_cidr="10.90.0.0/24")
+    saved = saved.model_copy(update={"architecture": provider.get_store().get_architecture()})
+    with pytest.raises(LabError, match="routes to br7; a snapshot keeps its addresses"):
+        build_target(saved, "other", None)
 
 
 def test_the_kubeconfig_gets_the_new_name_and_ports(home: ClusterHome) -> None:

@@ -128,7 +128,12 @@ def read_machine_usage() -> GroupUsage:
 
 
 def read_cpu_total_ns() -> int:
-    """Returns the busy time of all processors since boot."""
+    """Returns the busy time of all processors since boot.
+
+    A machine that is itself a container has the time of the cgroup that limits its memory. /proc/stat describes the host.
+    """
+    if read_memory_limit() and (usage := GroupReader().read("")) is not None:
+        return usage.cpu_ns
     ticks = [int(word) for word in _read_text("/proc/stat").splitlines()[0].split()[1:9]]
     busy = sum(ticks) - ticks[3] - ticks[4]
     return busy * 1_000_000_000 // os.sysconf("SC_CLK_TCK")

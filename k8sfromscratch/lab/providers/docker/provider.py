@@ -35,7 +35,7 @@ from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
-from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.errors import LabError, RangeInUse, SpecError
 
 BOOT_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 20
@@ -146,9 +146,10 @@ class DockerProvider(Provider):
             raise SpecError(f"Docker already has another network {self._network}: choose another name for the cluster")
         for pool in (network.get("IPAM") or {}).get("Config") or ():
             if "Subnet" in pool and ip_network(pool["Subnet"], strict=False).overlaps(self.spec.machine_cidr):
-                raise SpecError(
+                raise RangeInUse(
                     f"machine_cidr {self.spec.machine_cidr} overlaps {pool['Subnet']} of Docker's network"
-                    f" {network['Name']}: choose another range, or remove that network"
+                    f" {network['Name']}",
+                    "choose another range, or remove that network",
                 )
 
     def _prepare(self) -> None:

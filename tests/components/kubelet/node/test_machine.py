@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from k8sfromscratch.components.kubelet.node import machine
+from k8sfromscratch.linux import cgroup_usage, cgroups
 
 
 @pytest.mark.parametrize(
@@ -33,3 +34,13 @@ def test_a_kubelet_that_runs_on_one_processor_reports_all(tmp_path):
 
     with ThreadPoolExecutor(1) as executor:
         assert executor.submit(read).result() == machine.read_capacity(tmp_path).cpus == len(os.sched_getaffinity(0))
+
+
+def test_a_machine_that_is_a_container_reports_the_usage_of_its_cgroup(tmp_path, monkeypatch):
+    for module in (cgroups, cgroup_usage):
+        monkeypatch.setattr(module, "list_controllers", lambda: dict.fromkeys(("cpu", "memory"), (tmp_path, True)))
+    assert machine.read_cpu_total_ns() > 7000
+    files = {"cpu.stat": "usage_usec 7", "memory.stat": "", "memory.current": "100", "memory.max": "300"}
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    assert machine.read_cpu_total_ns() == 7000
