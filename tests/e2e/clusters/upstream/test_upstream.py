@@ -57,6 +57,8 @@ WITH_NEEDS = """---
  metadata: {annotations: {k8sfromscratch.io/needs: service/absent}}, spec: {restartPolicy: Never,
   containers: [{name: c, image: "localhost/kfs-busybox:1", imagePullPolicy: Never, command: ["true"]}]}}}}
 """
+WITH_RUNC = '[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]\nBinaryName = "runc"\n'
+"""Only runc shows which mount points a kubelet has created. The other tests of this file use crun."""
 NESTED = """
 apiVersion: v1
 kind: Pod
@@ -232,6 +234,7 @@ def test_pods_with_needs_start_with_upstreams_controller_manager(clusters: Clust
 def test_upstreams_programs_replace_our_components_and_ours_return(clusters: Clusters) -> None:
     lab = prepare_lab(clusters, kubelet_flags="--eviction-hard=memory.available<100Mi --image-gc-high-threshold=100")
     cluster = lab.cluster
+    cluster.write(containerd_config=WITH_RUNC)
     cluster.apply()
     cluster.kubectl("create", "secret", "generic", "ours", "--from-literal=key=value")
     programs: dict[str, object] = {name: str(lab.programs / name) for name in FLAG_SETTINGS}
