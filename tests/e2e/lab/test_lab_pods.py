@@ -58,8 +58,9 @@ def test_pods_run_and_mount_an_image_of_this_host(
     write_archive(tmp_path / "app.tar", name, [layer], ImageConfig(entrypoint=["/busybox", "echo", "loaded"]))
     # A cluster of `kfs up --runtime native` on this host would also receive the image.
     root = f"--root={tmp_path}"
-    load = [sys.executable, "-m", "k8sfromscratch.cli", "image", root, "load", str(tmp_path / "app.tar")]
-    printed = subprocess.run(load, check=True, capture_output=True, text=True).stdout
+    load = [sys.executable, "-m", "k8sfromscratch.cli", "image", root, "load", "-"]
+    with (tmp_path / "app.tar").open("rb") as archive:  # the first calls of ssh must not consume it
+        printed = subprocess.run(load, stdin=archive, check=True, capture_output=True, text=True).stdout
     assert printed.count("received 1 layer") == len(lab.masters + lab.workers)
     namespace.kubectl("run", "loaded", f"--image={namespace.name}:1", "--restart=Never", "--image-pull-policy=Never")
     namespace.kubectl("wait", "pod/loaded", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=60s", timeout_s=70)
