@@ -9,6 +9,7 @@ LAB_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs systemd-container iproute2 nftables 
 # Programs that the tests need: upstream's etcd, containerd, packet captures and others.
 TEST_PACKAGES := $(LAB_PACKAGES) age etcd-server etcd-client containerd docker.io runc containernetworking-plugins iptables conntrack curl openssl tcpdump patch \
 	busybox-static skopeo qemu-utils nginx libnginx-mod-http-lua libnginx-mod-stream chromium wireguard-tools wireguard-go
+BENCH_PACKAGES := $(LAB_PACKAGES) etcd-server nghttp2-client wrk conntrack nginx libnginx-mod-http-lua libnginx-mod-stream
 LIBVIRT_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils libvirt-daemon-system libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables
 VM_PACKAGES := $(LIBVIRT_PACKAGES) vagrant vagrant-libvirt
 VM_TEST_PACKAGES := $(VM_PACKAGES) qemu-system-arm qemu-efi-aarch64 ovmf
@@ -135,10 +136,13 @@ conformance: $(VENV)/ready ## run upstream's conformance suite on the lab: make 
 	@[ -x "$(E2E_TEST)" ] || { echo "Set E2E_TEST to the path of Kubernetes' e2e.test" >&2; exit 1; }
 	@$(BIN)/python -m tests.runners.conformance $(E2E_TEST) $(E2E_FLAGS)
 
-bench: $(VENV)/ready ## run all benchmarks, compare with upstream if installed, and fail if a ratio is missed
-	@worst=0; for each in benchmarks/bench_*.py; do \
-		echo "== $$each"; $(BIN)/python "$$each"; status=$$?; [ $$status -le $$worst ] || worst=$$status; \
-	done; exit $$worst
+# Only the plots need matplotlib, so it stays outside of the environment that is measured.
+bench: clients ## measure what this commit has no results for, or ONLY="etcd dns", and write docs/benchmarks.md; needs root
+	@[ -n "$(IS_ROOT)" ] || { echo "The benchmarks need root for their labs. Run: sudo make bench" >&2; exit 1; }
+	@tools/system-packages $(BENCH_PACKAGES)
+	@$(BIN)/uv pip install --quiet --python $(BIN)/python --target .cache/plots matplotlib==3.11.2
+	@PYTHONPATH=$(CURDIR):$(CURDIR)/benchmarks $(BIN)/python -m reporting.run $(ONLY); status=$$?; \
+		PYTHONPATH=benchmarks:.cache/plots $(BIN)/python -m reporting.page && exit $$status
 
 release: $(VENV)/ready ## build, check and tag the next version, or VERSION=0.37.4; the files are in dist
 	@$(BIN)/python tools/release.py $(VERSION)

@@ -1,12 +1,12 @@
 """Compares our apiserver with upstream's kube-apiserver on this machine. Both alternately do the same work, and the
 medians are compared.
 
-    python benchmarks/bench_apiserver.py [--rounds 3] [--pods 5000] [--short]
+    python benchmarks/bench_apiserver.py [--rounds 3] [--pods 5000] [--short] [--our-etcd]
 
 Upstream's apiserver comes from $KFS_UPSTREAM_APISERVER or PATH (benchmarks/build_upstream.sh builds it), and its etcd
-from PATH. Both apiservers use upstream's etcd, and ours is also measured with our own etcd. wrk sends the GETs and
-`http_load` all other requests. The tables also contain the processor time of the servers and the load generator for
-each request, because other programs on the machine influence it least. Exits with 1 if a ratio is missed.
+from PATH. Both apiservers use upstream's etcd, unless ours gets `--our-etcd`. wrk sends the GETs and `http_load` all other
+requests. A second table contains the apiserver's processor time for each request, because other programs on the machine
+influence it least. Exits with 1 if a ratio is missed.
 """
 
 import argparse
@@ -21,26 +21,25 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from apiserver_peers import CLIENT_TOKEN, Cluster, Peer, running, upstream_apiserver
-from measuring import Figures, Wanted, children_cpu_s, figure, medians_of
+from measuring import Figures, children_cpu_s, medians_of
+from reporting.table import Row, fill, format_table, report
 
 HERE = Path(__file__).parent
 CONNECTIONS = 32
 
-WANTED = (
-    Wanted("get_per_s", "GET of a pod, 32 connections", 2.5, True, "/s"),
-    Wanted("list_ms", "LIST of all pods", 1 / 6, False, "ms"),
-    Wanted("create_per_s", "create pods, 32 connections", 2.0, True, "/s"),
-    Wanted("patch_per_s", "patch pods, 32 connections", 2.5, True, "/s"),
-    Wanted("watch_per_s", "events to 200 watchers", 1.5, True, "/s"),
-    Wanted("watch_p99_ms", "… their lag, 99th percentile", 1.0, False, "ms"),
-    Wanted("serial_create_ms", "one create after the other", 0.6, False, "ms"),
-    Wanted("serial_get_ms", "one GET after the other", 0.6, False, "ms"),
-    Wanted("rss_mb", "memory after the run", 1 / 3, False, "MB"),
+ROWS = (
+    Row("get_per_s", "GET of a pod, 32 connections", "/s", ratio=2.5),
+    Row("list_ms", "LIST of all pods", "ms", ratio=1 / 6),
+    Row("create_per_s", "create pods, 32 connections", "/s", ratio=2.0),
+    Row("patch_per_s", "patch pods, 32 connections", "/s", ratio=2.5),
+    Row("watch_per_s", "events to 200 watchers", "/s", ratio=1.5),
+    Row("watch_p99_ms", "lag of events, 99th percentile", "ms", ratio=1.0),
+    Row("serial_create_ms", "one create after the other", "ms", ratio=0.6),
+    Row("serial_get_ms", "one GET after the other", "ms", ratio=0.6),
+    Row("rss_mb", "memory after the run", "MB", ratio=1 / 3),
 )
 COSTS = ("create", "patch", "get", "list", "watch", "serial_create", "serial_get")
-"""Phases whose processor time is displayed: µs of the apiserver, its etcd and the load generator for each request (for
-`watch`: each event).
-"""
+"""Phases whose processor time is displayed for each request (for `watch`: each event)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,34 +112,6 @@ def _wrk(cluster: Cluster, size: Size) -> tuple[float, int, float]:
     return float(per_s[1]), int(requests[1]), spent_s / int(requests[1]) * 1e6
 
 
-def report(medians: dict[Peer, Figures]) -> bool:
-    """Prints the tables in the format of docs/benchmarks.md. Returns whether every ratio is met."""
-    good = True
-    ours, others, upstream = medians[Peer.OURS], medians.get(Peer.OURS_ALL), medians.get(Peer.UPSTREAM)
-    print("\n| | ours | ours, on our etcd | upstream | ratio | wanted |\n|---|---|---|---|---|---|")
-    for each in WANTED:
-        ratio, verdict = each.columns(ours, upstream)
-        good = good and (upstream is None or each.judge(ours, upstream)[1])
-        figures = " | ".join(figure(of, each.figure) for of in (ours, others, upstream))
-        print(f"| {each.text}, {each.unit} | {figures} | {ratio} | {verdict} |")
-    print(
-        "\n| processor time each, µs | ours | ours, on our etcd | upstream | ratio | etcd: of ours, of upstream |"
-        " generator |\n|---|---|---|---|---|---|---|"
-    )
-    for cost in COSTS:
-        name = f"{cost}_cpu_us"
-        ratio = f"{ours[name] / upstream[name]:.2f}" if upstream is not None else ""
-        parts = [
-            ", ".join(figure(of, f"{cost}_{part}_cpu_us") for of in (ours, upstream) if of is not None)
-            for part in ("etcd", "generator")
-        ]
-        print(
-            f"| {cost.replace('_', ' ')} | {figure(ours, name)} | {figure(others, name)} | {figure(upstream, name)} |"
-            f" {ratio} | {parts[0]} | {parts[1]} |"
-        )
-    return good
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--rounds", type=int, default=3)
@@ -148,7 +119,8 @@ def main() -> None:
     parser.add_argument(
         "--short", action="store_true", help="run one round with a fifth of the pods, to check that the benchmark works"
     )
-    known = [Peer.OURS, Peer.OURS_ALL, Peer.UPSTREAM]
+    parser.add_argument("--our-etcd", action="store_true", help="run our apiserver with our etcd")
+    known = [Peer.OURS, Peer.UPSTREAM]
     parser.add_argument("--only", choices=[peer.name.lower() for peer in known], help="measure only this one")
     given = parser.parse_args()
     for program, package in (("wrk", "wrk"), ("etcd", "etcd-server")):
@@ -167,7 +139,11 @@ def main() -> None:
     for turn in range(rounds):
         for peer in peers if turn % 2 == 0 else reversed(peers):
             print(f"round {turn + 1} of {rounds}: {peer.value}", file=sys.stderr, flush=True)
-            with tempfile.TemporaryDirectory(prefix="kfs-bench-") as folder, running(peer, Path(folder)) as cluster:
+            our_etcd = given.our_etcd and peer is Peer.OURS
+            with (
+                tempfile.TemporaryDirectory(prefix="kfs-bench-") as folder,
+                running(peer, Path(folder), our_etcd=our_etcd) as cluster,
+            ):
                 runs[peer].append(measure(cluster, size))
     medians = {peer: medians_of(each) for peer, each in runs.items()}
     print(
@@ -179,9 +155,10 @@ def main() -> None:
             }
         )
     )
-    if Peer.OURS not in medians:
-        medians[Peer.OURS] = next(iter(medians.values()))
-    if not report(medians):
+    ours, upstream = medians.get(Peer.OURS, {}), medians.get(Peer.UPSTREAM)
+    costs = [Row(f"{cost}_cpu_us", cost.replace("_", " "), "µs") for cost in COSTS]
+    print(format_table(fill(costs, ours, upstream), "processor time for each request"))
+    if not report(fill(ROWS, ours, upstream)):
         raise SystemExit(1)
 
 

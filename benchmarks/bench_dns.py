@@ -17,6 +17,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from measuring import Figures, cpu_s, free_port, medians_of, process, server_python
+from reporting.table import Row, fill, report
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.core.dns.message import Query, build_query
@@ -24,7 +25,12 @@ from k8sfromscratch.core.dns.names import Name
 from k8sfromscratch.core.dns.records import IN, A
 
 WINDOW = 32
-WANTED_PER_S = 20_000
+ROWS = (
+    Row("cluster", "a Service", "/s", limit=20_000),
+    Row("endpoints", "a headless Service with 3 endpoints", "/s", limit=20_000),
+    Row("cached", "names in the cache", "/s", limit=20_000),
+    Row("new", "new names, which are forwarded", "/s"),
+)
 NAMES = 1_000
 START_S = 60.0
 COREFILE = """
@@ -158,10 +164,8 @@ def main() -> int:
             for name, (client, pid) in servers.items():
                 runs[name].append(measure(client, pid, arguments.queries, turn))
         medians = {name: medians_of(found) for name, found in runs.items()}
-    print(f"| queries per second of processor time | {' | '.join(medians)} |\n|{'---|' * (len(medians) + 1)}")
-    for figure in next(iter(medians.values())):
-        print(f"| {figure} | {' | '.join(f'{found[figure]:,.0f}' for found in medians.values())} |")
-    return int(any(medians["ours"][name] < WANTED_PER_S for name in ("cluster", "endpoints", "cached")))
+    rows = fill(ROWS, medians["ours"], medians.get("CoreDNS"))
+    return int(not report(rows, "queries per second of processor time", "CoreDNS"))
 
 
 if __name__ == "__main__":

@@ -8,8 +8,8 @@ h2load (package nghttp2-client) sends identical requests. It is written in C, so
 success, even if it contains a gRPC error. Therefore the benchmark also checks that each Put has increased the store's
 revision, and that the responses to Ranges have the expected size.
 
-The tables also contain the server's processor time for each request, because other programs on the machine influence it
-least, and the load generator's processor time and load. Exits with 1 if a ratio is missed.
+A second table contains the server's processor time for each request, because other programs on the machine influence it
+least. A rate is left out if the load generator was its limit. Exits with 1 in that case, or if a goal is missed.
 """
 
 import argparse
@@ -27,7 +27,8 @@ from pathlib import Path
 
 from etcd_load import PACED
 from etcd_peers import Cluster, Peer, running
-from measuring import Figures, Wanted, children_cpu_s, figure, medians_of
+from measuring import Figures, children_cpu_s, medians_of
+from reporting.table import Row, fill, format_table, report
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.core.protocols.rpc.grpc import frame_message
@@ -36,23 +37,22 @@ HERE = Path(__file__).parent
 CONNECTIONS, STREAMS = 8, 32
 KEYS, VALUE_BYTES = 100, 1024
 WATCHERS = 1000
-START_MAX_S = 2.0
-"""Time limit for our etcd from its start to the first response, with the data of the `memory` measurement."""
 BUSY_MAX = 0.9
 """If the load generator is busy for a larger share of the time, it may limit the result."""
 
-WANTED = (
-    Wanted("put_per_s", "Put of 1 KiB, 8 connections × 32 streams", 1.0, True, "/s"),
-    Wanted("serial_put_ms", "one Put after the other", 1.3, False, "ms"),
-    Wanted("range_per_s", "Range of one key, linearizable", 1.0, True, "/s"),
-    Wanted("serializable_range_per_s", "… serializable", 1.0, True, "/s"),
-    Wanted("range_100_per_s", "Range of 100 keys, linearizable", 1.0, True, "/s"),
-    Wanted("serializable_range_100_per_s", "… serializable", 1.0, True, "/s"),
-    Wanted("watch_per_s", "events to 1,000 watchers of a key", 1.0, True, "/s"),
-    Wanted("watch_p99_ms", "… their lag at 40 Puts/s, 99th percentile", 1.0, False, "ms"),
-    Wanted("watched_put_per_s", "Put of 1 KiB beside 1,000 watchers of other keys", 1.0, True, "/s"),
-    Wanted("three_put_per_s", "Put of 1 KiB, three members", 0.8, True, "/s"),
-    Wanted("rss_mb", "memory with 100,000 keys of 1 KiB", 1.5, False, "MB"),
+ROWS = (
+    Row("put_per_s", "Put of 1 KiB, 8 connections × 32 streams", "/s", ratio=1.0),
+    Row("serial_put_ms", "one Put after the other", "ms", ratio=1.3),
+    Row("range_per_s", "Range of one key, linearizable", "/s", ratio=1.0),
+    Row("serializable_range_per_s", "Range of one key, serializable", "/s", ratio=1.0),
+    Row("range_100_per_s", "Range of 100 keys, linearizable", "/s", ratio=1.0),
+    Row("serializable_range_100_per_s", "Range of 100 keys, serializable", "/s", ratio=1.0),
+    Row("watch_per_s", "events to 1,000 watchers of a key", "/s", ratio=1.0),
+    Row("watch_p99_ms", "lag of events at 40 Puts/s, 99th percentile", "ms", ratio=1.0),
+    Row("watched_put_per_s", "Put of 1 KiB beside 1,000 watchers of other keys", "/s", ratio=1.0),
+    Row("three_put_per_s", "Put of 1 KiB, three members", "/s", ratio=0.8),
+    Row("rss_mb", "memory with 100,000 keys of 1 KiB", "MB", ratio=1.5),
+    Row("start_s", "start with 100,000 keys", "s", limit=2),
 )
 COSTS = (
     "put",
@@ -209,42 +209,19 @@ class Measurement:
         return path
 
 
-def report(medians: dict[Peer, Figures]) -> bool:
-    """Prints the tables in the format of docs/benchmarks.md. Returns whether every ratio is met."""
-    ours, *others = medians.values()
-    upstream = others[0] if others else None
-    good, names, rule = True, " | ".join(peer.value for peer in medians), "---|" * len(medians)
-    print(f"\n| | {names} | ratio | wanted |\n|---|{rule}---|---|")
-    for each in WANTED:
-        if each.figure in ours:
-            ratio, verdict = each.columns(ours, upstream)
-            good = good and (upstream is None or each.judge(ours, upstream)[1])
-            print(f"| {each.text}, {each.unit} | {_columns(medians, each.figure)} | {ratio} | {verdict} |")
-    if "start_s" in ours:
-        soon = ours["start_s"] <= START_MAX_S
-        good = good and soon
-        print(
-            f"| start with that store to the first answer, s | {_columns(medians, 'start_s')} | | ≤ {START_MAX_S:.0f}"
-            f" s{'' if soon else ', missed'} |"
-        )
-    print(f"\n| processor time each, µs | {names} | ratio | generator | busy, of the time |\n|---|{rule}---|---|---|")
-    for cost in COSTS:
-        name = f"{cost}_cpu_us"
-        if name in ours:
-            ratio = f"{ours[name] / upstream[name]:.2f}" if upstream is not None else ""
-            generator, busy = (
-                ", ".join(figure(each, f"{cost}_generator_{what}") for each in medians.values())
-                for what in ("cpu_us", "busy")
-            )
-            print(f"| {cost.replace('_', ' ')} | {_columns(medians, name)} | {ratio} | {generator} | {busy} |")
-            if any(each[f"{cost}_generator_busy"] > BUSY_MAX for each in medians.values()):
-                print(f"{cost}: the load generator was the limit, so the figures are not valid", file=sys.stderr)
-                good = False
-    return good
-
-
-def _columns(medians: dict[Peer, Figures], name: str) -> str:
-    return " | ".join(figure(each, name) for each in medians.values())
+def compare(ours: Figures, upstream: Figures | None = None) -> bool:
+    """Prints the tables. Returns whether all figures are valid and all goals are met."""
+    costs = [Row(f"{cost}_cpu_us", cost.replace("_", " "), "µs") for cost in COSTS]
+    print(format_table(fill(costs, ours, upstream), "processor time for each request"))
+    invalid = {
+        f"{cost}_per_s"
+        for cost in COSTS
+        for each in (ours, upstream or {})
+        if each.get(f"{cost}_generator_busy", 0) > BUSY_MAX
+    }
+    if invalid:
+        print(f"Left out, because the load generator was the limit: {', '.join(invalid)}", file=sys.stderr)
+    return report(fill((row for row in ROWS if row.figure not in invalid), ours, upstream)) and not invalid
 
 
 def main() -> None:
@@ -280,7 +257,7 @@ def main() -> None:
             }
         )
     )
-    if not report({peer: medians_of(each) for peer, each in runs.items()}):
+    if Peer.OURS in runs and not compare(*map(medians_of, runs.values())):
         raise SystemExit(1)
 
 

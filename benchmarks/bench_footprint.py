@@ -2,13 +2,13 @@
 
     python benchmarks/bench_footprint.py [--runs 3] [--baseline CHECKOUT] [--upstream FOLDER] [--labs default,floor]
 
-These labs of three machines take turns:
+These labs of three machines take turns. `runc` and `floor` run only if `--labs` names them:
 
     default, compact   this checkout, with each layout
     runc               the default layout with runc instead of crun
     floor              no cluster: only systemd, sshd and containerd
     baseline           a checkout of commit b80ec526 with its `.venv`
-    upstream           the five programs in FOLDER instead of ours
+    upstream           the five programs in FOLDER, or in PATH, instead of ours
 
 Private memory is memory that no file backs. A program's processor time includes its ended children. Needs root and an idle
 host. The first start of each checkout fills its caches and is not counted. Exits with 1 if a ratio to the baseline is missed.
@@ -18,6 +18,7 @@ import argparse
 import json
 import os
 import re
+import shutil
 import sys
 import tempfile
 import time
@@ -27,7 +28,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from bench_lab import OWN, ROOT, Lab
-from measuring import Figures, Wanted, cpu_s, figure, medians_of
+from measuring import Figures, cpu_s, medians_of
+from reporting.table import Row, drop_goals, fill, format_number, report
 
 from k8sfromscratch.lab.providers.base import Access
 from k8sfromscratch.lab.providers.nspawn import cgroups
@@ -40,13 +42,16 @@ from tests.support.programs.upstream_kubelet import PREPARE_CONTAINER
 
 PODS, SETTLE_S, IDLE_S = 40, 20, 60
 MACHINES = {each.name: str(each.address) for each in load_spec(environ=OWN | {"LAB_WORKERS": "2"}).machines}
-TARGETS = (
-    ("default", Wanted("start_s", "new lab, until DNS answers", 0.5, False, "s")),
-    ("default", Wanted("idle_percent", "idle processor time", 0.33, False, "% of a core")),
-    ("default", Wanted("private_mb", "private memory", 0.6, False, "MB")),
-    ("compact", Wanted("private_mb", "private memory", 0.4, False, "MB")),
-    ("default", Wanted("pods_s", f"the host's processor time for {PODS} pods", 0.6, False, "s")),
-    ("default", Wanted("files_mb", "environment of a worker", 0.5, False, "MB")),
+ROWS = (
+    Row("idle_percent", "idle", "% of a core", ratio=0.33),
+    Row("private_mb", "private memory", "MB", ratio=0.6),
+    Row("compact_mb", "private memory, ours in the compact layout", "MB", ratio=0.4),
+    Row("pods_s", f"processor time to start {PODS} pods", "s", ratio=0.6),
+)
+"""The goals apply to the baseline, not to upstream."""
+BASELINE_ROWS = (
+    Row("start_s", "new lab, until DNS answers", "s", ratio=0.5),
+    Row("files_mb", "environment of a worker", "MB", ratio=0.5),
 )
 RUNC = 'plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options.BinaryName = "runc"'
 PREPARATIONS = {"floor": "systemctl start containerd", "upstream": PREPARE_CONTAINER}
@@ -169,11 +174,14 @@ def describe_labs(directory: Path, arguments: argparse.Namespace) -> dict[str, L
     variables["runc"] = {"LAB_CONTAINERD_CONFIG": RUNC}
     if arguments.baseline:
         variables["baseline"] = {}
-    if arguments.upstream:
-        programs = {name: str(arguments.upstream.resolve() / name) for name in FLAG_SETTINGS}
+    folder = arguments.upstream and arguments.upstream.resolve()
+    programs = {name: shutil.which(name, path=folder) for name in FLAG_SETTINGS}
+    if folder and not all(programs.values()):
+        raise SystemExit(f"bench_footprint: {folder} must contain {', '.join(programs)}")
+    if all(programs.values()):
         variables["upstream"] = {"LAB_PROGRAMS": json.dumps(programs)}
     labs = {}
-    for name in arguments.labs.split(",") if arguments.labs else variables:
+    for name in arguments.labs.split(",") if arguments.labs else sorted(variables.keys() - {"runc", "floor"}):
         if name not in variables:
             raise SystemExit(f"bench_footprint: --labs: with these options, choose from {', '.join(variables)}")
         checkout = arguments.baseline.resolve() if name == "baseline" else ROOT
@@ -182,14 +190,16 @@ def describe_labs(directory: Path, arguments: argparse.Namespace) -> dict[str, L
     return labs
 
 
-def report(medians: dict[str, Figures]) -> bool:
+def compare(medians: dict[str, Figures]) -> bool:
     """Prints the totals. Returns whether all measured targets are met."""
     for name, totals in medians.items():
-        print(f"{name}: " + ", ".join(f"{column} {figure(totals, column)}" for column in totals))
-    judged = [(name, wanted) for name, wanted in TARGETS if {name, "baseline"} <= medians.keys()]
-    for name, wanted in judged:
-        print(f"{name}, {wanted.text}:", *wanted.columns(medians[name], medians["baseline"]))
-    return all(wanted.judge(medians[name], medians["baseline"])[1] for name, wanted in judged)
+        print(f"{name}: " + ", ".join(f"{column} {format_number(totals[column])}" for column in totals))
+    ours = medians.get("default", {}) | (
+        {"compact_mb": medians["compact"]["private_mb"]} if "compact" in medians else {}
+    )
+    peers = {name: totals | {"compact_mb": totals["private_mb"]} for name, totals in medians.items()}
+    report(fill(drop_goals(ROWS), ours, peers.get("upstream")))
+    return "baseline" not in peers or report(fill(ROWS + BASELINE_ROWS, ours, peers["baseline"]), peer="baseline")
 
 
 def main() -> int:
@@ -214,7 +224,7 @@ def main() -> int:
                     lab.command("start", "master-1")
             finally:
                 lab.command("down")
-    return int(not report({name: medians_of(each) for name, each in runs.items()}))
+    return int(not compare({name: medians_of(each) for name, each in runs.items()}))
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@
     python benchmarks/bench_ingress.py [--rounds 7] [--seconds 3] [--ingresses 100]
 
 Both have one worker, write the same access log, and send the same headers to the application. Rounds alternate, so that
-other load affects both. Exits with 1 if Ingress answers less than 0.9 times as many requests per second.
+other load affects both. Exits with 1 if a goal is missed.
 """
 
 import argparse
@@ -19,7 +19,8 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from measuring import Figures, Wanted, cpu_s, figure, free_port, medians_of, process
+from measuring import Figures, cpu_s, free_port, medians_of, process
+from reporting.table import Row, fill, report
 
 from k8sfromscratch.components.ingress.nginx import Nginx
 from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
@@ -28,9 +29,9 @@ from k8sfromscratch.core.network.ingress.routes import build_routing
 
 CONNECTIONS = 32
 HOST = "app-7.example"
-WANTED = (
-    Wanted("per_s", "requests per second", 0.9, True, ""),
-    Wanted("cpu_us", "processor time of nginx for a request", 1.11, False, "µs"),
+ROWS = (
+    Row("per_s", "requests", "/s", ratio=0.9),
+    Row("cpu_us", "processor time of nginx for a request", "µs", ratio=1.11),
 )
 COMMON = """
 worker_processes 1;
@@ -142,14 +143,7 @@ def main() -> None:
         for turn in range(given.rounds):
             for name in sorted(targets, reverse=turn % 2 == 1):
                 runs[name].append(measure(*targets[name], given.seconds))
-    medians = {name: medians_of(each) for name, each in runs.items()}
-    print("| | Ingress | configured by hand | ratio | goal |\n|---|---|---|---|---|")
-    for each in WANTED:
-        shown = " | ".join(
-            (*(figure(medians[name], each.figure) for name in targets), *each.columns(*medians.values()))
-        )
-        print(f"| {each.text}{each.unit and ', '}{each.unit} | {shown} |")
-    if not WANTED[0].judge(*medians.values())[1]:
+    if not report(fill(ROWS, medians_of(runs["ours"]), medians_of(runs["plain"])), peer="configured by hand"):
         sys.exit(1)
 
 

@@ -20,15 +20,16 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
 from lab_pods import NAMESPACE, build_metadata, build_pod, run_in_lab, use_namespace, wait_until_running
-from measuring import Figures, Wanted, figure, free_port, medians_of, process
+from measuring import Figures, free_port, medians_of, process
+from reporting.table import Row, fill, report
 
 from k8sfromscratch.api.registry import CONFIG_MAPS, PODS, SERVICES
 from k8sfromscratch.client import Client
 from tests.support.programs import clients
 
-WANTED = (
-    Wanted("kept", "on an open connection", 1.5, False, "ms"),
-    Wanted("new", "on a new connection", 1.5, False, "ms"),
+ROWS = (
+    Row("kept", "on an open connection", "ms", ratio=1.5),
+    Row("new", "on a new connection", "ms", ratio=1.5),
 )
 START_S = 120.0
 POD_PORT = 8080
@@ -111,18 +112,11 @@ def compare(kubeconfig: Path, addresses: dict[str, Address], rounds: int, reques
         runs = [{name: measure_round(*way, requests) for name, way in ways.items()} for _ in range(rounds)]
     medians = {name: medians_of([run[name] for run in runs]) for name in ways}
     forwarded = medians.pop("port-forward")
-    print("| request, ms | `kfs intercept` | `kubectl port-forward` | ratio | goal |\n|---|---|---|---|---|")
-    for name, ours in medians.items():
-        for wanted in WANTED:
-            text = wanted.text + (", with `--header`" if INTERCEPTS[name] else "")
-            cells = (
-                text,
-                figure(ours, wanted.figure),
-                figure(forwarded, wanted.figure),
-                *wanted.columns(ours, forwarded),
-            )
-            print(f"| {' | '.join(cells)} |")
-    return all(wanted.judge(ours, forwarded)[1] for ours in medians.values() for wanted in WANTED)
+    met = [
+        report(fill(ROWS, ours, forwarded), "with `--header`" if INTERCEPTS[name] else "", "`kubectl port-forward`")
+        for name, ours in medians.items()
+    ]
+    return all(met)
 
 
 async def measure(kubeconfig: Path, rounds: int, requests: int) -> bool:

@@ -23,13 +23,19 @@ from pathlib import Path
 
 from lab_pods import NAMESPACE, build_pod, clean, run_in_lab, use_namespace, wait_until_running
 from prometheus_client.parser import text_string_to_metric_families
+from reporting.table import Row, fill, report
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.client import Client
 
-OWN_MAX_S, CORE_MAX, MEMORY_MAX_MB = 0.3, 0.03, 120
 PODS_MAX = 110
+ROWS = (
+    Row("whole_s", "from the binding to Running, median", "s"),
+    Row("own_s", "the part outside of containerd's calls", "s", limit=0.3),
+    Row("percent", f"{PODS_MAX} idle pods", "% of a core", limit=3),
+    Row("memory_mb", f"memory with {PODS_MAX} pods", "MB", limit=120),
+)
 SETTLE_S = 20
 _ENTRY = re.compile(r'time="(\S+)" level=info msg="(RunPodSandbox|CreateContainer|StartContainer) (.*)')
 _ID = re.compile(r"[0-9a-f]{64}")
@@ -110,11 +116,8 @@ async def measure(kubeconfig: Path, count: int, rounds: int, idle_s: float) -> b
         workers = [name for name in names if name.startswith("worker")]
         starts = [await measure_start(client, workers, count) for _ in range(rounds)]
         whole_s, own_s = (statistics.median(column) for column in zip(*starts, strict=True))
-        print(f"{count} pods: {whole_s:.2f} s until Running, {own_s:.2f} s of it in the kubelet, at most {OWN_MAX_S} s")
         core, memory_mb = await measure_idle(client, workers[0], idle_s)
-        print(f"{PODS_MAX} idle pods: {core:.1%} of a core, at most {CORE_MAX:.0%}")
-        print(f"{PODS_MAX} idle pods: {memory_mb:.0f} MB, at most {MEMORY_MAX_MB} MB")
-        return own_s <= OWN_MAX_S and core < CORE_MAX and memory_mb < MEMORY_MAX_MB
+        return report(fill(ROWS, {"whole_s": whole_s, "own_s": own_s, "percent": 100 * core, "memory_mb": memory_mb}))
 
 
 def main() -> int:

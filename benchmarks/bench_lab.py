@@ -8,7 +8,7 @@ each machine.
 `--many-workers` also measures runs without changes in a larger lab, in which each machine needs 400 MB of memory.
 
 Needs root. It creates a separate lab (LAB_NAME, LAB_MACHINE_CIDR) and removes it at the end. An additional first run
-fills the caches and is not counted. Exits with 1 if a ratio of medians exceeds its target.
+fills the caches and is not counted. Exits with 1 if a goal is missed.
 """
 
 import argparse
@@ -23,10 +23,16 @@ from collections import Counter, defaultdict
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from reporting.table import Row, fill, report
 from rich.console import Console
 from rich.table import Table
 
 ROOT = Path(__file__).resolve().parents[1]
+ROWS = (
+    Row("first", "new lab, until DNS answers", "s", limit=20),
+    Row("again", "second run, without changes", "s", limit=10),
+    Row("restored", "restore of a snapshot", "s"),
+)
 TARGETS = (
     ("first", "baseline first", 0.5),
     ("again", "baseline again", 0.4),
@@ -81,11 +87,7 @@ class Lab:
         )
 
     def snapshot(self, action: str) -> None:
-        """`kfs cluster` finds the lab by the copy of its file, which `make lab` does not write."""
-        name, workers = OWN["LAB_NAME"], int(self.environment["LAB_WORKERS"])
-        if action == "save":
-            values = {"name": name, "machine_cidr": OWN["LAB_MACHINE_CIDR"], "workers": workers}
-            (self.directory / "cluster.yaml").write_text(json.dumps(values))
+        name = OWN["LAB_NAME"]
         self.command("cluster", "snapshot", action, "bench", f"--name={name}", module="k8sfromscratch.cli")
 
     def up(self, what: str) -> Run:
@@ -148,7 +150,8 @@ def measure(directory: Path, arguments: argparse.Namespace, console: Console) ->
             try:
                 if number == 0:
                     lab.command("up")
-                    console.print(f"{prefix}round trips without changes: {lab.count_round_trips()}")
+                    if arguments.baseline:
+                        console.print(f"{prefix}round trips without changes: {lab.count_round_trips()}")
                     if not prefix:
                         lab.snapshot("save")
                 else:
@@ -194,7 +197,7 @@ def main() -> int:
         medians_s[what] = middle.took_s
         console.print(table(middle))
         console.print(f"median of {', '.join(f'{run.took_s:.1f}' for run in times)} s\n")
-    slow = 0
+    slow = int(not report(fill(ROWS, medians_s)))
     for what, other, ratio_max in TARGETS:
         if what in medians_s and other in medians_s:
             ratio = medians_s[what] / medians_s[other]

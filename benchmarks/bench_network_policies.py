@@ -14,7 +14,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from measuring import Figures, Wanted, figure, medians_of
+from measuring import Figures, medians_of
+from reporting.table import Row, fill, report
 from rich.console import Console
 
 from k8sfromscratch.core.network.nft_table import create_transaction
@@ -28,9 +29,9 @@ CLIENT, SERVER = Place("client", 1, 10), Place("server", 2, 10)
 PORT = 5000
 ROUND_S = 0.5
 CHUNK = bytes(1 << 20)
-WANTED = (
-    Wanted("throughput", "TCP between two pods, Gbit/s", 0.95, True, "Gbit/s"),
-    Wanted("processor", "processor time, s/GiB", 1.05, False, "s/GiB"),
+ROWS = (
+    Row("throughput", "TCP between two pods", "Gbit/s", ratio=0.95),
+    Row("processor", "processor time", "s/GiB", ratio=1.05),
 )
 
 
@@ -155,13 +156,7 @@ def main() -> int:
                     node.enforce(applied, pods)
                 rounds[kind].append(run_round())
     medians = {kind: medians_of(found) for kind, found in rounds.items()}
-    is_met = True
-    for goal in WANTED:
-        ratio, held = goal.judge(medians["with"], medians["without"])
-        figures = ", ".join(f"{figure(found, goal.figure)} {kind}" for kind, found in medians.items())
-        print_line(f"{goal.text}: {figures} policies; ratio {ratio:.3f}{'' if held else ', missed'}")
-        is_met &= held
-    return 0 if is_met else 1
+    return int(not report(fill(ROWS, medians["with"], medians["without"]), peer="without policies"))
 
 
 if __name__ == "__main__":

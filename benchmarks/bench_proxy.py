@@ -23,7 +23,8 @@ from collections.abc import Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from measuring import cpu_s, process, rss_mb, server_python
+from measuring import Figures, cpu_s, process, rss_mb, server_python
+from reporting.table import Row, drop_goals, fill, report
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, SERVICES
@@ -31,7 +32,14 @@ from k8sfromscratch.client import Client, client_from_kubeconfig
 from k8sfromscratch.linux.command import run_command
 from tests.support.programs.kfs_process import kfs_up
 
-START_MAX_S, CHANGE_MAX_S = 10.0, 0.3
+SERVICE_COUNT = 10_000
+"""The goals apply only to this size."""
+ROWS = (
+    Row("start_s", "start", "s", limit=10),
+    Row("change_s", "until a changed endpoint gets connections", "s", limit=0.3),
+    Row("change_cpu_s", "processor time for a change", "s"),
+    Row("memory_mb", "memory", "MB"),
+)
 ENDPOINTS, PORT = 5, 8080
 WITHIN_S = 900.0
 PAUSE_S = 2.0
@@ -86,8 +94,7 @@ def wait_for_endpoint(listener: socket.socket, number: int, first: IPv4Address) 
     raise SystemExit(f"no connection to the Service web-{number} reached {first} within {WITHIN_S:.0f} s")
 
 
-async def measure(name: str, command: Sequence[str], client: Client, count: int, changes: int) -> bool:
-    """Prints a row of the table. Returns whether the results reach the targets."""
+async def measure(command: Sequence[str], client: Client, count: int, changes: int) -> Figures:
     with tempfile.TemporaryFile() as log, socket.create_server(("", PORT)) as listener:
         began_s = time.monotonic()
         with process(command, log) as proxy:
@@ -104,15 +111,11 @@ async def measure(name: str, command: Sequence[str], client: Client, count: int,
                 await asyncio.sleep(PAUSE_S)
             change_cpu_s, memory_mb = (cpu_s(proxy.pid, with_children=True) - start_cpu_s) / changes, rss_mb(proxy.pid)
     change_s = statistics.median(times_s)
-    print(
-        f"| {name} | {start_s:.1f} | {start_cpu_s:.1f} | {change_s:.2f} | {change_cpu_s:.2f} | {memory_mb:.0f} |",
-        flush=True,
-    )
     await run_command("nft", "delete", "table", "ip", "kube-proxy", timeout_s=WITHIN_S)
     for number in range(changes):
         patch = {"endpoints": build_endpoints(FIRST_POD + number * ENDPOINTS)}
         await client.patch(ENDPOINT_SLICES, f"web-{number}", patch, "default")
-    return start_s <= START_MAX_S and change_s <= CHANGE_MAX_S
+    return {"start_s": start_s, "change_s": change_s, "change_cpu_s": change_cpu_s, "memory_mb": memory_mb}
 
 
 async def compare(kubeconfig: Path, count: int, changes: int) -> bool:
@@ -121,20 +124,20 @@ async def compare(kubeconfig: Path, count: int, changes: int) -> bool:
         await asyncio.gather(*(create_services(client, range(first, count, 8)) for first in range(8)))
         flags = [f"--kubeconfig={kubeconfig}", "--hostname-override=node-1", "--cluster-cidr=10.244.0.0/16"]
         flags.append("--proxy-mode=nftables")
-        print("| | start, s | its processor time, s | change, s | its processor time, s | memory, MB |")
-        ours = [*server_python(), "-m", "k8sfromscratch.components.proxy", *flags]
-        is_met = await measure("ours", ours, client, count, changes)
+        command = [*server_python(), "-m", "k8sfromscratch.components.proxy", *flags]
+        await run_command(*command, "--help", timeout_s=WITHIN_S)  # compiles the modules
+        ours, upstream = await measure(command, client, count, changes), None
         if shutil.which("kube-proxy"):
             # Without the last flag, it changes a setting of the whole machine.
-            await measure("upstream", ["kube-proxy", *flags, "--conntrack-max-per-core=0"], client, count, changes)
-        return is_met
+            upstream = await measure(["kube-proxy", *flags, "--conntrack-max-per-core=0"], client, count, changes)
+        return report(fill(ROWS if count == SERVICE_COUNT else drop_goals(ROWS), ours, upstream))
     finally:
         await client.close()
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--services", type=int, default=10_000)
+    parser.add_argument("--services", type=int, default=SERVICE_COUNT)
     parser.add_argument("--changes", type=int, default=10)
     parser.add_argument("--in-namespace", action="store_true", help=argparse.SUPPRESS)
     arguments = parser.parse_args()

@@ -29,7 +29,8 @@ from typing import BinaryIO, cast
 import uvloop
 from apiserver_peers import NAMESPACE, client_flags, running, write_kubeconfig
 from bench_control_plane import MODES, READ_EVERY_S, UPSTREAM, read_again_and_again, start_clients
-from measuring import Figures, Wanted, cpu_s, figure, medians_of, process, rss_mb
+from measuring import Figures, cpu_s, medians_of, process, rss_mb
+from reporting.table import Row, drop_goals, fill, report
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.errors import ApiError, NotFound
@@ -41,6 +42,8 @@ from k8sfromscratch.component_base import memory
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 
+NODE_COUNT, POD_COUNT = 500, 10_000
+"""The goals apply only to this size."""
 REPLICAS = 50
 DEPLOYMENTS_PER_NAMESPACE = 5
 WITHIN_S = 3600.0
@@ -61,15 +64,15 @@ LISTS: dict[str, tuple[Query, str]] = {
 """The query and the header Accept of each list of all pods."""
 RECORDED = ("fill.cpu_s", "idle.cpu_s", "memory_mb", "anonymous_mb")
 
-WANTED = (
-    Wanted("fill.cpu_s", "create all pods: processor time", 0.25, False, "s"),
-    Wanted("fill.elapsed_s", "… elapsed", 0.3, False, "s"),
-    Wanted("roll.cpu_s", "rolling update of a tenth: processor time", 0.25, False, "s"),
-    Wanted("idle.cpu_s", f"{IDLE_S:.0f} idle seconds: processor time", 0.35, False, "s"),
-    Wanted("memory_mb", "memory", 0.25, False, "MB"),
-    Wanted("memory_mb.controllers", "… of the controller manager", 0.45, False, "MB"),
-    Wanted("memory_mb.scheduler", "… of the scheduler", 0.45, False, "MB"),
-    Wanted("table.get_max_ms", "longest GET while all pods are listed as a Table", 2.0, False, "ms"),
+ROWS = (
+    Row("fill.cpu_s", "processor time to start all pods", "s", ratio=0.25),
+    Row("fill.elapsed_s", "elapsed time to start all pods", "s", ratio=0.3),
+    Row("roll.cpu_s", "processor time to update a tenth", "s", ratio=0.25),
+    Row("idle.cpu_s", f"processor time of {IDLE_S:.0f} idle seconds", "s", ratio=0.35),
+    Row("memory_mb", "memory", "MB", ratio=0.25),
+    Row("memory_mb.controllers", "memory of the controller manager", "MB", ratio=0.45),
+    Row("memory_mb.scheduler", "memory of the scheduler", "MB", ratio=0.45),
+    Row("table.get_max_ms", "longest GET during a list of all pods", "ms", ratio=2.0),
 )
 
 
@@ -311,16 +314,6 @@ async def run_nodes(kubeconfig: str, count: int) -> None:
     await run_simulated_nodes(client_from_kubeconfig(kubeconfig), Env(), count=count)
 
 
-def print_table(title: str, ours: Figures, upstream: Figures | None) -> bool:
-    """Prints the comparison. Returns false if a ratio is missed."""
-    measured = [wanted for wanted in WANTED if wanted.figure in ours]  # one process has no figures for its components
-    print(f"| {title} | ours | upstream | ratio | target |\n|---|---|---|---|---|")
-    for wanted in measured:
-        values = (figure(ours, wanted.figure), figure(upstream, wanted.figure), *wanted.columns(ours, upstream))
-        print(f"| {wanted.text}, {wanted.unit} | {' | '.join(values)} |")
-    return upstream is None or all(wanted.judge(ours, upstream)[1] for wanted in measured)
-
-
 def append_rows(path: Path, given: argparse.Namespace, medians: Mapping[str, Figures]) -> None:
     with path.open("a") as file:
         if not file.tell():
@@ -331,8 +324,8 @@ def append_rows(path: Path, given: argparse.Namespace, medians: Mapping[str, Fig
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n\n")[0])
-    parser.add_argument("--nodes", type=int, default=500)
-    parser.add_argument("--pods", type=int, default=10_000, help=f"a multiple of {REPLICAS}")
+    parser.add_argument("--nodes", type=int, default=NODE_COUNT)
+    parser.add_argument("--pods", type=int, default=POD_COUNT, help=f"a multiple of {REPLICAS}")
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--only", choices=MODES, action="append", help="default: separate, and upstream if it exists")
     parser.add_argument("--restarts", action="store_true", help="kill and restart the programs at the end")
@@ -355,7 +348,8 @@ def main() -> None:
     if given.record:
         append_rows(given.record, given, medians)
     upstream, size = medians.pop("upstream", None), f"{given.nodes:,} nodes, {given.pods:,} pods"
-    met = [print_table(f"{mode}, {size}", ours, upstream) for mode, ours in medians.items()]
+    rows = ROWS if (given.nodes, given.pods) == (NODE_COUNT, POD_COUNT) else drop_goals(ROWS)
+    met = [report(fill(rows, ours, upstream), f"{mode}, {size}") for mode, ours in medians.items()]
     if not all(met):
         sys.exit(1)
 

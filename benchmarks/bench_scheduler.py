@@ -14,7 +14,6 @@ import argparse
 import asyncio
 import random
 import shutil
-import sys
 import tempfile
 import time
 from collections.abc import Awaitable, Callable, Iterable
@@ -25,7 +24,8 @@ from pathlib import Path
 from typing import Any
 
 from apiserver_peers import NAMESPACE, QUICK, Peer, client_flags, running, upstream_apiserver, write_kubeconfig
-from measuring import cpu_s, process, server_python
+from measuring import Figures, cpu_s, process, server_python
+from reporting.table import Row, fill, report
 
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
@@ -44,7 +44,19 @@ SETTLE_S = 200.0
 PREEMPTION_NODES, PREEMPTION_PODS = 500, 100
 NODE_CPU = "32"
 CPU_OF = {"nowhere": "1000"}
-WANTED_MS = {"nowhere": 3.0, "deployment": 0.4, "affinity": 1.0, "anti-affinity": 1.0, "spread": 1.0}
+DECISIONS = (
+    Row("deployment", "decision for a pod of a Deployment", "ms", limit=0.4),
+    Row("affinity", "decision with pod affinity", "ms", limit=1),
+    Row("anti-affinity", "decision with pod anti-affinity", "ms", limit=1),
+    Row("spread", "decision with topology spread", "ms", limit=1),
+    Row("nowhere", "decision for a pod that fits nowhere", "ms", limit=3),
+)
+ROWS = (
+    *DECISIONS,
+    Row("deployment.whole", "whole process for a pod of a Deployment", "ms"),
+    Row("preemption_s", f"preemption for {PREEMPTION_PODS} pods on {PREEMPTION_NODES} full nodes", "s"),
+    Row("preemption_cpu_s", "processor time of the preemption", "s"),
+)
 
 
 @dataclass(frozen=True)
@@ -181,7 +193,7 @@ async def preemption(cluster: Cluster) -> tuple[float, float]:
         await cluster.settled((pod["metadata"]["name"] for pod in urgent), is_bound)
     except TimeoutError:
         bound = sum(is_bound(pod) for name, pod in cluster.pods.items() if name.startswith("urgent"))
-        print(f"only {bound} of {len(urgent)} urgent pods were bound after {SETTLE_S:.0f} s", file=sys.stderr)
+        raise SystemExit(f"only {bound} of {len(urgent)} urgent pods were bound after {SETTLE_S:.0f} s") from None
     return time.monotonic() - started_s, cpu_s(cluster.scheduler_pid) - before_s
 
 
@@ -234,38 +246,28 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--nodes", type=int, default=5000)
     parser.add_argument("--pods", type=int, default=500)
-    parser.add_argument("--only", choices=[*WANTED_MS, "preemption"])
+    parser.add_argument("--only", choices=[*(row.figure for row in DECISIONS), "preemption"])
     given = parser.parse_args()
-    missed = False
-    kinds = [kind for kind in WANTED_MS if given.only in (None, kind)]
+    kinds = [row.figure for row in DECISIONS if given.only in (None, row.figure)]
+    ours: Figures = {}
+    upstream: Figures = {}
 
     async def costs(cluster: Cluster) -> None:
-        nonlocal missed
-        print(
-            f"| processor time per pod, {given.nodes:,} nodes, ms | decision | wanted | whole process"
-            " |\n|---|---|---|---|",
-            flush=True,
-        )
         for kind in kinds:
-            found_ms = decision_ms(kind, given.nodes, given.pods)
-            missed = missed or found_ms > WANTED_MS[kind]
-            whole_ms = await process_ms(cluster, kind, given.pods)
-            print(f"| {kind} | {found_ms:.2f} | ≤ {WANTED_MS[kind]} | {whole_ms:.2f} |", flush=True)
+            ours[kind] = decision_ms(kind, given.nodes, given.pods)
+            ours[f"{kind}.whole"] = whole_ms = await process_ms(cluster, kind, given.pods)
+            print(f"{kind}, whole process: {whole_ms:.2f} ms", flush=True)
 
-    async def evictions(name: str, cluster: Cluster) -> None:
-        wall_s, spent_s = await preemption(cluster)
-        print(
-            f"\npreemption, {name}: {PREEMPTION_PODS} pods on {PREEMPTION_NODES} full nodes in {wall_s:.1f} s, processor time"
-            f" {spent_s:.2f} s"
-        )
+    async def evictions(figures: Figures, cluster: Cluster) -> None:
+        figures["preemption_s"], figures["preemption_cpu_s"] = await preemption(cluster)
 
     if kinds:
         with_scheduler(Peer.OURS, given.nodes, NODE_CPU, costs)
     if given.only in (None, "preemption"):
-        with_scheduler(Peer.OURS, PREEMPTION_NODES, "4", partial(evictions, "ours"))
+        with_scheduler(Peer.OURS, PREEMPTION_NODES, "4", partial(evictions, ours))
         if upstream_apiserver() and shutil.which("kube-scheduler"):
-            with_scheduler(Peer.UPSTREAM, PREEMPTION_NODES, "4", partial(evictions, "upstream"))
-    if missed:
+            with_scheduler(Peer.UPSTREAM, PREEMPTION_NODES, "4", partial(evictions, upstream))
+    if not report(fill(ROWS, ours, upstream)):
         raise SystemExit(1)
 
 

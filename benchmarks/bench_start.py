@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import Any
 
 from apiserver_peers import Peer, running, upstream_apiserver
-from measuring import Figures, cpu_s, figure, free_port, medians_of, process, rss_mb, server_python
+from measuring import Figures, cpu_s, free_port, medians_of, process, rss_mb, server_python
+from reporting.table import Row, fill, report
 
 from k8sfromscratch import Cluster
 
@@ -26,13 +27,13 @@ WITHIN_S = 60.0
 LOOK_S = 0.005
 TEMPLATE = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "nginx"}]}}
 DEPLOYMENT = {"metadata": {"name": "web"}, "spec": {"selector": {"matchLabels": {"app": "web"}}, "template": TEMPLATE}}
-ROWS = {
-    "ready_s": "until `/readyz` answers, s",
-    "cpu_s": "processor time until then, s",
-    "pod_s": "from then until the first Deployment's pod runs, s",
-    "rss_mb": "memory, MB",
-    "second_s": "one more cluster in the same process, after the first one has running pods, s",
-}
+ROWS = (
+    Row("ready_s", "until /readyz answers", "s"),
+    Row("cpu_s", "processor time until ready", "s"),
+    Row("pod_s", "from then until the first Deployment's pod runs", "s"),
+    Row("rss_mb", "memory", "MB"),
+    Row("second_s", "one more cluster in the same process", "s"),
+)
 
 
 def request(port: int, path: str, body: Any = None) -> Any:
@@ -105,11 +106,7 @@ def main() -> None:
         if upstream_apiserver():
             with tempfile.TemporaryDirectory() as folder:
                 upstream.append(measure_upstream(Path(folder)))
-    our_median, their_median = medians_of(ours), medians_of(upstream) if upstream else {}
-    print(f"Medians of {runs} runs\n\n| | `kfs up` | etcd and kube-apiserver |\n|---|---|---|")
-    for name, text in ROWS.items():
-        theirs = figure(their_median, name) if name in their_median else ""
-        print(f"| {text} | {figure(our_median, name)} | {theirs} |")
+    report(fill(ROWS, medians_of(ours), medians_of(upstream) if upstream else None))
 
 
 if __name__ == "__main__":

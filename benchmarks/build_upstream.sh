@@ -4,7 +4,7 @@
 # Needs root for the packages, a deb-src entry in apt's sources, 3 GB of disk space and some minutes.
 #
 #     benchmarks/build_upstream.sh FOLDER
-#     KFS_UPSTREAM_APISERVER=FOLDER/src/_output/bin/kube-apiserver make bench
+#     KFS_UPSTREAM_APISERVER=FOLDER/src/_output/bin/kube-apiserver python benchmarks/bench_apiserver.py
 set -eu
 [ $# = 1 ] || { sed -n 's/^#  *\(benchmarks.*\)/usage: \1/p' "$0" >&2; exit 2; }
 mkdir -p "$1"

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
-from bench_lab import Lab
+from bench_lab import OWN, Lab
 
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.registry import NAMESPACES, PERSISTENT_VOLUME_CLAIMS, PODS, SERVICE_ACCOUNTS
@@ -83,7 +83,7 @@ def run_in_lab(kubeconfig: Path | None, measure: Callable[[Path], Coroutine[Any,
         print("This benchmark needs root, for nspawn machines.", file=sys.stderr)
         return 2
     with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:
-        lab = Lab(Path(directory) / "lab", 2)
+        lab = Lab(Path(directory) / "clusters" / OWN["LAB_NAME"], 2)
         try:
             lab.command("up")
             return run_in_lab(lab.directory / "admin.kubeconfig", measure)

@@ -1,8 +1,4 @@
-"""Shared code of the benchmarks that compare with upstream: processes and their resource usage, medians of alternating
-runs, and the comparison with the wanted ratios.
-
-Wanted(figure, text, ratio, …) + medians of ours and upstream's ─► a line of the table, and whether the ratio is met
-"""
+"""Shared code of the benchmarks: processes, their resource usage, and medians of alternating runs."""
 
 import contextlib
 import os
@@ -11,7 +7,6 @@ import statistics
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -20,37 +15,6 @@ SITE_PACKAGES = [path for path in sys.path if path.endswith("site-packages")]
 STOP_S = 30.0
 
 Figures = dict[str, float]
-
-
-@dataclass(frozen=True, slots=True)
-class Wanted:
-    """Wanted ratio of our figure to upstream's. It is a minimum if `more_is_better`, otherwise a maximum."""
-
-    figure: str
-    text: str
-    ratio: float
-    more_is_better: bool
-    unit: str
-
-    def judge(self, ours: Figures, upstream: Figures) -> tuple[float, bool]:
-        """Returns the ratio, and whether it is met."""
-        found = ours[self.figure] / upstream[self.figure]
-        return found, found >= self.ratio if self.more_is_better else found <= self.ratio
-
-    def columns(self, ours: Figures, upstream: Figures | None) -> tuple[str, str]:
-        """Returns the last two columns of the table: ratio and target. They are empty if upstream was not measured."""
-        if upstream is None:
-            return "", ""
-        found, held = self.judge(ours, upstream)
-        return f"{found:.2f}", f"{'≥' if self.more_is_better else '≤'} {self.ratio:.2f}{'' if held else ', missed'}"
-
-
-def figure(of: Figures | None, name: str) -> str:
-    """Formats a value with three digits."""
-    if of is None:
-        return ""
-    value = of[name]
-    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
 
 
 def medians_of(runs: Sequence[Figures]) -> Figures:
@@ -83,7 +47,10 @@ def process(argv: Sequence[str], log: Any) -> Iterator[subprocess.Popen[bytes]]:
         yield started
     finally:
         started.terminate()
-        started.wait(STOP_S)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            started.wait(STOP_S)
+        started.kill()
+        started.wait()
 
 
 def free_port() -> int:

@@ -1,0 +1,64 @@
+"""The benchmarks of the page. Their sizes are chosen so that all together need about half an hour on two slow cores."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Section:
+    """`peer` heads the peer's column. The result records the versions of `programs`."""
+
+    heading: str
+    conditions: str
+    arguments: str
+    programs: str = ""
+    peer: str = "upstream"
+
+
+CONTROL_PLANE = "kube-apiserver kube-controller-manager kube-scheduler"
+SECTIONS = {
+    "start": Section(
+        "The start of kfs up", "median of 5 runs", "--runs=5", "etcd kube-apiserver", "envtest's programs"
+    ),
+    "lab": Section("The lab", "one master, two workers, cached images; one run", "--runs=1"),
+    "footprint": Section(
+        "The footprint of a lab",
+        "sum of three machines; one run",
+        "--runs=1",
+        f"{CONTROL_PLANE} kubelet kube-proxy",
+        "with upstream's five programs",
+    ),
+    "etcd": Section("etcd", "each write is synced; median of 3 rounds", "--rounds=3", "etcd"),
+    "apiserver": Section(
+        "The apiserver",
+        "5,000 pods in upstream's etcd; median of 3 rounds",
+        "--pods=5000 --rounds=3",
+        "etcd kube-apiserver",
+    ),
+    "scheduler": Section("The scheduler", "5,000 nodes; one run", "--nodes=5000", "kube-apiserver kube-scheduler"),
+    "scale": Section(
+        "The control plane",
+        "with etcd, 100 nodes, 2,000 pods; one run",
+        "--nodes=100 --pods=2000",
+        f"etcd {CONTROL_PLANE}",
+    ),
+    "kubelet": Section(
+        "The kubelet", "30 pods start at once on two workers; one run", "--pods=30 --rounds=1 --idle-s=60"
+    ),
+    "proxy": Section(
+        "kube-proxy",
+        "nftables, 1,000 Services of 5 endpoints; one start, 5 changes",
+        "--services=1000 --changes=5",
+        "kube-proxy nft",
+    ),
+    "dns": Section(
+        "DNS", "queries per second of processor time; median of 5 rounds", "--rounds=5", "coredns", "CoreDNS"
+    ),
+    "ingress": Section(
+        "Ingress",
+        "100 Ingresses; median of 7 rounds",
+        "--ingresses=100 --rounds=7",
+        "nginx",
+        "nginx, configured by hand",
+    ),
+}
+"""By the NAME in bench_NAME.py and results/NAME.json."""
