@@ -4,7 +4,7 @@
 
 The release is the time from the request that makes a Service's endpoint ready until a watch shows the pod without its
 gate. The cost is the share of the functions of start order and configuration history in all function calls while a
-Deployment starts. Unlike a time, this count does not depend on the machine. The results are in docs/benchmarks.md.
+Deployment starts. Unlike a time, this count does not depend on the machine.
 """
 
 import argparse
