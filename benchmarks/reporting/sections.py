@@ -25,7 +25,7 @@ SECTIONS = {
         "sum of three machines; one run",
         "--runs=1",
         f"{CONTROL_PLANE} kubelet kube-proxy",
-        "with upstream's five programs",
+        "with upstream's five programs, and three add-ons that always run",
     ),
     "etcd": Section("etcd", "each write is synced; median of 3 rounds", "--rounds=3", "etcd"),
     "apiserver": Section(
