@@ -24,6 +24,7 @@ not_passed:
 # Specs of v1.37 that 1.20 does not have, by the test of this repository that checks the behavior.
 added:
   tests/components/apiserver/verbs/test_lifecycles.py::test_objects_of_each_kind_live_as_clients_expect:
+    - ControllerRevision should manage the lifecycle of a ControllerRevision
     - API priority and fairness should support FlowSchema API operations
     - API priority and fairness should support PriorityLevelConfiguration API operations
     - MutatingAdmissionPolicy should support MutatingAdmissionPolicy API operations
@@ -66,6 +67,9 @@ added:
     - Services should delete a collection of services
     - LimitRange should list, patch and delete a LimitRange by collection
   tests/components/apiserver/verbs/test_lifecycles.py::test_the_status_is_changed_only_by_its_subresource:
+    - ReplicaSet should validate Replicaset Status endpoints
+    - Namespaces should apply changes to a namespace status
+    - Deployment should validate Deployment Status endpoints
     - ResourceQuota should apply changes to a resourcequota status
     - Daemon set should verify changes to a daemon set status
     - DisruptionController should update/patch PodDisruptionBudget status
@@ -75,7 +79,6 @@ added:
     - PersistentVolumes CSI Conformance should apply changes to a pv/pvc status
   tests/api/validation/test_validation_updates.py::test_invalid_updates_are_rejected_with_upstreams_message:
     - ConfigMap should be immutable if `immutable` field is set
-    - Secrets should be immutable if `immutable` field is set
   tests/core/controllers/test_namespace_plan.py::test_pods_are_deleted_before_all_other_objects:
     - OrderedNamespaceDeletion namespace deletion should delete pod first
   tests/core/kubelet/containers/test_pod_environment.py::test_prefixes_can_contain_all_printable_characters_but_an_equals_sign:
@@ -87,11 +90,7 @@ added:
   tests/e2e/lab/test_lab_workloads.py::test_replicas_spread_over_both_workers:
     - Conformance Tests should have at least two untainted nodes
   tests/components/apiserver/verbs/test_metadata_of_subresources.py::test_each_subresource_changes_only_its_metadata:
-    - Namespaces should apply changes to a namespace status
-    - Deployment should validate Deployment Status endpoints
-    - ReplicaSet should validate Replicaset Status endpoints
     - Pods should patch a pod status
-    - VolumeAttachment Conformance should apply changes to a volumeattachment status
   tests/components/apiserver/admission/test_webhooks.py::test_match_conditions_select_requests_and_must_compile:
     - AdmissionWebhook should be able to create and update mutating webhook configurations with match conditions
     - AdmissionWebhook should be able to create and update validating webhook configurations with match conditions
@@ -112,17 +111,8 @@ added:
     - FieldValidation should create/apply a CR with unknown fields for CRD with no validation schema
     - FieldValidation should create/apply a valid CR for CRD with validation schema
     - FieldValidation should create/apply an invalid CR with extra properties for CRD with validation schema
-    - FieldValidation should detect unknown metadata fields in both the root and embedded object of a CR
   tests/components/apiserver/custom/test_crd_objects.py::test_duplicate_keys_in_yaml_bodies_are_reported:
     - FieldValidation should detect duplicates in a CR when preserving unknown fields
-  tests/components/apiserver/verbs/test_objects.py::test_unknown_fields_cause_warnings_or_errors:
-    - FieldValidation should detect unknown and duplicate fields of a typed object
-    - FieldValidation should detect unknown metadata fields of a typed object
-  tests/components/apiserver/admission/test_mutating_policies.py::test_policies_change_objects:
-    - MutatingAdmissionPolicy should mutate a Deployment
-    - MutatingAdmissionPolicy should mutate a Deployment with annotations
-  tests/components/apiserver/verbs/test_delete.py::test_an_object_exists_until_its_last_finalizer_is_removed:
-    - Namespaces should apply a finalizer to a Namespace
   tests/components/apiserver/verbs/test_list.py::test_all_pages_have_the_same_revision:
     - Servers with support for API chunking should return chunks of results for list calls
   tests/components/apiserver/verbs/test_list.py::test_an_expired_list_can_continue_with_the_present_objects:
@@ -131,8 +121,6 @@ added:
     - ValidatingAdmissionPolicy should allow expressions to refer variables
   tests/components/apiserver/admission/test_admission_policies.py::test_a_denial_has_the_reason_and_message_of_the_policy:
     - ValidatingAdmissionPolicy should validate against a Deployment
-  tests/core/controllers/workloads/test_daemonset_plan.py::test_unused_old_revisions_are_deleted:
-    - ControllerRevision should manage the lifecycle of a ControllerRevision
   tests/core/controllers/jobs/test_cronjob_plan.py::test_suspended_and_invalid_cronjobs_create_no_jobs:
     - CronJob should not schedule jobs when suspended
   tests/core/controllers/jobs/test_cronjob_plan.py::test_concurrency_policies:
@@ -163,12 +151,11 @@ added:
     - Job with successPolicy should succeeded when all indexes succeeded
     - Job with successPolicy succeededCount rule should succeeded even when some indexes remain pending
     - Job with successPolicy succeededIndexes rule should succeeded even when some indexes remain pending
-  tests/api/validation/test_validation_pod_certificates.py::test_pod_certificate_requests:
-    - PodCertificateRequest API should support PodCertificateRequest API operations
   tests/api/validation/test_validation_pod_certificates.py::test_projected_certificates:
     - Projected PodCertificate should reject pod creation when MaxExpirationSeconds exceeds maximum (91d)
     - Projected PodCertificate should reject pod creation when MaxExpirationSeconds is less than minimum (1h)
   tests/components/kubelet/volumes/test_certificate_volumes_on_containerd.py::test_a_pod_gets_a_key_and_a_certificate:
+    - PodCertificateRequest API should support PodCertificateRequest API operations
     - Projected PodCertificate should issue certificate with default life time (24h) when MaxExpirationSeconds is not set
     - Projected PodCertificate should issue certificate with specified duration (1h) when MaxExpirationSeconds is set
     - Projected PodCertificate should honor UserAnnotations for SPIFFE URI path
@@ -180,19 +167,13 @@ added:
     - "ClusterTrustBundle should prevent a pod from starting if: sets optional=false and the configured CTB does not exist"
   tests/components/apiserver/identity/test_service_account_tokens.py::test_other_programs_can_verify_tokens:
     - ServiceAccounts ServiceAccountIssuerDiscovery should support OIDC discovery of service account issuer
-  tests/components/apiserver/identity/test_service_account_tokens.py::test_a_token_identifies_its_account:
-    - ServiceAccounts should create a serviceAccountToken and ensure a successful TokenReview
   tests/core/controllers/test_namespace_plan.py::test_a_namespace_gets_a_default_account_and_the_root_ca:
     - ServiceAccounts should guarantee kube-root-ca.crt exist in any namespace
   tests/components/apiserver/identity/test_requests_by_rights.py::test_access_reviews_return_decisions:
     - SubjectReview should support SubjectReview API operations
-  tests/components/apiserver/services/test_services.py::test_the_kubernetes_service_has_the_first_address_and_no_loopback_endpoint:
-    - API Server should have Endpoints and EndpointSlices pointing to API Server
   tests/components/controller_manager/controllers/test_cluster_controllers.py::test_endpoints_of_a_service_are_its_ready_pods:
     - EndpointSlice should create Endpoints and EndpointSlices for Pods matching a Service
     - EndpointsController should create Endpoints for Pods matching a Service
-  tests/core/controllers/services/test_endpoints_plans.py::test_a_new_service_gets_a_slice:
-    - EndpointSlice should create and delete EndpointSlices for a Service with a selector that matches no pods
   tests/core/network/proxy/test_proxy_rules.py::test_a_port_has_the_endpoints_of_all_slices:
     - EndpointSlice should support a Service with multiple endpoint IPs specified in multiple EndpointSlices
     - EndpointSlice should support a Service with multiple ports specified in multiple EndpointSlices
@@ -213,8 +194,6 @@ added:
     - ImageVolume should succeed with pod and pull policy of Always
   tests/components/kubelet/pods/test_pod_resize_on_containerd.py::test_a_running_container_gets_new_limits:
     - Pod InPlace Resize Container resize pod via the replace endpoint
-  tests/components/apiserver/verbs/test_delete.py::test_only_the_first_delete_increases_the_generation:
-    - Pods Extended (pod generation) Pod Generation custom-set generation on new pods and graceful delete
   tests/components/kubelet/probes/test_probe_handlers.py::test_grpc:
     - Probing container should *not* be restarted with a GRPC liveness probe
   tests/components/kubelet/probes/test_probe_handlers.py::test_grpc_without_a_server:
@@ -226,8 +205,6 @@ added:
   tests/core/kubelet/containers/test_pod_config.py::test_the_containers_security_context_has_priority:
     - Security Context should support container.SecurityContext.RunAsUser And container.SecurityContext.RunAsGroup
     - Security Context should support pod.Spec.SecurityContext.RunAsUser And pod.Spec.SecurityContext.RunAsGroup
-  tests/core/kubelet/test_pod_admission.py::test_sysctl_patterns:
-    - Sysctls should reject invalid sysctls
   tests/core/kubelet/containers/test_pod_config.py::test_configuration_of_a_sandbox:
     - Sysctls should support sysctls
   tests/components/kubelet/volumes/test_certificate_volumes_on_containerd.py::test_the_certificates_of_two_pods_authenticate_both_sides_of_a_connection:
@@ -244,8 +221,31 @@ added:
   tests/components/kubelet/pods/test_pod_generation_on_containerd.py::test_the_kubelet_keeps_up_with_hundreds_of_changes:
     - Pods Extended (pod generation) Pod Generation issue 500 podspec updates
   tests/components/kubelet/pods/test_pod_generation_on_containerd.py::test_each_change_of_the_spec_increases_the_generation:
+    - Pods Extended (pod generation) Pod Generation custom-set generation on new pods and graceful delete
     - Pods Extended (pod generation) Pod Generation pod generation should start at 1 and increment per update
   tests/components/scheduler/test_preemption.py::test_a_preempted_pod_has_the_condition_disruption_target:
     - SchedulerPreemption validates pod disruption condition is added to the preempted pod
   tests/components/kubelet/volumes/test_csi_on_containerd.py::test_the_driver_gets_secrets_and_facts_about_the_pod:
     - CSIInlineVolumes should support CSIVolumeSource in Pod API
+  tests/components/apiserver/test_several_apiservers.py::test_the_kubernetes_service_lists_running_servers:
+    - API Server should have Endpoints and EndpointSlices pointing to API Server
+  tests/core/controllers/services/test_endpoints_plans.py::test_pods_that_are_no_endpoints:
+    - EndpointSlice should create and delete EndpointSlices for a Service with a selector that matches no pods
+  tests/api/schema/test_schema_decode.py::test_strict_validation_reports_unknown_and_duplicate_fields_in_document_order:
+    - FieldValidation should detect unknown and duplicate fields of a typed object
+  tests/components/apiserver/custom/test_crd_objects.py::test_the_types_of_embedded_metadata_are_checked:
+    - FieldValidation should detect unknown metadata fields in both the root and embedded object of a CR
+  tests/api/schema/test_known_specs.py::test_other_fields_are_checked_with_a_known_spec:
+    - FieldValidation should detect unknown metadata fields of a typed object
+  tests/components/apiserver/admission/test_mutating_policies.py::test_a_sidecar_is_merged_into_the_pod_template_and_gets_defaults:
+    - MutatingAdmissionPolicy should mutate a Deployment with annotations
+    - MutatingAdmissionPolicy should mutate a Deployment
+  tests/components/apiserver/verbs/test_delete.py::test_a_deleted_namespace_accepts_no_new_objects:
+    - Namespaces should apply a finalizer to a Namespace
+  tests/recorded/test_recorded_answers.py::test_responses_match_upstreams:
+    - Sysctls should reject invalid sysctls
+    - Secrets should be immutable if `immutable` field is set
+  tests/components/apiserver/identity/test_service_account_tokens.py::test_tokens_with_another_audience_are_rejected:
+    - ServiceAccounts should create a serviceAccountToken and ensure a successful TokenReview
+  tests/components/kubelet/volumes/test_csi_on_containerd.py::test_a_volume_waits_for_its_attachment:
+    - VolumeAttachment Conformance should apply changes to a volumeattachment status

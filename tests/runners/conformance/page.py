@@ -19,9 +19,9 @@ PAGE = ROOT / "docs" / "conformance.md"
 
 _HEAD = """# Conformance
 
-This page lists the specs of Kubernetes' conformance suite, and their results with this project. It is generated.
+This page lists the specs of Kubernetes' conformance suite, and their results with this project. Its tables are generated.
 
-The suite is the program `e2e.test`. The newest release whose complete source Debian packages is 1.20.2, with {total}
+The suite is the program `e2e.test`. These results are from release 1.20.2, built from Debian's source package, with {total}
 specs. `make conformance` also accepts the program of another release:
 
 <!-- not run: takes hours, and needs a program that takes 15 minutes to build -->
@@ -32,13 +32,15 @@ make conformance E2E_TEST=../kubernetes/_output/bin/e2e.test
 ```
 
 Each spec runs in its own process, with a time limit. Failures run once more, alone. If the lab's machines reach no
-registry, copy the images of the specs to them with `kfs image load`.
+registry, copy the images of the specs to them with `kfs image load`. In `E2E_FLAGS`, pass a kubectl of the suite's release
+(`--kubectl=PATH`) and the apiserver's URL (`--host=URL`).
 
 Untested: no test runs these commands as written.
 
 ## Results
 
-These are the results of commit `{commit}`, on a lab with one master and two workers.
+These are the results of commit `{commit}`, on a lab with one master and two workers. The specs' images were
+rebuilt from the same source and from Debian's packages. The runner creates the token Secrets that suites before 1.24 expect.
 
 | specs | number | passed | of these, after a failure | failed | skipped |
 |---|---|---|---|---|---|
@@ -68,9 +70,10 @@ The list of Kubernetes 1.37 does not contain these specs of 1.20.
 _ADDED = """
 ## Specs that are newer than 1.20
 
-Only the list of Kubernetes 1.37 contains these specs. A test of this repository checks each behavior or its main part.
+These specs are in the conformance list of Kubernetes 1.37, but not in that of 1.20. We have not run the suite of 1.37.
+Each row names a related test in `tests/`. Some check only a part of the behavior, or use another kind of object.
 
-| spec | test |
+| spec | related test |
 |---|---|
 """
 
