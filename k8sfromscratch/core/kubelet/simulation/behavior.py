@@ -188,9 +188,11 @@ SETTINGS: Mapping[str, Setting] = {
         "run_s",
         _seconds_or_never,
         "seconds from its start to its end, or `never`",
-        "1 if the restart policy is Never or OnFailure or if the run fails, otherwise `never`",
+        "0 for init containers; 1 if the restart policy is Never or OnFailure or if the run fails, otherwise `never`",
     ),
-    "exit-code": Setting("exit_code", _EXIT_CODE, "exit code of its runs, or of those that fail", "0"),
+    "exit-code": Setting(
+        "exit_code", _EXIT_CODE, "exit code of its runs, or of those that fail", "0; 1 with `failures`"
+    ),
     "exit-reason": Setting("exit_reason", _reason, "reason of its end, such as `OOMKilled`", "Completed or Error"),
     "failures": Setting(
         "failures", _whole(1_000_000), "only this number of runs fails; failed pods of the same Job count as runs", ""
