@@ -46,7 +46,7 @@ class ClusterSpec(MachineSettings):
     shared_directory: str = Field(
         "",
         pattern=r"^(/[^:]*)?$",
-        description="directory of this host that all nspawn machines have as /mnt/shared; by default .lab/shared",
+        description="host directory that nspawn machines have as /mnt/shared; by default `shared` in the lab's state",
     )
     ports: str = Field(
         "",

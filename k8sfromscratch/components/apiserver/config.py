@@ -151,10 +151,10 @@ class ApiServerFlags(Flags):
     )
 
     max_requests_inflight: int = flag(
-        400, ge=0, description="largest number of concurrent reading requests; 0 for no limit"
+        400, ge=0, description="seats for concurrent requests, which the priority levels share; 0 for no limit"
     )
     max_mutating_requests_inflight: int = flag(
-        200, ge=0, description="largest number of concurrent changing requests; 0 for no limit"
+        200, ge=0, description="further seats, added to --max-requests-inflight; 0 for no limit at all"
     )
     workers: int = flag(
         1,

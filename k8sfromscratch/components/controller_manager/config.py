@@ -19,7 +19,7 @@ class ControllerManagerFlags(LeaderFlags):
         ["*"], description="controllers to run: * for all that are on by default, NAME to turn one on, -NAME off"
     )
 
-    cluster_name: str = flag("kubernetes", description="name of the cluster")
+    cluster_name: str = flag("kubernetes", description="no effect: no controller uses the name of the cluster")
     allocate_node_cidrs: bool = flag(False, description="assign each node a range of pod addresses from --cluster-cidr")
     cluster_cidr: list[str] = flag(
         [], description="range of pod addresses; for dual stack one range for each IP family"

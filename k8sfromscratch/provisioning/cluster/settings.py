@@ -196,7 +196,7 @@ class ClusterSettings(ComponentFlags):
     metrics_address: IPv4Address = Field(
         IPv4Address("127.0.0.1"),
         description=(
-            "address on which scheduler and controller manager serve /metrics; 0.0.0.0 if another machine reads them"
+            "address on which scheduler and controller manager serve /metrics; with `monitoring`, it is always 0.0.0.0"
         ),
     )
     certificate_lifetime_hours: float = Field(
