@@ -116,7 +116,7 @@ def path_guard(access: DelegatedAccess) -> Callable[[Request], Awaitable[None]]:
         ):
             raise Forbidden(f'forbidden: User "{user.name}" cannot {verb} path "{request.path}"')
         if request.account is not None and user is not ANONYMOUS:
-            request.account.identify(user.name)
+            request.account.identify(user.owner)
 
     return check
 

@@ -82,7 +82,7 @@ class Flags:
     def format_flag(self, name: str) -> str:
         """Returns a field as `--flag=value` in a form that upstream's programs read too: a duration has its unit."""
         value = getattr(self, name)
-        text = f"{value:f}".rstrip("0").rstrip(".") + "s" if self._is_duration(name) else _text(value)
+        text = _format_duration(value) if self._is_duration(name) else _text(value)
         return f"--{name.replace('_', '-')}={text}"
 
     @classmethod
@@ -142,7 +142,7 @@ class Flags:
         for name, field in cls.fields.items():
             default = None if field.metadata["default"] is REQUIRED else _text(field.metadata["default"])
             if default and cls._is_duration(name):
-                default = f"{float(default):g}s"
+                default = _format_duration(float(default))
             yield f"--{name.replace('_', '-')}", field.metadata["description"], default
 
     @classmethod
@@ -201,6 +201,11 @@ def _value(annotation: Any, flag: str, texts: list[str]) -> Any:
             raise FlagError(f"invalid value for {flag}: {texts[-1]!r} is neither true nor false")
         return texts[-1].lower() in ("true", "1", "t")
     return texts[-1]
+
+
+def _format_duration(seconds: float) -> str:
+    """Go's duration format has no exponents."""
+    return f"{seconds:f}".rstrip("0").rstrip(".") + "s"
 
 
 def _text(value: Any) -> str:

@@ -18,6 +18,7 @@ from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, SE
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.client.delegated_access import REVIEW_TIMEOUT_S, DelegatedAccess, Lifetimes, path_guard
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.budget import Account, Budget
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.component_base.secure_port import secure_port
 from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
@@ -157,5 +158,18 @@ def test_without_the_apiserver_access_ends_when_the_cached_reviews_expire(virtua
                     await check(request)
         world.network.fault = None
         await check(scrape)
+
+    virtually(story)
+
+
+def test_the_service_accounts_of_a_namespace_share_one_part_of_the_budget(virtually: Callable) -> None:
+    async def story(world: Any) -> None:
+        token = await token_of(world.client, "prometheus")
+        await allow_metrics(world.client, "prometheus")
+        await asyncio.sleep(1)  # the authorizer watches roles
+        account = Account({"strangers": Budget(), "users": Budget()}, "127.0.0.1", lambda: None)
+        scrape = Request("GET", "/metrics", headers={"authorization": f"Bearer {token}"}, account=account)
+        await path_guard(DelegatedAccess(world.distant, world.env))(scrape)
+        assert account.owner == "system:serviceaccount:default"
 
     virtually(story)

@@ -10,7 +10,7 @@ import asyncio
 import json
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from k8sfromscratch.component_base.http.messages import Request, Response
@@ -229,13 +229,18 @@ def test_selectors_select_objects_or_are_rejected() -> None:
 
         @settings(max_examples=300, deadline=None)
         @given(labels=_SELECTOR, fields=st.one_of(st.just(""), _SELECTOR))
+        @example(labels="a=b", fields="metadata.name=d")
+        @example(labels="a!=b", fields="")
+        @example(labels="", fields="metadata.name!=d")
         def sent(labels: str, fields: str) -> None:
             status, answer = server.send("GET", DEPLOYMENTS, labelSelector=labels, fieldSelector=fields)
             assert status in (200, 400), answer
+            code, deleted = server.send("DELETE", DEPLOYMENTS, labelSelector=labels, fieldSelector=fields, dryRun="All")
+            assert code == status, deleted
             if status == 200:
-                assert {item["metadata"]["name"] for item in answer["items"]} <= {"d"}
-            watched = server.send("DELETE", DEPLOYMENTS, labelSelector=labels, fieldSelector=fields, dryRun="All")
-            assert watched[0] == status, "deletecollection selects the same objects as list"
+                names = [item["metadata"]["name"] for item in answer["items"]]
+                assert names in ([], ["d"])
+                assert [item["metadata"]["name"] for item in deleted["items"]] == names
 
         try:
             sent()

@@ -53,9 +53,15 @@ async def run(flags: "LogCollectorFlags", env: Env) -> None:
         informers = Informers(client, env)
     positions = Positions(Path(flags.state_file))
     pods = PodMetadata(informers, flags.node_name)
+    pod_logs = Path(flags.pod_logs_directory)
     files = [
-        LogFiles(Path(flags.pod_logs_directory), partial(find_container_logs, pods), ContainerLines, positions),
-        LogFiles(Path(flags.pods_directory), partial(find_pod_files, pods), partial(PlainLines, env.clock), positions),
+        LogFiles(pod_logs, partial(find_container_logs, pods), ContainerLines, positions),
+        LogFiles(
+            Path(flags.pods_directory),
+            partial(find_pod_files, pods, pod_logs),
+            partial(PlainLines, env.clock),
+            positions,
+        ),
     ]
     journal = Journal(positions, flags.node_name) if flags.journal else None
     host, _, port = flags.metrics_bind_address.rpartition(":")

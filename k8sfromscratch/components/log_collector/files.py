@@ -16,7 +16,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
-from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.objects import Object, annotations_of
+from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
@@ -139,9 +140,10 @@ def find_container_logs(pods: PodMetadata, root: Directory) -> Iterator[Found]:
             continue  # the kubelet has deleted the pod
 
 
-def find_pod_files(pods: PodMetadata, root: Directory) -> Iterator[Found]:
+def find_pod_files(pods: PodMetadata, pod_logs: Path, root: Directory) -> Iterator[Found]:
     """Yields the files that the annotations of pods name. They must be in volumes of the type emptyDir."""
-    for pod in pods.list():
+    for listed in pods.list():
+        pod = _resolve_mirror(listed, pod_logs)
         metadata = pod["metadata"]
         patterns = (metadata.get("annotations") or {}).get(ANNOTATION, "").split(",")
         for pattern in filter(None, map(str.strip, patterns)):
@@ -158,6 +160,18 @@ def find_pod_files(pods: PodMetadata, root: Directory) -> Iterator[Found]:
                     yield Found(f"{directory}/{name}", origin._replace(detail=inside))
 
 
+def _resolve_mirror(pod: Object, pod_logs: Path) -> Object:
+    """Returns a mirror pod with the uid of its static pod, and any other pod unchanged.
+
+    The author of a pod can write any uid into the annotation. The kubelet's log directory proves that the uid belongs to a
+    pod with this namespace and name.
+    """
+    metadata, uid = pod["metadata"], annotations_of(pod).get(MIRROR_ANNOTATION)
+    if uid and "/" not in uid and os.path.isdir(pod_logs / f"{metadata['namespace']}_{metadata['name']}_{uid}"):
+        return {**pod, "metadata": {**metadata, "uid": uid}}
+    return pod
+
+
 def find_host_paths(pod: Object, pattern: str) -> Iterator[tuple[str, str]]:
     """Yields the container and the path below the kubelet's directory for a path in a container, such as `/logs/*.txt`.
 
@@ -168,7 +182,7 @@ def find_host_paths(pod: Object, pattern: str) -> Iterator[tuple[str, str]]:
         return
     volumes: dict[str, Any] = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
     seen = set()
-    for container in pod["spec"]["containers"]:
+    for container in (*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or ())):
         for mount in container.get("volumeMounts") or ():
             if "emptyDir" not in volumes.get(mount["name"], {}) or not place.is_relative_to(mount["mountPath"]):
                 continue

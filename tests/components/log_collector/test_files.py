@@ -14,6 +14,7 @@ from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
 from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
 from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, Origin, parse_journal_entry
+from k8sfromscratch.linux.beneath import Directory
 
 ORIGIN = Origin("pods", "n1", "default", "web-0", "uid-1", "nginx", "stdout", "web")
 POD: dict[str, Any] = {
@@ -35,8 +36,10 @@ VOLUME = "uid-1/volumes/kubernetes.io~empty-dir/logs"
 
 
 class KnownPods(PodMetadata):
+    pod = POD
+
     def list(self) -> list[dict[str, Any]]:
-        return [POD]
+        return [self.pod]
 
 
 def test_the_path_in_a_container_leads_to_its_volume() -> None:
@@ -53,7 +56,7 @@ def test_files_of_a_pod_are_read_and_links_are_not_followed(tmp_path: Path) -> N
     pods = KnownPods(None, "n1")
     files = LogFiles(
         tmp_path,
-        lambda root: find_pod_files(pods, root),
+        lambda root: find_pod_files(pods, tmp_path, root),
         lambda: PlainLines(SystemClock()),
         Positions(tmp_path / "positions"),
     )
@@ -61,6 +64,34 @@ def test_files_of_a_pod_are_read_and_links_are_not_followed(tmp_path: Path) -> N
     records = files.read(100)
     assert [record.text for record in records] == ["first", "second"]
     assert records[0].origin == Origin("files", "n1", "default", "web-0", "uid-1", "a", "/var/log/app/a.log")
+
+
+def test_the_files_of_a_sidecar_are_found() -> None:
+    pod = {**POD, "spec": {**POD["spec"], "initContainers": POD["spec"]["containers"], "containers": [{"name": "c"}]}}
+    assert list(find_host_paths(pod, "/var/log/app/*.log")) == [("a", f"{VOLUME}/x/app/*.log")]
+
+
+@pytest.mark.parametrize(
+    ("namespace", "name", "claimed", "count"),
+    [
+        ("default", "web-0", "uid-1", 1),
+        ("tenant", "web-0", "uid-1", 0),
+        ("default", "other", "uid-1", 0),
+        ("tenant", "web-0", "uid-2/../uid-1", 0),
+        ("tenant", "web-0", "\0", 0),
+    ],
+)
+def test_a_mirror_pod_leads_only_to_the_files_of_its_static_pod(
+    tmp_path: Path, namespace: str, name: str, claimed: str, count: int
+) -> None:
+    for directory in (f"{VOLUME}/x/app", "uid-2", "default_web-0_uid-1", "tenant_web-0_uid-2"):
+        (tmp_path / directory).mkdir(parents=True)
+    (tmp_path / VOLUME / "x/app/a.log").touch()
+    annotations = {**POD["metadata"]["annotations"], "kubernetes.io/config.mirror": claimed}
+    pods = KnownPods(None, "n1")
+    pods.pod = {**POD, "metadata": {"namespace": namespace, "name": name, "uid": "mirror", "annotations": annotations}}
+    with Directory.at(tmp_path) as root:
+        assert [found.origin.uid for found in find_pod_files(pods, tmp_path, root)] == ["uid-1"] * count
 
 
 def test_a_busy_namespace_takes_turns_with_the_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -107,7 +138,9 @@ def test_a_pod_with_many_files_and_any_names(tmp_path: Path, caplog: pytest.LogC
     for number in range(250):
         (directory / os.fsdecode(b"\xff%d.log" % number)).write_text("a line\n")
     pods, positions = KnownPods(None, "n1"), Positions(tmp_path / "positions")
-    files = LogFiles(tmp_path, lambda root: find_pod_files(pods, root), lambda: PlainLines(SystemClock()), positions)
+    files = LogFiles(
+        tmp_path, lambda root: find_pod_files(pods, tmp_path, root), lambda: PlainLines(SystemClock()), positions
+    )
     files.scan()
     files.scan()
     records = files.read(1000)

@@ -27,7 +27,7 @@ specs. `make conformance` also accepts the program of another release:
 <!-- not run: takes hours, and needs a program that takes 15 minutes to build -->
 ```sh
 sudo make lab
-make conformance E2E_TEST=../kubernetes/_output/bin/e2e.test
+sudo make conformance E2E_TEST=../kubernetes/_output/bin/e2e.test
 .venv/bin/python -m tests.runners.conformance.page .conformance/$(git describe --always)
 ```
 
