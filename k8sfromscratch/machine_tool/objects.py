@@ -152,6 +152,8 @@ def _converge_object(api: Api, manifest: Object, is_dry: bool) -> str | None:
     elif method == "POST":
         created = on_demand.build_waiting(manifest) if on_demand.ON_DEMAND in annotations else manifest
         api.request("POST", path.rpartition("/")[0], created)
+    elif live and manifest["kind"] == "PersistentVolumeClaim":
+        _update_claim(api, path, manifest, live)
     else:
         if live and on_demand.is_waiting(live) and on_demand.ON_DEMAND not in annotations:
             api.request("PATCH", path, on_demand.build_start(live))
@@ -162,6 +164,21 @@ def _converge_object(api: Api, manifest: Object, is_dry: bool) -> str | None:
     if method == "POST" and "status" in manifest:
         api.request("PATCH", f"{path}/status", {"status": manifest["status"]})
     return method
+
+
+def _update_claim(api: Api, path: str, manifest: Object, live: Object) -> None:
+    """No volume can shrink, and those of local-path cannot grow. The error then names the remedy."""
+    try:
+        api.request("PATCH", path, manifest)
+    except ApiFailure as error:
+        size, wanted = (each["spec"]["resources"]["requests"]["storage"] for each in (live, manifest))
+        if error.code not in (403, 422) or size == wanted:
+            raise
+        raise ApiFailure(
+            error.code,
+            f"the volume of {live['metadata']['name']} cannot be resized ({error.reason}): set its size back to {size},"
+            " or turn the add-on off for one deployment, which deletes its data",
+        ) from error
 
 
 def _wait_for_kind(api: Api, manifest: Object) -> str:

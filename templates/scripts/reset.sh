@@ -52,7 +52,7 @@ stop_units() {
 remove_pods() {
     if is_ours docker.service && systemctl start docker.service 2>/dev/null; then
         docker ps --all --quiet --filter label=io.kubernetes.docker.type | xargs -r docker rm --force --volumes >/dev/null
-        [ -z "$(docker ps --all --quiet; docker volume ls --quiet)" ] || keep_data /var/lib/docker /run/docker
+        [ -z "$(docker ps --all --quiet; docker volume ls --quiet; list_other_images)" ] || keep_data /var/lib/docker /run/docker
     fi
     if is_ours containerd.service && systemctl start containerd.service 2>/dev/null; then
         ctr='ctr --namespace k8s.io'
@@ -76,6 +76,12 @@ remove_pods() {
     done
     echo "processes of pods do not end in $groups: restart the machine, then run the command again" >&2
     return 1
+}
+
+# Prints Docker's images that are not ours. Docker does not record whether a pod or the user has pulled one.
+list_other_images() {
+    docker images --format '{{.Repository}}:{{.Tag}}' |
+        grep -vE '^(k8sfromscratch/|localhost/kfs-busybox:|registry\.k8s\.io/pause:)' || :
 }
 
 # A limit that the machine's owner has changed since the deployment remains.
@@ -180,6 +186,10 @@ remove_packages() {
     fi
     export DEBIAN_FRONTEND=noninteractive
     list_packages | comm -13 "$RECORD/packages" - >"$RECORD/added"
+    if grep -qxF docker.io "$RECORD/added" && [ -n "$(find /var/lib/docker/ ! -type d -print -quit 2>/dev/null)" ]; then
+        sed -i '/^docker\.io$/d; /^docker-cli$/d' "$RECORD/added"
+        echo "kept: the package docker.io, because purging it deletes /var/lib/docker"
+    fi
     ours=$(for package in $(cat "$RECORD/added"); do
         for pattern in $PACKAGES; do
             case $package in $pattern) echo "$package" ;; esac

@@ -7,6 +7,7 @@ from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -17,6 +18,7 @@ from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.provisioning.connections import installation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
 from k8sfromscratch.provisioning.connections.shell import build_script
+from k8sfromscratch.provisioning.procedures.preflight.checks import _check_machine
 from k8sfromscratch.provisioning.procedures.preflight.requirements import Requirements, find_unmet_requirements
 from k8sfromscratch.provisioning.system import MODULES, PACKAGES, SYSCTLS
 from tests.support.deploys.local_shell import connect_locally
@@ -44,6 +46,16 @@ def test_a_suitable_machine_has_no_problems_in_any_run(release: str) -> None:
 def test_a_compact_master_needs_only_the_memory_of_a_worker() -> None:
     assert judged(replace(GOOD, memory_mb=470), replace(WANTED, is_compact=True)) == []
     assert judged(replace(GOOD, memory_mb=400), replace(WANTED, is_compact=True))
+
+
+def test_the_users_network_plugin_may_route_the_pods_range_but_no_chain_may_drop_it() -> None:
+    facts = replace(GOOD, deployed=True, routes=(("10.244.1.0/24", "tunl0"),), dropping_chains=("inet filter forward",))
+    settings = Mock(cni="none", pod_ranges=WANTED.ranges["pod_cidr"], service_ranges=WANTED.ranges["service_cidr"])
+    machine = Mock(facts=facts, settings=settings, address=WANTED.addresses[0], ips=(), sysctls=SYSCTLS)
+    machine.read_user_flags.return_value = {}
+    machine.deployment.clock.now().timestamp.return_value = NOW_S
+    (problem,) = _check_machine(machine)
+    assert "add the rules `ip saddr 10.244.0.0/16 accept`" in problem
 
 
 def test_allowed_swap_and_a_sysctl_with_the_required_value_are_no_problem() -> None:

@@ -13,6 +13,7 @@ from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.machine_tool.api import Api, Object, read_manifests
+from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.objects import converge
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import LabError
@@ -149,6 +150,14 @@ def test_a_release_is_upgraded_only_after_a_change_and_leaves_its_volumes(site: 
     assert [site.has(each) for each in (settings, old, new)] == [False, True, True]
 
 
+def test_a_definition_that_leaves_a_chart_stays_with_its_objects(site: Site) -> None:
+    settings, widget = build("ConfigMap", "settings"), build("Widget", "by-hand", "example.org/v1")
+    site.deploy(site.write_chart(settings, DEFINITION))
+    site.api.request("POST", "/apis/example.org/v1/widgets", widget)
+    site.deploy(site.write_chart(settings))
+    assert site.has(DEFINITION) and site.has(widget)
+
+
 def test_a_release_follows_what_helm_renders_from_a_linked_subchart(site: Site) -> None:
     source, linked = site.write_chart(build("ConfigMap", "own")), site.directory / "linked"
     (linked / "templates").mkdir(parents=True)
@@ -202,6 +211,24 @@ def test_an_addon_keeps_the_users_replicas_and_can_be_removed(site: Site) -> Non
     assert site.api.request("GET", path)["spec"]["replicas"] == 5
     assert len(deploy(build_removal(second))) == len(read_manifests(second))
     assert deploy(build_removal(second)) == []
+
+
+def test_a_claim_of_an_addon_that_cannot_be_resized_names_the_remedy(site: Site) -> None:
+    def deploy(disk_gb: int) -> list[str]:
+        text = render(
+            "manifests/monitoring.yaml.j2", image="a", configuration="", configuration_hash="", disk_gb=disk_gb
+        )
+        return list(converge(site.api, read_manifests(text), is_dry=False))
+
+    deploy(2)
+    site.cluster.wait_for("deployment/prometheus", "Available", namespace="monitoring")
+    for disk_gb in (1, 3):
+        with pytest.raises(ApiFailure, match="set its size back to 2Gi, or turn the add-on off"):
+            deploy(disk_gb)
+    assert deploy(2) == []
+    list(converge(site.api, read_manifests(render("manifests/monitoring-removed.yaml")), is_dry=False))
+    site.cluster.wait_for("namespace/monitoring", "deleted")
+    assert "create PersistentVolumeClaim/prometheus" in deploy(3)
 
 
 def test_an_addon_waits_until_it_starts_and_never_again(site: Site) -> None:

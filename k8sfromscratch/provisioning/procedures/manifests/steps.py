@@ -114,7 +114,7 @@ class Manifests:
         if self._api.get(namespace.build_stub()) is None:
             self._api.request("POST", "/api/v1/namespaces", namespace.build_stub())
         if source.chart and releases.find_release_action(self._api, self._kubeconfig, source):
-            self._protect_volumes(releases.refer_to_release(source))
+            self._protect_data(releases.refer_to_release(source))
             releases.install(self._api, self._kubeconfig, source)
             if revision := releases.read_revision(self._api, releases.refer_to_release(source)):
                 self._wait_for_definitions(revision.list_objects(), source)
@@ -187,13 +187,14 @@ class Manifests:
         except CommandFailed as error:
             raise CommandFailed(f"{reference} is not ready after {timeout_s} s ({error})") from error
 
-    def _protect_volumes(self, release: Reference) -> None:
+    def _protect_data(self, release: Reference) -> None:
         """An upgrade deletes the objects that the chart no longer has, unless they have Helm's annotation."""
         revision = releases.read_revision(self._api, release)
         removal = Removal(self._api, (), ())
         for manifest in revision.list_objects() if revision else ():
-            is_candidate = manifest["kind"] in (*VOLUMES, "Namespace")
-            if is_candidate and (live := self._api.get(manifest)) and removal.find_reason_to_stay(live):
+            live = self._api.get(manifest) if manifest["kind"] in (*VOLUMES, "Namespace", DEFINITION) else None
+            # Listing a definition's objects can need a conversion webhook that only this upgrade repairs.
+            if live and (_has_conversion_webhook(live) or removal.find_reason_to_stay(live)):
                 patch = {"metadata": {"annotations": releases.KEEP}}
                 self._api.request("PATCH", str(self._api.locate(live)), patch)
 
@@ -255,6 +256,10 @@ class Manifests:
             apply_object(self._api, RECORD.build_stub() | {"data": {"objects": text}})
         else:
             self._api.request("DELETE", str(self._api.locate(RECORD.build_stub())))
+
+
+def _has_conversion_webhook(live: Object) -> bool:
+    return "webhook" in live.get("spec", {}).get("conversion", {})
 
 
 def _wait(holds: Callable[[], object], timeout_s: float, problem: str) -> None:

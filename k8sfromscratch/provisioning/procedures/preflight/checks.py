@@ -99,8 +99,6 @@ def _check_machine(machine: Machine) -> list[str]:
     if machine.data.bundle:
         facts = replace(facts, missing_packages=())
     ranges = {"pod_cidr": settings.pod_ranges, "service_cidr": settings.service_ranges}
-    if facts.deployed and settings.cni != "flannel":
-        del ranges["pod_cidr"]  # the user's network plugin has devices and routes in it, with any names
     # Masters also run a kubelet, so the workers' ports apply to every machine.
     groups = {"workers": True, "masters": machine.is_master, "balanced": machine.uses_balancer}
     groups["external etcd"] = settings.external_etcd is not None
@@ -112,6 +110,7 @@ def _check_machine(machine: Machine) -> list[str]:
         allows_swap=settings.swap == "allow",
         is_compact=settings.control_plane == "compact",
         has_resolv_conf="resolv_conf" in machine.read_user_flags("kubelet_flags"),
+        has_users_plugin=facts.deployed and settings.cni != "flannel",
     )
     problems = find_unmet_requirements(facts, wanted, (before_s, after_s))
     return problems if problems or facts.deployed else _check_firewall(machine)

@@ -62,6 +62,8 @@ class Requirements:
     is_compact: bool = False
     has_resolv_conf: bool = False
     """True if the kubelet reads the name servers for pods from another file than /etc/resolv.conf."""
+    has_users_plugin: bool = False
+    """True if the user's network plugin may have devices and routes in `pod_cidr`, with any names."""
 
 
 def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, asked_s: tuple[float, float]) -> list[str]:
@@ -154,6 +156,8 @@ def _check_network(facts: MachineFacts, requirements: Requirements) -> Iterable[
         if port in facts.ports:
             yield f"port {port} for {component} is in use by {facts.ports[port]}: stop that program"
     for setting, range_ in [(setting, range_) for setting, ranges in requirements.ranges.items() for range_ in ranges]:
+        if setting == "pod_cidr" and requirements.has_users_plugin:
+            continue
         # Addresses within an overlapping route are not reported again.
         routed = [
             (_network_of(destination), destination, device)
