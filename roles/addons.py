@@ -63,9 +63,11 @@ def render_addons(machine: Machine) -> dict[str, str]:
         machine.deployment.machines,
     )
     has_starter = not any(each.find_program("kube-controller-manager") for each in machine.deployment.masters)
+    has_upstream_apiserver = any(each.find_program("kube-apiserver") for each in machine.deployment.masters)
     # A kubelet deletes unused images unless they are pinned. Docker has no pins, and containerd 1.6 shows them only to ours.
     is_pinned = not any(each.settings.runtime == "docker" or each.find_program("kubelet") for each in machines)
     gateway_class = f"{yaml.safe_dump(build_gateway_class())}---\n" if settings.addons.gateway_api else ""
+    ingress = _render_workload(machine, "ingress", on_demand=has_starter, has_upstream_apiserver=has_upstream_apiserver)
     texts = {
         "administrators": render("manifests/administrators.yaml.j2"),
         "masters": render(
@@ -82,8 +84,8 @@ def render_addons(machine: Machine) -> dict[str, str]:
         "local-path": _render_workload(machine, "local-path", on_demand=has_starter and is_pinned),
         "load-balancer": render("manifests/load-balancer.yaml.j2", addresses=settings.load_balancer_ranges.split(",")),
         "gateway-api": _dump_definitions(),
-        "ingress": gateway_class + _render_workload(machine, "ingress", on_demand=has_starter),
-        "metrics": _render_metrics(machine),
+        "ingress": gateway_class + ingress,
+        "metrics": _render_metrics(machine, has_pod=has_upstream_apiserver),
         "service-sla": render("manifests/service-sla.yaml"),
         "monitoring": _render_monitoring(machine),
         "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
@@ -100,9 +102,8 @@ def _render_workload(machine: Machine, name: str, **values: object) -> str:
     return render(f"manifests/{name}.yaml.j2", image=image, replicas=replicas, startup_period_s=period_s, **values)
 
 
-def _render_metrics(machine: Machine) -> str:
+def _render_metrics(machine: Machine, *, has_pod: bool) -> str:
     """Returns the objects of the metrics API. Our apiserver answers it itself; with upstream's, a pod does."""
-    has_pod = any(each.find_program("kube-apiserver") for each in machine.deployment.masters)
     api, server = (
         render("manifests/metrics.yaml.j2", has_pod=has_pod),
         _render_workload(machine, "metrics-server"),

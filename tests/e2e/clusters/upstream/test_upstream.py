@@ -6,11 +6,13 @@ KFS_UPSTREAM_BIN names the folder of the programs. Without it, the tests install
 import os
 import shlex
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
 import yaml
 
+from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
 from tests.e2e.clusters.conftest import Cluster, Clusters, Machines, run
 from tests.e2e.clusters.guides import Guide
@@ -71,6 +73,12 @@ spec:
      volumeMounts: [{{name: outer, mountPath: /app, subPath: "{sub_path}"}}, {{name: inner, mountPath: /app/{inner}}}]}}
   volumes: [{{name: outer, configMap: {{name: outer, items: [{{key: a, path: conf/old/a}}]}}}}, {{name: inner, emptyDir: {{}}}}]
 """
+PRINT_CERTIFICATE = """
+import socket, ssl, sys
+plain = socket.create_connection((sys.argv[1], 443), 5)
+connection = ssl._create_unverified_context().wrap_socket(plain, server_hostname="tls.example")
+print(ssl.DER_cert_to_PEM_cert(connection.getpeercert(True)))
+"""
 
 
 @dataclass
@@ -120,9 +128,22 @@ class Lab:
             ).strip()
 
         wait_until(lambda: fetch("ingress-nginx-controller") == fetch(selector) == namespace)
+        self.check_certificate(namespace)
         call("wait", "apiservices", "--all", "--for=condition=Available", "--timeout=120s")
         wait_until(lambda: "web" in call("top", "pod", status=None))
         wait_until(lambda: call("top", "node", status=None).count("Mi") == len(self.machines.addresses))
+
+    def check_certificate(self, namespace: str) -> None:
+        """The Ingress controller can read a Secret, and serves its certificate."""
+        call, key = partial(self.cluster.kubectl, f"--namespace={namespace}"), pki.make_key()
+        spec = pki.Spec("tls.example", dns_names=("tls.example",), usages=("server",))
+        certificate = pki.certificate_pem(pki.issue(spec, key, None, datetime.now(UTC))).decode()
+        data = (f"--from-literal=tls.crt={certificate}", f"--from-literal=tls.key={pki.key_pem(key).decode()}")
+        call("create", "secret", "generic", "tls", "--type=kubernetes.io/tls", *data)
+        call("create", "ingress", "tls", "--rule=tls.example/*=web:80,tls=tls")
+        address = self.cluster.get("service", "-n", "kube-system", "ingress-nginx-controller")["spec"]["clusterIP"]
+        command = shlex.join(("python3", "-c", PRINT_CERTIFICATE, address))
+        wait_until(lambda: certificate in self.cluster.ssh("master-1", command, status=None))
 
     def check_autoscaler(self, namespace: str) -> None:
         """Each process needs more memory than the target, so the autoscaler adds a replica."""
