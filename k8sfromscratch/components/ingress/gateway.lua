@@ -335,7 +335,7 @@ function M.route()
     return ngx.exec("@" .. (backend.scheme or "http") .. (context.mirrors and "_mirrored" or ""))
 end
 
--- Gives the context back to a request that `route` has moved to another location.
+-- Gives the context back to a request that `route` or `mirror` has moved to another location.
 function M.continue()
     ngx.ctx = moved
 end
@@ -345,6 +345,12 @@ function M.mirror(number)
     for name in ngx.var.mirrors:gmatch("%S+") do
         number = number - 1
         if number == 0 then
+            local grpc_name = name:match("^grpc:(.+)")
+            if grpc_name then
+                ngx.req.set_uri(ngx.var.original_path, false, true) -- grpc_pass has no argument for the path
+                moved = {endpoints = endpoints.find(grpc_name)}
+                return ngx.exec("@grpc")
+            end
             ngx.ctx.endpoints = endpoints.find(name)
             return
         end

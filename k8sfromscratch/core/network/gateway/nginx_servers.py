@@ -116,7 +116,7 @@ def _build_locations() -> Iterator[str]:
         *(f'    proxy_set_header {name} "{value}";' for name, value in {**FORWARDED, **PASSED}.items()),
         "    proxy_pass http://gateway_http;",
         "}",
-        "location @special { rewrite_by_lua_block { gateway.route() } }",
+        "location @special { set $original_path $uri; rewrite_by_lua_block { gateway.route() } }",
     )
     resume = "rewrite_by_lua_block { gateway.continue() } header_filter_by_lua_block { gateway.modify_response() }"
     copies = " ".join(f"mirror /.mirror/{number};" for number in range(1, MIRRORS_MAX + 1))

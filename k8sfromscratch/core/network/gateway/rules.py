@@ -112,7 +112,9 @@ class _Action:
         }
 
     def _find_mirror(self, ref: Mapping[str, Any]) -> str:
-        return self._find_backend(ref)[0]
+        """Returns the name of the backend, with the prefix `grpc:` if it needs HTTP/2."""
+        name, scheme = self._find_backend(ref)
+        return f"{scheme}:{name}" if scheme else name
 
     def _find_backend(self, ref: Mapping[str, Any]) -> tuple[str, str]:
         """Returns the name and the scheme of the backend. Notes the reason and returns "" if it cannot be used."""
