@@ -42,7 +42,7 @@ from k8sfromscratch.embedded.plugin_chains import remove_unused_chains
 from k8sfromscratch.embedded.system_workloads import DNS_ADDRESS, build_service, create_missing, list_shared_objects
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
-from k8sfromscratch.linux.command import run_command
+from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.native_runtime.cluster_lock import InUse, hold_cluster_lock
 from k8sfromscratch.native_runtime.control_group import ControlGroup
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
@@ -52,6 +52,8 @@ DNS_PORT = 10053
 """Another DNS server of this machine may use port 53 on all addresses. The Service has port 53."""
 PLUGIN_DIRECTORIES = (Path("/usr/lib/cni"), Path("/opt/cni/bin"))
 PROGRAMS = {"nft": "nftables", "iptables": "iptables"}
+BRIDGE_SETTINGS = Path("/proc/sys/net/bridge")
+"""Exists if the kernel has loaded br_netfilter."""
 _SEARCH_PATH = f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"
 
 
@@ -68,6 +70,7 @@ async def pod_network(containers: Path) -> AsyncIterator[None]:
             raise StartError(f"{program} is not installed: install the package {package}")
     _find_plugins()
     os.environ["PATH"] = _SEARCH_PATH
+    await _load_bridge_filter()
     containers.mkdir(parents=True, exist_ok=True, mode=0o700)
     with ExitStack() as stack:
         try:
@@ -75,13 +78,23 @@ async def pod_network(containers: Path) -> AsyncIterator[None]:
         except InUse as error:
             raise StartError(str(error)) from None
         await _remove_bridge()  # of a process that was killed
-        await run_command("ip", "link", "add", BRIDGE, "type", "bridge")
+        # Unlike the sysctl bridge-nf-call-iptables, this option affects no other bridge.
+        await run_command("ip", "link", "add", BRIDGE, "type", "bridge", "nf_call_iptables", "1")
         try:
             await run_command("ip", "address", "add", f"{ADDRESS}/{POD_RANGE.partition('/')[2]}", "dev", BRIDGE)
             await run_command("ip", "link", "set", BRIDGE, "up")
             yield
         finally:
             await _remove_bridge()
+
+
+async def _load_bridge_filter() -> None:
+    """Loads br_netfilter. Without it, a pod's replies to another pod do not get the Service's address back."""
+    if not BRIDGE_SETTINGS.exists():
+        try:
+            await run_command("modprobe", "br_netfilter")
+        except CommandError as error:
+            raise StartError(f"Services need the kernel module br_netfilter: {error}") from error
 
 
 async def _remove_bridge() -> None:

@@ -1,19 +1,24 @@
 """`kfs up --runtime native`: real pods without a container daemon, in a network namespace of the test."""
 
+import asyncio
 import json
 import os
 import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
+from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.core.kubelet.containers.cgroup_tree import list_possible_groups
+from k8sfromscratch.embedded import native_node
 from k8sfromscratch.embedded.native_node import unmount_left_volumes
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.cgroups import find_group
+from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
 from tests.support.runtimes.busybox_image import make_busybox_layer
@@ -40,9 +45,9 @@ spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}
 
 @pytest.fixture
 def network(needs) -> Iterator[list[str]]:
-    """Returns the words that run a command in a new network namespace."""
+    """Returns the words that run a command in a new network namespace, whose bridges bypass packet rules by default."""
     needs("unshare", "nsenter", "kubectl", "nft", "iptables", "busybox", root=True)
-    script = "ip link set lo up; echo ready; exec sleep 1000"
+    script = "ip link set lo up; echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables; echo ready; exec sleep 1000"
     with subprocess.Popen(["unshare", "--net", "sh", "-c", script], stdout=subprocess.PIPE) as holder:
         assert holder.stdout is not None
         holder.stdout.readline()
@@ -61,6 +66,16 @@ def test_the_next_cluster_unmounts_the_volumes_of_a_killed_one(needs, tmp_path: 
     assert volume.is_mount(), "the same cluster continues"
     unmount_left_volumes(tmp_path, tmp_path / "next")
     assert not volume.is_mount()
+
+
+def test_a_kernel_without_br_netfilter_is_reported(needs, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    needs("nft", "iptables", root=True)
+    monkeypatch.setenv("PATH", os.environ["PATH"])  # restores it after the test
+    monkeypatch.setattr(native_node, "BRIDGE_SETTINGS", tmp_path / "missing")
+    monkeypatch.setattr(native_node, "run_command", run := AsyncMock(side_effect=CommandError("not found")))
+    with pytest.raises(StartError, match="br_netfilter: not found"):
+        asyncio.run(native_node.pod_network(tmp_path).__aenter__())
+    run.assert_awaited_once_with("modprobe", "br_netfilter")
 
 
 def test_pods_reach_each_other_by_name_and_leave_nothing(network: list[str], tmp_path: Path) -> None:
