@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
 from pathlib import Path
 
+from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
@@ -259,7 +260,7 @@ class Manifests:
 
 
 def _has_conversion_webhook(live: Object) -> bool:
-    return "webhook" in live.get("spec", {}).get("conversion", {})
+    return "webhook" in spec_of(live).get("conversion", {})
 
 
 def _wait(holds: Callable[[], object], timeout_s: float, problem: str) -> None:
