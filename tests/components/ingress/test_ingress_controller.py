@@ -323,7 +323,10 @@ def test_a_gateway_is_served_when_its_definitions_appear(play: Any, applications
         await check_start(client)
         await client.delete(GATEWAYS, "web", "default")
         await until(lambda: is_missing(client, SERVICES, name, "default"))
-        assert (await client.get(HTTP_ROUTES, "web", "default"))["status"]["parents"] == []
+        await until(lambda: has_no_parents(client))  # the controller writes the status after the Services
+
+    async def has_no_parents(client: Client) -> bool:
+        return not (await client.get(HTTP_ROUTES, "web", "default"))["status"]["parents"]
 
     async def check_start(client: Client) -> None:
         """A new pod knows all Gateways before it becomes ready."""
