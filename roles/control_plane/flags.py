@@ -114,6 +114,12 @@ def describe_manager(machine: Machine, owner: str) -> tuple[ControllerManagerFla
         node_monitor_grace_period=machine.data.node_monitor_grace_period_s,
         **_build_leader_flags(machine),
     )
+    # Only our apiserver checks that a user may read what these controllers read. Their roles remain after a switch.
+    lacks_checks = any(each.find_program("kube-apiserver") for each in machine.deployment.masters)
+    if lacks_checks and not machine.find_program("kube-controller-manager"):
+        flags = replace(
+            flags, controllers=[*flags.controllers, "-start-order-controller", "-config-history-controller"]
+        )
     return flags, [pki.authority(), pki.trusted_authorities(), *pki.signing_authority(owner), access]
 
 
