@@ -3,10 +3,12 @@
 import os
 import shutil
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from k8sfromscratch.client.store import Store
 from k8sfromscratch.component_base.clock import SystemClock
 from k8sfromscratch.components.log_collector import tail
 from k8sfromscratch.components.log_collector.files import Found, LogFiles, PlainLines, find_host_paths, find_pod_files
@@ -92,6 +94,22 @@ def test_a_mirror_pod_leads_only_to_the_files_of_its_static_pod(
     pods.pod = {**POD, "metadata": {"namespace": namespace, "name": name, "uid": "mirror", "annotations": annotations}}
     with Directory.at(tmp_path) as root:
         assert [found.origin.uid for found in find_pod_files(pods, tmp_path, root)] == ["uid-1"] * count
+
+
+@pytest.mark.parametrize(
+    ("namespace", "name", "app"), [("default", "web-0", "web"), ("tenant", "web-0", ""), ("default", "other", "")]
+)
+def test_only_its_own_mirror_pod_labels_the_logs_of_a_static_pod(namespace: str, name: str, app: str) -> None:
+    def get_informer(resource: object, field_selector: str, indexers: Any) -> SimpleNamespace:
+        store, metadata = (
+            Store(indexers),
+            {"namespace": namespace, "name": name, "uid": "mirror", "labels": {"app": "web"}},
+        )
+        store.set({"metadata": {**metadata, "annotations": {"kubernetes.io/config.mirror": "hash"}}})
+        return SimpleNamespace(store=store)
+
+    informers: Any = SimpleNamespace(get=get_informer)
+    assert PodMetadata(informers, "n1").build_origin("pods", "default", "web-0", "hash", "a").app == app
 
 
 def test_a_busy_namespace_takes_turns_with_the_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
