@@ -158,6 +158,21 @@ def test_a_definition_that_leaves_a_chart_stays_with_its_objects(site: Site) -> 
     assert site.has(DEFINITION) and site.has(widget)
 
 
+def test_a_definition_whose_conversion_webhook_is_down_leaves_a_chart_and_stays(site: Site) -> None:
+    settings, widget = build("ConfigMap", "settings"), build("Widget", "by-hand", "example.org/v1")
+    definition = deepcopy(DEFINITION)
+    spec = definition["spec"]
+    webhook = {"conversionReviewVersions": ["v1"], "clientConfig": {"url": "https://127.0.0.1:1"}}
+    spec["conversion"] = {"strategy": "Webhook", "webhook": webhook}
+    spec["versions"].insert(0, spec["versions"][0] | {"name": "v2", "storage": False})
+    site.deploy(site.write_chart(settings, definition))
+    site.api.request("POST", "/apis/example.org/v1/widgets", widget)
+    with pytest.raises(ApiFailure, match="conversion webhook"):
+        site.api.list_instances(definition)
+    assert site.deploy(site.write_chart(settings)) == ["update HelmRelease/shop in shop"]
+    assert site.has(definition) and site.has(widget)
+
+
 def test_a_release_follows_what_helm_renders_from_a_linked_subchart(site: Site) -> None:
     source, linked = site.write_chart(build("ConfigMap", "own")), site.directory / "linked"
     (linked / "templates").mkdir(parents=True)
