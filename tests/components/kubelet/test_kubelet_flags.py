@@ -172,6 +172,7 @@ def test_configz_and_the_configuration_file_are_inverse(tmp_path):
             for field in ("enableDebuggingHandlers", "enableServer", "cpuCFSQuota", "cgroupsPerQOS")
         ),
         ({"localStorageCapacityIsolation": False}, "localStorageCapacityIsolation with this value"),
+        ({"failSwapOn": True}, "failSwapOn with this value is not supported"),
         ({"enforceNodeAllocatable": []}, "enforceNodeAllocatable with this value"),
         ({"maxPodz": 5}, r'--config=\S+config.yaml: unknown field "maxPodz"$'),
         ({"authentication": {"webhook": {"ttl": "1h"}}}, 'unknown field "authentication.webhook.ttl"$'),
