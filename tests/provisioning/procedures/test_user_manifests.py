@@ -113,13 +113,17 @@ def test_objects_follow_their_files_and_leave_only_with_prune(site: Site) -> Non
     assert not site.has(RECORD.build_stub())
 
 
-def test_volumes_and_the_objects_of_others_stay(site: Site) -> None:
+def build_database() -> Object:
+    """Returns a StatefulSet that owns its claim."""
     templates = [{"metadata": {"name": "data"}, "spec": CLAIM}]
     retention = {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}, "volumeClaimTemplates": templates}
-    database = build("StatefulSet", "db", "apps/v1", spec=PODS | retention)
+    return build("StatefulSet", "db", "apps/v1", spec=PODS | retention)
+
+
+def test_volumes_and_the_objects_of_others_stay(site: Site) -> None:
     claim, owned = build("PersistentVolumeClaim", "c", spec=CLAIM), build("PersistentVolumeClaim", "data-db-0")
     system = build("Namespace", "kube-public")
-    site.deploy(site.write(SPACE, system, DEFINITION, claim, database))
+    site.deploy(site.write(SPACE, system, DEFINITION, claim, build_database()))
     site.cluster.wait_for("pvc/data-db-0", lambda found: found["metadata"].get("ownerReferences"), namespace="shop")
     site.api.request("POST", "/apis/example.org/v1/widgets", build("Widget", "by-hand", "example.org/v1"))
     assert [each for each in site.deploy(prune=True) if not each.startswith("forget")] == [
@@ -148,6 +152,14 @@ def test_a_release_is_upgraded_only_after_a_change_and_leaves_its_volumes(site: 
     assert site.deploy() == ["delete HelmRelease/shop in shop"] and site.has(settings)
     site.deploy(prune=True)
     assert [site.has(each) for each in (settings, old, new)] == [False, True, True]
+
+
+def test_the_owner_of_a_claim_leaves_a_chart_and_stays(site: Site) -> None:
+    settings, database = build("ConfigMap", "settings"), build_database()
+    site.deploy(site.write_chart(settings, database))
+    site.cluster.wait_for("pvc/data-db-0", lambda found: found["metadata"].get("ownerReferences"), namespace="shop")
+    site.deploy(site.write_chart(settings))
+    assert site.has(database) and site.has(build("PersistentVolumeClaim", "data-db-0"))
 
 
 def test_a_definition_that_leaves_a_chart_stays_with_its_objects(site: Site) -> None:

@@ -25,6 +25,15 @@ class Removal:
     def _claims(self) -> list[Object]:
         return self._api.list_items("/api/v1/persistentvolumeclaims")
 
+    def owns_claims(self, reference: Reference) -> bool:
+        """Returns whether the garbage collector would delete claims together with the object."""
+        return any(
+            (owner["kind"], owner["name"]) == (reference.kind, reference.name)
+            for claim in self._claims
+            if reference.namespace in ("", claim["metadata"]["namespace"])
+            for owner in claim["metadata"].get("ownerReferences", [])
+        )
+
     def find_reason_to_stay(self, live: Object) -> str | None:
         """Returns why the object must not be deleted, or None."""
         reference = refer_to(self._api, live)

@@ -193,9 +193,11 @@ class Manifests:
         revision = releases.read_revision(self._api, release)
         removal = Removal(self._api, (), ())
         for manifest in revision.list_objects() if revision else ():
-            live = self._api.get(manifest) if manifest["kind"] in (*VOLUMES, "Namespace", DEFINITION) else None
+            is_owner = removal.owns_claims(refer_to(self._api, manifest))
+            may_hold_data = is_owner or manifest["kind"] in (*VOLUMES, "Namespace", DEFINITION)
+            live = self._api.get(manifest) if may_hold_data else None
             # Listing a definition's objects can need a conversion webhook that only this upgrade repairs.
-            if live and (_has_conversion_webhook(live) or removal.find_reason_to_stay(live)):
+            if live and (is_owner or _has_conversion_webhook(live) or removal.find_reason_to_stay(live)):
                 patch = {"metadata": {"annotations": releases.KEEP}}
                 self._api.request("PATCH", str(self._api.locate(live)), patch)
 
