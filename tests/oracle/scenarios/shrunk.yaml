@@ -127,3 +127,8 @@ job-work-queue-loses-a-fast-pod:
     - [job, j, {pod: {nodeName: shared}, parallelism: 2, podReplacementPolicy: Failed}]
     - [end_pod, 0, 0]
     - [delete_pod, 0]
+ep-pod-in-a-zone:
+  kinds: ep slice
+  actions:
+    - ["nodes", 2, ["za", "zb"]]
+    - ["pod", "p", "v1", {"on": "n2"}]

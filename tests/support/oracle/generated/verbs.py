@@ -8,12 +8,14 @@ from collections.abc import Sequence
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
-from tests.support.oracle.objects import get_image, has_ended, is_deleted, owner
+from tests.support.oracle.objects import ZONE, get_image, has_ended, is_deleted, owner
 from tests.support.oracle.placement import prefer, verdict
 from tests.support.oracle.trial import Trial
 
 LONG_AGO_S = 3000
 """A Job does not wait after a failure of this age. After one that is so far in the future, it waits until the end."""
+_UNCOUNTED_LABELS = {"pod-template-generation", ZONE}
+"""The recordings do not count the first. Upstream's recorded release does not yet copy a node's zone to its pods."""
 
 
 def describe(trial: Trial) -> list[str]:
@@ -49,7 +51,7 @@ def _describe_pod(trial: Trial, pod: Object) -> str:
     ]
     words += ["deleted" if is_deleted(pod) else "", "owned" if meta.get("ownerReferences") else ""]
     words += ["finalizer" if meta.get("finalizers") else "", f"app={meta['labels'].get('app')}"]
-    labels = meta["labels"].keys() - {"pod-template-generation"}  # the recordings do not count it
+    labels = meta["labels"].keys() - _UNCOUNTED_LABELS
     words += [f"labels={len(labels)}", f"tolerations={len(spec.get('tolerations', ()))}"]
     return " ".join(word for word in words if word and word != "PodScheduled")
 
