@@ -25,6 +25,12 @@ def test_the_jobs_have_the_names_that_published_alerts_select(tmp_path: Path) ->
     assert jobs - set(load_series()["components"]) == {"kubernetes-pods", "kubernetes-services"}
 
 
+def test_only_the_job_for_pods_depends_on_their_phase(tmp_path: Path) -> None:
+    """Other jobs can see an outdated phase: findings/prometheus_stale_pod_phase.sh."""
+    jobs = yaml.safe_load(build(tmp_path)["ConfigMap"]["data"]["prometheus.yml"])["scrape_configs"]
+    assert [job["job_name"] for job in jobs if "pod_phase" in str(job)] == ["kubernetes-pods"]
+
+
 @pytest.mark.parametrize(("disk_gb", "volume"), [(0, "emptyDir"), (8, "persistentVolumeClaim")])
 def test_the_volume_is_persistent_if_it_has_a_size(disk_gb: int, volume: str, tmp_path: Path) -> None:
     objects = build(tmp_path, monitoring_disk_gb=disk_gb)
