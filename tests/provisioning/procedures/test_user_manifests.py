@@ -19,6 +19,8 @@ from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.procedures.manifests import releases
+from k8sfromscratch.provisioning.procedures.manifests.objects import refer_to
+from k8sfromscratch.provisioning.procedures.manifests.removal import Removal
 from k8sfromscratch.provisioning.procedures.manifests.steps import RECORD, Manifests, list_contents
 from k8sfromscratch.roles.addons import build_gateway_class, build_removal
 from tests.support.programs.chart_repository import VERSIONS, serve_charts
@@ -160,6 +162,44 @@ def test_the_owner_of_a_claim_leaves_a_chart_and_stays(site: Site) -> None:
     site.cluster.wait_for("pvc/data-db-0", lambda found: found["metadata"].get("ownerReferences"), namespace="shop")
     site.deploy(site.write_chart(settings))
     assert site.has(database) and site.has(build("PersistentVolumeClaim", "data-db-0"))
+
+
+def create_dependents(site: Site, owner: Object, *chain: Object) -> None:
+    """Creates objects of which each belongs to the previous one."""
+    live = site.api.request("GET", str(site.api.locate(owner)))
+    for manifest in deepcopy(chain):
+        identity = {"name": live["metadata"]["name"], "uid": live["metadata"]["uid"]}
+        manifest["metadata"]["ownerReferences"] = [{"apiVersion": live["apiVersion"], "kind": live["kind"], **identity}]
+        live = site.api.request("POST", str(site.api.collection(manifest)), manifest)
+
+
+@pytest.mark.parametrize("leaves", ["chart", "file"])
+def test_an_indirect_owner_of_a_claim_stays(site: Site, leaves: str) -> None:
+    widget, scratch = build("Widget", "db", "example.org/v1"), build("ConfigMap", "scratch")
+    base, write = site.write(SPACE, DEFINITION), site.write_chart if leaves == "chart" else site.write
+    site.deploy(base, write(widget, scratch))
+    create_dependents(site, widget, build("Secret", "between"), build_database())
+    site.cluster.wait_for("pvc/data-db-0", lambda found: found["metadata"].get("ownerReferences"), namespace="shop")
+    pod = build("Pod", "a", spec={"containers": [{"name": "a", "image": "a"}]})
+    create_dependents(site, scratch, pod, build("PersistentVolumeClaim", "a-ephemeral", spec=CLAIM))
+    site.deploy(write(build("ConfigMap", "settings")), prune=True)
+    assert all(map(site.has, (widget, DEFINITION, build("PersistentVolumeClaim", "data-db-0"))))
+    assert not site.has(scratch)
+
+
+def test_custom_resources_may_be_indirect_owners_of_an_unreadable_one(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(manifest: Object) -> None:
+        raise ApiFailure(500, "conversion webhook failed", "GET")
+
+    widget = build("Widget", "db", "example.org/v1")
+    site.deploy(site.write(SPACE, DEFINITION, widget))
+    create_dependents(site, widget, build("PersistentVolumeClaim", "data", spec=CLAIM))
+    monkeypatch.setattr(site.api, "get", fail)
+    removal = Removal(site.api, (), ())
+    assert removal.owns_claims(refer_to(site.api, build("Widget", "other", "example.org/v1")))
+    assert not removal.owns_claims(refer_to(site.api, build("Deployment", "operator", "apps/v1")))
 
 
 def test_a_definition_that_leaves_a_chart_stays_with_its_objects(site: Site) -> None:

@@ -8,6 +8,7 @@ from functools import cached_property
 
 from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.machine_tool.api import Api, Object
+from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.objects import ANNOTATION
 from k8sfromscratch.provisioning.procedures.manifests.objects import DEFINITION, Reference, refer_to
 
@@ -25,9 +26,46 @@ class Removal:
     def _claims(self) -> list[Object]:
         return self._api.list_items("/api/v1/persistentvolumeclaims")
 
+    @cached_property
+    def _indirect_owners(self) -> set[tuple[str, tuple[str, str] | None]]:
+        """The owners of the claims' owners, at any depth: the claim's namespace, and the owner's kind and name.
+
+        None stands for the owners of an unreadable object. It may need a conversion webhook that only this deployment repairs.
+        """
+        found: set[tuple[str, tuple[str, str] | None]] = set()
+        visited: set[tuple[str, str]] = set()
+        for claim in self._claims:
+            namespace = claim["metadata"]["namespace"]
+            # The claim of a pod is an ephemeral volume, which must not keep the pod's workload.
+            waiting = [each for each in claim["metadata"].get("ownerReferences", []) if each["kind"] != "Pod"]
+            while waiting:
+                owner = waiting.pop()
+                if (namespace, owner["uid"]) in visited:
+                    continue
+                visited.add((namespace, owner["uid"]))
+                try:
+                    live = self._api.get(owner | {"metadata": {"name": owner["name"], "namespace": namespace}})
+                except (ApiFailure, OSError):
+                    if not _is_custom(owner["apiVersion"].rpartition("/")[0]):
+                        raise
+                    found.add((namespace, None))
+                    continue
+                above = live["metadata"].get("ownerReferences", []) if live else []
+                found.update((namespace, (each["kind"], each["name"])) for each in above)
+                waiting += above
+        return found
+
+    def _is_indirect_owner(self, reference: Reference) -> bool:
+        """Assumes that any custom resource can own an unreadable object."""
+        return any(
+            owner == (reference.kind, reference.name) if owner else _is_custom(reference.group)
+            for namespace, owner in self._indirect_owners
+            if reference.namespace in ("", namespace)
+        )
+
     def owns_claims(self, reference: Reference) -> bool:
         """Returns whether the garbage collector would delete claims together with the object."""
-        return any(
+        return self._is_indirect_owner(reference) or any(
             (owner["kind"], owner["name"]) == (reference.kind, reference.name)
             for claim in self._claims
             if reference.namespace in ("", claim["metadata"]["namespace"])
@@ -52,8 +90,13 @@ class Removal:
             return "it contains volumes"
         if is_namespace and any(each.namespace == reference.name for each in self._wanted):
             return "the file still has objects in it"
+        if self._is_indirect_owner(reference):
+            # `release_claims` is not enough: an operator would restore the retention policy of its StatefulSet.
+            return "its dependents may own volumes"
         if reference.kind == DEFINITION and any(
-            each["kind"] in VOLUMES or refer_to(self._api, each) not in self._leaving
+            each["kind"] in VOLUMES
+            or refer_to(self._api, each) not in self._leaving
+            or self._is_indirect_owner(refer_to(self._api, each))
             for each in self._api.list_instances(live)
         ):
             return "it still has objects"
@@ -74,3 +117,7 @@ class Removal:
             if others != metadata.get("ownerReferences", []):
                 path = f"/api/v1/namespaces/{metadata['namespace']}/persistentvolumeclaims/{metadata['name']}"
                 self._api.request("PATCH", path, {"metadata": {"ownerReferences": others}})
+
+
+def _is_custom(group: str) -> bool:
+    return "." in group and not group.endswith(".k8s.io")
