@@ -52,7 +52,7 @@ _MESSAGES: Mapping[str, str] = {
     "apiextensions.v1.JSONSchemaPropsOrBool": "JSONSchemaPropsOrBool",
     "apiextensions.v1.JSONSchemaPropsOrStringArray": "JSONSchemaPropsOrStringArray",
 }
-"""Messages that `api.encoding.protobuf_body` reads with functions of their own."""
+"""Messages that need functions of their own in `api.encoding.protobuf_body`, if a field has their type."""
 _STRINGS = "Strings"
 
 

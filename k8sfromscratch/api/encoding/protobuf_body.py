@@ -159,11 +159,6 @@ def _decode_json(raw: "int | bytes") -> Any:
         raise Malformed(f"an embedded object is not JSON: {error}") from error
 
 
-def _decode_duration(raw: "int | bytes") -> str:
-    """Formats a duration like Go. Only configuration files contain durations."""
-    return f"{_decode_int(dict(wire.decode_fields(_expect_bytes(raw))).get(1, 0)) / 1e9:g}s"
-
-
 def _decode_schema_or_bool(raw: "int | bytes", depth: int) -> Any:
     parts = dict(wire.decode_fields(_expect_bytes(raw)))
     return _decode_message(_SCHEMA, _expect_bytes(parts[2]), depth) if 2 in parts else _decode_int(parts.get(1, 0)) != 0
@@ -190,7 +185,6 @@ _DECODERS: Mapping[str, Callable[["int | bytes"], Any]] = {
     "double": _decode_double,
     "Time": _decode_time,
     "MicroTime": lambda raw: _decode_time(raw, micro=True),
-    "Duration": _decode_duration,
     "Quantity": _decode_quantity,
     "IntOrString": _decode_int_or_string,
     "Strings": _decode_strings,

@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.api import registry
-from k8sfromscratch.api.encoding.protobuf_body import decode
-from k8sfromscratch.api.encoding.protobuf_messages import MAGIC
+from k8sfromscratch.api.encoding.protobuf_body import _DECODERS, _SCHEMA_DECODERS, decode
+from k8sfromscratch.api.encoding.protobuf_messages import MAGIC, _load_messages, get_fields
 from k8sfromscratch.api.errors import ApiError, BadRequest
 from k8sfromscratch.api.registry import NAMESPACES
 from k8sfromscratch.api.schema import decode as schema
@@ -185,3 +185,8 @@ def _has_message(resource):
         }
     except BadRequest:
         return False
+
+
+def test_exactly_the_types_that_are_not_messages_have_decoders():
+    types = {field.type for message in _load_messages() for field in get_fields(message).values()}
+    assert types - set(_load_messages()) == {*_DECODERS, *_SCHEMA_DECODERS}
