@@ -11,8 +11,8 @@
 #     after the pod's change: pod=Running endpointslice=Pending
 #     after the slice's change: pod=Running endpointslice=Running
 #
-# Needs micromamba, curl, openssl and Debian 12 or 13 on x86-64. Uses the ports 12479, 12480, 16543 and 19090 of 127.0.0.1.
-# Fails if Prometheus behaves differently.
+# Needs root, micromamba, mmdebstrap, curl, openssl and Debian 12 or 13.
+# Uses the ports 12479, 12480, 16543 and 19090 of 127.0.0.1. Fails if Prometheus behaves differently.
 set -eu
 folder=$(mktemp -d)
 etcd='' server='' prometheus=''
@@ -29,10 +29,8 @@ micromamba create --quiet --yes --prefix "$folder/programs" --channel conda-forg
     kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16 >/dev/null
 cd "$folder"
 PATH="$folder/programs/bin:$PATH"
-curl --fail --silent --show-error --output prometheus.deb \
-    http://deb.debian.org/debian/pool/main/p/prometheus/prometheus_2.53.3+ds1-2_amd64.deb
-echo '58c3e6a86c56cb3bfd71032fa48d65945d526441a212f5815dfe5ed9cb787ecc  prometheus.deb' | sha256sum --check --quiet
-dpkg --extract prometheus.deb package
+chmod 755 "$folder"
+mmdebstrap --quiet --variant=extract --include=prometheus=2.53.3+ds1-2 trixie package
 openssl genrsa -out key.pem 2048 2>/dev/null
 echo 'secret,admin,1,system:masters' >tokens.csv
 
