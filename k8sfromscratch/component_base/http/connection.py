@@ -162,7 +162,7 @@ class HttpConnection(asyncio.Protocol):
     async def _receive_body(self, request: Request) -> None:
         """Returns when the request has its body. Raises ApiError."""
         size_bytes = self._reader.announced_bytes or self._shared.body_max_bytes
-        await self._account.reserve(size_bytes + min(size_bytes, UNREAD_BYTES))
+        await self._account.reserve(size_bytes + min(2 * size_bytes, UNREAD_BYTES))  # TLS has two buffers
         if request.receive_body is not None and not self._reader.is_closed:
             self._upload = request, (received := self._loop.create_future())
             self._await_body(may_write=True)
