@@ -121,7 +121,8 @@ def test_stalled_uploads_make_room_or_get_429_and_a_node_keeps_its_share(play):
         node = connect("system:node:a", f"POST {MAPS}", UPLOAD)
         await asyncio.sleep(1)
         first = [peer for peer in uploads if not peer.paused]
-        assert len(first) == 8 and b"100 Continue" in node.sent
+        assert len(first) == 5  # each reserves its body and two buffers of TLS
+        assert b"100 Continue" in node.sent
         await asyncio.sleep(budget.WAIT_S)
         assert any(peer.aborted for peer in first) and not node.aborted
         assert all(peer.sent for peer in uploads)
