@@ -100,7 +100,8 @@ def test_the_kernel_has_the_device_and_its_entries(
         ip("netns", "del", NAMESPACE)
 
 
-def test_the_error_contains_an_address_without_an_interface() -> None:
+def test_the_error_contains_an_address_without_an_interface(needs: Callable[..., None]) -> None:
+    needs("ip")
     with pytest.raises(DeviceError, match=r"203\.0\.113\.77"):
         asyncio.run(HostRoutes().find_uplink("203.0.113.77"))
 
