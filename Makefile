@@ -48,6 +48,8 @@ $(VENV)/ready: pyproject.toml development.lock hatch_build.py k8sfromscratch/__i
 
 # The nodes get the releases with which the tests run.
 lock: $(VENV)/ready ## pin new dependencies of pyproject.toml; UPGRADE=all, images or NAME also raises existing pins
+	@for name in $(filter-out all images,$(UPGRADE)); do grep -qi "^$$name==" development.lock || \
+		{ echo "development.lock has no package $$name. For Debian's packages, use UPGRADE=images" >&2; exit 1; }; done
 	@$(LOCK) --extra provisioner --group docs --group test --group lock --group release --output-file development.lock \
 		$(if $(filter all,$(UPGRADE)),--upgrade,$(UPGRADE:%=--upgrade-package %))
 	@$(LOCK) --constraints development.lock --output-file k8sfromscratch/nodes.lock

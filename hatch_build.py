@@ -140,14 +140,26 @@ def _descriptions(schema: Schema) -> list[Any]:
     ]
 
 
+def _restore_link(link: Path) -> None:
+    """The source distribution lacks the links, and some programs unpack those of a zip file as text."""
+    target = f"../{link.name}"
+    if link.is_file() and link.read_text() == target:
+        link.unlink()
+    if not link.exists():
+        link.symlink_to(target)
+
+
 class CustomBuildHook(BuildHookInterface):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         pack(Path(self.root))
         compile_descriptors(Path(self.root))
+        links = [Path(link.lstrip("/")) for link in self.metadata.config["tool"]["hatch"]["build"]["exclude"]]
         # An editable install must work without npm's packages. `make venv` builds its console afterward.
-        if version != "editable":
+        if version == "editable":
+            for link in links:
+                _restore_link(self.root / link)
+        else:
             subprocess.run([sys.executable, Path(self.root) / "tools/build_console.py"], check=True)
-            links = [Path(link.lstrip("/")) for link in self.metadata.config["tool"]["hatch"]["build"]["exclude"]]
             build_data["force_include"] |= {link.name: link.as_posix() for link in links}
 
 

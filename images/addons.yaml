@@ -1,5 +1,5 @@
 # Python, nginx and our own wheel. All add-ons of the cluster (DNS, Ingress, volumes) run from this image.
-reference: docker.io/k8sfromscratch/addons:{hash}
+reference: localhost/kfs-addons:{hash}
 packages: [python3-minimal, python3, libstdc++6, libpython3-stdlib, zlib1g, ca-certificates, netbase, busybox-static, nginx, libnginx-mod-http-lua, libnginx-mod-stream]
 # Files that the programs do not use. They are removed because unpacking takes most of the time for loading an image.
 drop:

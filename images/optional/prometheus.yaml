@@ -1,5 +1,5 @@
 # Prometheus with its web pages, for the add-on `monitoring`. Debian 12 has a version without discovery by the API.
-reference: docker.io/k8sfromscratch/prometheus:{hash}
+reference: localhost/kfs-prometheus:{hash}
 debian: trixie
 packages: [prometheus]
 drop:

@@ -31,6 +31,7 @@ CONFIG = 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n'
 MAKE = """
 set -e
 root=$2
+PATH=$PATH:/usr/sbin:/usr/bin  # chroot searches it in the image
 mount -t overlay -o "$1" overlay "$root"
 mount -t proc proc "$root/proc"
 mount --bind /dev "$root/dev"

@@ -13,7 +13,18 @@ PAGE = "k8sfromscratch/cli/console/assets"
 
 def test_all_sources_give_the_same_complete_wheel(tmp_path: Path) -> None:
     required = tomllib.loads((ROOT / "pyproject.toml").read_text())["build-system"]["requires"]
-    run(sys.executable, "-m", "pip", "install", "--quiet", "--no-compile", "--target=tools", *required, folder=tmp_path)
+    run(
+        sys.executable,
+        "-m",
+        "pip",
+        "install",
+        "--quiet",
+        "--no-compile",
+        "--target=tools",
+        *required,
+        "editables",
+        folder=tmp_path,
+    )
 
     def build(source: Path, target: str) -> Path:
         # The page is newer than its sources, so the build keeps it. `test_wheel` builds one.
@@ -21,7 +32,7 @@ def test_all_sources_give_the_same_complete_wheel(tmp_path: Path) -> None:
         (source / "console/node_modules/.package-lock.json").touch()
         shutil.copytree(ROOT / PAGE, source / PAGE, copy_function=shutil.copyfile, dirs_exist_ok=True)
         run(sys.executable, "-m", "hatchling", "build", "-t", target, folder=source, PYTHONPATH=str(tmp_path / "tools"))
-        return next(source.glob("dist/*.whl" if target == "wheel" else "dist/*.tar.gz"))
+        return next(source.glob("dist/*.tar.gz" if target == "sdist" else "dist/*.whl"))
 
     run("git", "clone", "--quiet", ROOT, "checkout", folder=tmp_path)
     run("git", "archive", "-0", f"--output={tmp_path}/all.zip", "HEAD", folder=ROOT)
@@ -33,3 +44,6 @@ def test_all_sources_give_the_same_complete_wheel(tmp_path: Path) -> None:
     linked = run("git", "ls-files", "deploy.py", "Vagrantfile", "roles", "templates", "images", folder=ROOT).split()
     with zipfile.ZipFile(wheels[0]) as wheel:
         assert {f"k8sfromscratch/{name}" for name in (*linked, "nodes.lock")} <= set(wheel.namelist())
+    for source in sources:  # as `make venv` does it
+        build(source, "wheel:editable")
+        assert all((source / "k8sfromscratch" / name).samefile(source / name) for name in linked)

@@ -104,3 +104,9 @@ def test_make_installs_what_the_tests_need() -> None:
                 if PACKAGES.get(program) not in packages.get(directory, e2e):
                     missing.append(f"{program}: {file.relative_to(ROOT)}")
     assert missing == [], "add the package to the Makefile, and the program to PACKAGES above"
+
+
+def test_the_upgrade_of_an_unknown_package_is_an_error() -> None:
+    words = ["make", "--old-file=.venv/ready", "lock", "LOCK=true", "UPGRADE=PyYAML nginx"]
+    done = subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode != 0 and "has no package nginx" in done.stderr

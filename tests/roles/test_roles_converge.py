@@ -86,9 +86,9 @@ def test_control_plane(master: SimulatedHost, worker: SimulatedHost) -> None:
 def test_runtime(worker: SimulatedHost, master: SimulatedHost) -> None:
     converges(runtime.runtime, worker, others=[master])
     assert worker.packages == {*system.CONTAINERD_PACKAGES}
-    assert worker.images == {"docker.io/k8sfromscratch/addons:1": "1", "docker.io/k8sfromscratch/prometheus:1": "2"}
+    assert worker.images == {"localhost/kfs-addons:1": "1", "localhost/kfs-prometheus:1": "2"}
     run_role(runtime.runtime, worker, [master], artifacts=build_artifacts(image="3"))
-    assert worker.images["docker.io/k8sfromscratch/addons:1"] == "3", "an image can change under the same name"
+    assert worker.images["localhost/kfs-addons:1"] == "3", "an image can change under the same name"
 
 
 def test_node(worker: SimulatedHost, master: SimulatedHost) -> None:
@@ -118,7 +118,7 @@ def test_addons(master: SimulatedHost, worker: SimulatedHost) -> None:
     assert b'name: "master-1"' in master.contents["/etc/kubernetes/manifests.d/masters.yaml"], (
         "a node may not label itself control-plane"
     )
-    assert b"image: docker.io/k8sfromscratch/addons:1" in master.contents["/etc/kubernetes/manifests.d/dns.yaml"]
+    assert b"image: localhost/kfs-addons:1" in master.contents["/etc/kubernetes/manifests.d/dns.yaml"]
 
 
 def test_the_kubeconfig_is_not_written_before_the_administrator_has_rights(master: SimulatedHost) -> None:

@@ -6,6 +6,7 @@
 import argparse
 import json
 import sys
+from importlib.util import find_spec
 from pathlib import Path
 
 from k8sfromscratch.cli.cluster.selection import FAILED, INTERRUPTED, INVALID, refuse_process, require_provisioner
@@ -30,7 +31,8 @@ def run(arguments: argparse.Namespace) -> int:
             raise
         # A provider's library has the provider's name, and so has its extra.
         extra = error.name if error.name in PROVIDERS else "provisioner"
-        command = f"{sys.executable} -m pip install 'k8sfromscratch[{extra}]'"
+        pip = f"{sys.executable} -m pip install" if find_spec("pip") else f"uv pip install --python {sys.executable}"
+        command = f"{pip} 'k8sfromscratch[{extra}]'"
         status, message = FAILED, f"this command needs the Python package {error.name}. Install it with: {command}"
     except BrokenPipeError:
         raise

@@ -18,7 +18,7 @@ from k8sfromscratch.cli.image_transfer.sources import find_images
 from k8sfromscratch.cli.image_transfer.transfer import write_images
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage
 from k8sfromscratch.provisioning.artifacts import build
-from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, write_bundle
+from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, is_bundle, write_bundle
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.images import RECIPES, Image, load_recipe
 from k8sfromscratch.provisioning.errors import CommandFailed, LabError, SpecError
@@ -29,6 +29,8 @@ def run(arguments: argparse.Namespace) -> int:
     output: Path = arguments.output
     if output.is_dir() or not output.parent.is_dir():
         raise SpecError(f"{output} is not a file in an existing directory")
+    if output.exists() and not is_bundle(output):
+        raise SpecError(f"{output} exists and is no bundle: name a new file to write. -f selects the cluster file")
     architectures = sorted(set(arguments.architecture or ["amd64"]))
     with tempfile.TemporaryDirectory(dir=output.parent) as folder:
         downloads, images = collect_user_files(arguments, architectures, Path(folder).absolute())

@@ -33,6 +33,7 @@ def read_fields(path: Path | None) -> BundledFields:
         print(f"There is no {FILE_NAME} here, so the bundle gets no manifests", file=sys.stderr)
         return BundledFields()
     file = sources.read(path)
+    sources.refuse_unknown_fields(file)
     try:
         with paths_relative_to(file.original.parent):
             return BundledFields.model_validate(file.values)

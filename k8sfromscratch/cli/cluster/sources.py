@@ -4,6 +4,7 @@ import atexit
 import re
 import shutil
 import tempfile
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -182,14 +183,25 @@ def _merge_machines(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
     return {**machines, "ssh": file.values.get("ssh", {})}
 
 
+def refuse_unknown_fields(file: ClusterFile) -> None:
+    """Raises SpecError for a misspelled field. The values may be invalid."""
+    for problem in _list_problems(file, file.values):
+        if problem["type"] == "extra_forbidden":
+            raise SpecError(file.explain(problem, _get_model(file).model_fields))
+
+
 def _find_invalid_fields(file: ClusterFile, values: dict[str, Any]) -> set[str]:
     """Returns the fields with errors. An error that concerns several fields counts as the field ""."""
+    return {str(problem["loc"][0]) if problem["loc"] else "" for problem in _list_problems(file, values)}
+
+
+def _list_problems(file: ClusterFile, values: Mapping[str, Any]) -> list[Any]:
     try:
         with paths_relative_to(file.original.parent):
             _get_model(file).model_validate(values)
     except ValidationError as error:
-        return {str(problem["loc"][0]) if problem["loc"] else "" for problem in error.errors()}
-    return set()
+        return error.errors()
+    return []
 
 
 def _get_model(file: ClusterFile) -> type[ClusterSettings]:

@@ -117,6 +117,14 @@ def write_bundle(file: Path, systems: Sequence[BundledSystem]) -> None:
                 tar.addfile(header, stream)
 
 
+def is_bundle(file: Path) -> bool:
+    """Returns whether an existing file begins like a bundle of any version. Raises OSError."""
+    if not file.is_file():
+        return False
+    with file.open("rb") as stream:  # a tar header begins with the member's name
+        return stream.read(len(MANIFEST) + 1) == f"{MANIFEST}\0".encode()
+
+
 def _hash_file(file: Path) -> str:
     with file.open("rb") as stream:
         return hashlib.file_digest(stream, "sha256").hexdigest()

@@ -131,3 +131,15 @@ def test_images_are_pulled_unless_given_or_skipped(folder: Path, capsys: pytest.
 def test_an_invalid_entry_is_named_with_its_line(user: User) -> None:
     write(user.home / "cluster.yaml", "name: a\nmanifests:\n- missing.yaml\n")
     assert "cluster.yaml:3: manifests" in user.kfs("bundle", "a.bundle", status=2).stderr
+
+
+@pytest.mark.parametrize("masters", ["1", "[{name: m, address: 192.0.2.1}]"])
+def test_a_misspelled_field_is_an_error(user: User, masters: str) -> None:
+    write(user.home / "cluster.yaml", f"name: a\nbundle: a.bundle\nmasters: {masters}\nmanifest: [a.yaml]\n")
+    assert "do you mean manifests?" in user.kfs("bundle", "a.bundle", status=2).stderr
+
+
+def test_the_bundle_does_not_replace_another_file(user: User) -> None:
+    file = write(user.home / "cluster.yaml", "name: a\n")
+    assert "exists and is no bundle" in user.kfs("bundle", "cluster.yaml", status=2).stderr
+    assert file.read_text() == "name: a\n"

@@ -171,7 +171,8 @@ def test_without_the_extra_the_help_works_and_a_subcommand_names_the_remedy() ->
     command = [sys.executable, "-S", "-m", "k8sfromscratch.cli", "cluster"]
     assert subprocess.run([*command, "apply", "--help"], cwd=ROOT, capture_output=True, check=False).returncode == 0
     done = subprocess.run([*command, "list"], cwd=ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 1 and done.stderr.endswith("-m pip install 'k8sfromscratch[provisioner]'\n")
+    remedy = f"uv pip install --python {sys.executable} 'k8sfromscratch[provisioner]'\n"  # -S also hides pip
+    assert done.returncode == 1 and done.stderr.endswith(remedy)
 
 
 @pytest.mark.parametrize("name", kubectl.GUIDES)

@@ -57,6 +57,10 @@ def test_each_machine_gets_the_files_of_its_architecture(file: Path, architectur
     assert system.get_artifacts(monitoring=True).image("prometheus").reference == "prometheus:1"
 
 
+def test_a_bundle_is_told_from_other_files(file: Path) -> None:
+    assert [each for each in file.parent.iterdir() if bundle.is_bundle(each)] == [file]
+
+
 def test_downloads_stay_private(file: Path) -> None:
     (chart,) = open_bundle(file).select("debian 13", "amd64").downloads
     assert chart.read_text() == "content of chart.tgz"

@@ -103,3 +103,8 @@ def test_debians_python_compiles_on_this_host(needs: Callable[..., None], tmp_pa
     (tmp_path / "a.py").write_text("type Pair = tuple[int, int]\n")
     compile_files(unpack_python("3.13"), tmp_path, [tmp_path / "a.py"])
     assert b"/a.py" in (tmp_path / "__pycache__" / "a.cpython-313.pyc").read_bytes()
+
+
+def test_no_stranger_can_publish_an_image_with_one_of_our_names() -> None:
+    names = {file.stem: load_recipe(file).reference for file in RECIPES.rglob("*.yaml")}
+    assert [stem for stem, name in names.items() if not name.startswith(f"localhost/kfs-{stem}:")] == ["pause"]

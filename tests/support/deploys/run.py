@@ -54,7 +54,7 @@ def build_artifacts(
     """The arguments are the hashes of the parts. `image` is the digest of the add-ons' image."""
     archives = Path(f"dependencies-{dependencies}.tar.gz"), Path(f"masters-{dependencies}.tar.gz")
     images = tuple(
-        Image(name, f"docker.io/k8sfromscratch/{name}:1", Path(f"{name}@{digest}.tar"), digest)
+        Image(name, f"localhost/kfs-{name}:1", Path(f"{name}@{digest}.tar"), digest)
         for name, digest in {"addons": image, "prometheus": "2"}.items()
     )
     environment = Environment(python, *archives, dependencies, Path(f"project-{project}.tar.gz"), project, is_compiled)

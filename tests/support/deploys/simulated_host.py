@@ -177,7 +177,7 @@ class SimulatedHost:
         """The tests name each archive after its image: `NAME@DIGEST.tar`."""
         del self.contents[archive]
         name, digest = Path(archive).stem.split("@")
-        self.images[f"docker.io/k8sfromscratch/{name}:1"] = digest
+        self.images[f"localhost/kfs-{name}:1"] = digest
 
     def _copy(self, source: str, folder: str) -> None:
         self.contents[f"{folder}/{Path(source).name}"] = self.contents[source]
