@@ -42,7 +42,10 @@ def build_pod(*images: str, **spec: object) -> dict[str, Any]:
 
 
 def collect(folder: Path, entries: list[Any], *, runtime: str = "containerd", **flags: list[str]) -> Any:
-    file = write(folder / "cluster.yaml", {"manifests": entries, "bundle": "not written yet", "runtime": runtime})
+    file = write(
+        folder / "cluster.yaml",
+        {"provider": "ssh", "manifests": entries, "bundle": "not written yet", "runtime": runtime},
+    )
     return collect_user_files(Namespace(file=file, **{"image": [], "skip_image": []} | flags), ["amd64"], folder)
 
 
@@ -135,7 +138,7 @@ def test_an_invalid_entry_is_named_with_its_line(user: User) -> None:
 
 @pytest.mark.parametrize("masters", ["1", "[{name: m, address: 192.0.2.1}]"])
 def test_a_misspelled_field_is_an_error(user: User, masters: str) -> None:
-    write(user.home / "cluster.yaml", f"name: a\nbundle: a.bundle\nmasters: {masters}\nmanifest: [a.yaml]\n")
+    write(user.home / "cluster.yaml", f"name: a\nmasters: {masters}\nmanifest: [a.yaml]\n")
     assert "do you mean manifests?" in user.kfs("bundle", "a.bundle", status=2).stderr
 
 
