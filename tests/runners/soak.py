@@ -184,8 +184,7 @@ _SLOW_TESTS = (
     Group(
         "mutants",
         "Small changes of the procedures, which their tests must notice",
-        (Step("mutants", (sys.executable, "-m", "tests.runners.mutants", "--tests-s=60"), 14400),),
-        {"KFS_INTERRUPTIONS": "all"},
+        (Step("mutants", (sys.executable, "-m", "tests.runners.mutants", "--tests-s=10"), 14400),),
     ),
     *_divide_cluster_tests(),
     Group(

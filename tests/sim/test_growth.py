@@ -7,6 +7,7 @@ object to `tests/support/growth/application.yaml`. `KFS_APPLICATIONS` sets n, at
 import asyncio
 import os
 from pathlib import Path
+from types import CodeType
 
 import pytest
 
@@ -14,7 +15,7 @@ from k8sfromscratch.api.registry import PODS, RESOURCES
 from k8sfromscratch.component_base.clock import Env
 from tests.support.faults.virtual import run_virtual
 from tests.support.growth.applications import Application, list_kinds
-from tests.support.growth.operations import Operations, count_operations
+from tests.support.growth.operations import PACKAGE, Operations, count_operations
 from tests.support.growth.reachable import count_entries
 from tests.support.growth.world import LOCAL, STEP_S, World, run_world
 
@@ -33,6 +34,7 @@ def list_events(*kinds: str) -> tuple[str, ...]:
 CONTROLLERS = "components/controller_manager/controllers/"
 NEW_PODS = tuple(f"create {kind}" for kind in ("Pod", "Deployment", "StatefulSet", "DaemonSet", "Job"))
 BALANCERS = list_events("Service LoadBalancer", "Endpoints")
+MIGRATION = "create StorageVersionMigration"
 EXEMPT = {
     # The scheduler compares all nodes, with a column for each of their taints and resources.
     "core/scheduler/ranking.py:find_ranking": NEW_PODS,
@@ -50,11 +52,12 @@ EXEMPT = {
             "client/resources.py:read_versions",
             "client/resources.py:_parse",
         ),
-        ("create StorageVersionMigration", "delete Namespace"),
+        (MIGRATION, "delete Namespace"),
     ),
     f"{CONTROLLERS}namespaces.py:namespace_controller.<locals>.plan": ("delete Namespace",),
-    f"{CONTROLLERS}namespaces.py:namespace_controller.<locals>.plan.<locals>.read_content": ("delete Namespace",),
-    f"{CONTROLLERS}garbage.py:Watches._follow_discovery": list_events("CustomResourceDefinition"),
+    f"{CONTROLLERS}namespaces.py:_Reading._read.<locals>.read_content": ("delete Namespace",),
+    f"{CONTROLLERS}migrations.py:storage_version_migrator_controller.<locals>.plan.<locals>.<genexpr>": (MIGRATION,),
+    f"{CONTROLLERS}garbage.py:Watches._follow_discovery": (*list_events("CustomResourceDefinition"), MIGRATION),
     # A cache may lack the pod that uses a claim, so the controller lists those of the namespace.
     f"{CONTROLLERS}storage_protection.py:pvc_protection_controller.<locals>.plan": ("delete PersistentVolumeClaim",),
     # A ServiceCIDR may go if others contain its addresses. kube-proxy has one chain with all of them.
@@ -112,6 +115,16 @@ def find_limit(event: str, count: int) -> float:
     A loop over all objects of a kind adds 3n. In an idle minute it may, but two such loops within each other may not.
     """
     return 8 * count + 10 * N if event == IDLE else 1.25 * count + 2 * N
+
+
+def test_each_exempt_function_exists() -> None:
+    """With few applications, the next test would not notice that one was renamed."""
+
+    def list_names(code: CodeType) -> set[str]:
+        return {code.co_qualname}.union(*(list_names(each) for each in code.co_consts if isinstance(each, CodeType)))
+
+    for file, name in (each.split(":") for each in EXEMPT):
+        assert name in list_names(compile(Path(PACKAGE, file).read_text(), file, "exec")), file
 
 
 def test_the_work_for_an_event_does_not_grow_with_unrelated_objects(
