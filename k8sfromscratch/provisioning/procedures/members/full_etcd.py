@@ -84,11 +84,12 @@ def _repair(deployment: Deployment) -> None:
 def _restart(master: Machine) -> None:
     etcd = _read_members(master)
     if not all(may_restart(etcd, member) for member in etcd.members if member.address == master.address):
-        down = [member.name for member in etcd.members if not member.is_healthy] or ["a third master"]
+        down = [member.name for member in etcd.members if not member.is_healthy]
+        advice = advise_on_lost(down[0], is_master=True) if down else "add a third master"
         problem = (
             f"etcd is compacted, but stays full. It would lose its quorum while {master.name} gets the larger quota"
         )
-        raise StepFailed(f"{problem}: {advise_on_lost(down[0], is_master=True)}")
+        raise StepFailed(f"{problem}: {advice}")
     start_member(master)
     master.deployment.lasting_steps.append(f"{master.name}: restart {ETCD}")
     _read_members(master)
