@@ -3,7 +3,6 @@
 import re
 import time
 from collections import Counter
-from collections.abc import Callable
 
 import pytest
 
@@ -24,7 +23,7 @@ def count_connections(app: Application) -> Counter[str]:
 
 
 @pytest.mark.application("traefik")
-def test_traefik_after_a_power_loss(app: Application, record_property: Callable[[str, object], None]) -> None:
+def test_traefik_after_a_power_loss(app: Application, request: pytest.FixtureRequest) -> None:
     """Serves a new Ingress within 60 s after its master, one of three, has lost its power."""
     lab = app.lab
     app.deploy(web("web", replicas=1), service("web"))
@@ -53,5 +52,5 @@ def test_traefik_after_a_power_loss(app: Application, record_property: Callable[
     finally:
         lab.provider.ensure(lab.spec.machine(lost))
         app.wait_until(is_ready, lab.through(lost))
-    record_property("after", f"{stale_s:.0f} s")
+    request.node.user_properties.append(("after", f"{stale_s:.0f} s"))  # `record_property` warns with --junitxml
     assert stale_s <= STALE_S_MAX
