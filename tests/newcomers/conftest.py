@@ -39,7 +39,8 @@ class Machine:
         home = self.root / "home" / name
         subprocess.run(["git", "clone", "--quiet", "--no-tags", ROOT, home / "checkout"], check=True)
         subprocess.run(["chown", "--recursive", f"{user_id}:{user_id}", home], check=True)
-        environment = {"HOME": f"/home/{name}", "PATH": PATH, **copy_download_settings(self.root)}
+        path = "/usr/local/bin:/usr/bin:/bin" if user_id else PATH  # Debian gives sbin only to root
+        environment = {"HOME": f"/home/{name}", "PATH": path, **copy_download_settings(self.root)}
         enter = (*self.enter, f"--setuid={user_id}", f"--setgid={user_id}")
         return Reader(Path("/home", name, "checkout"), environment, self.root, enter, TIMEOUT_S)
 

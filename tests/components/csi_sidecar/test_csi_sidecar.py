@@ -1,6 +1,7 @@
 """The sidecar and the example of a driver as processes, with a cluster of simulated nodes."""
 
 import json
+import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -41,8 +42,9 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BlockingCluste
         driver = [f"--endpoint={socket}", f"--node-id={node['metadata']['name']}", f"--root={directory / 'storage'}"]
         sidecar = [f"--csi-address={socket}", f"--kubeconfig={running.kubeconfig}", "--enable-capacity"]
         module = "k8sfromscratch.components.csi_sidecar"
+        environment = os.environ | {"PATH": f"{os.environ['PATH']}:/usr/sbin"}  # on Debian, only root finds losetup
         with (
-            subprocess.Popen([sys.executable, EXAMPLE / "driver.py", *driver]) as first,
+            subprocess.Popen([sys.executable, EXAMPLE / "driver.py", *driver], env=environment) as first,
             subprocess.Popen([sys.executable, "-m", module, *sidecar]) as second,
         ):
             try:

@@ -108,6 +108,7 @@ def test_a_restore_beside_its_cluster_does_not_advise_other_addresses(
     home: ClusterHome, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     provider = provider_for(ClusterSpec(provider="nspawn"), home)
+    monkeypatch.setattr("os.geteuid", lambda: 0)  # the store requires root, but this test changes no machine
     monkeypatch.setattr(network, "_list_routes", lambda _: [{"dst": "10.90.0.0/24", "dev": "br7"}])
     monkeypatch.setattr(type(provider), "check_host", lambda lab: network.check_ranges(lab.spec, lambda _: False))
     saved = describe(name="kfs", provider="nspawn", machine_cidr="10.90.0.0/24")
