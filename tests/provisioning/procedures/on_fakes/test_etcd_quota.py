@@ -62,6 +62,7 @@ def test_a_third_master_lets_two_get_the_larger_quota(site: Site) -> None:
     fill(site, needs_larger_quota=True)
     site.list_machines(*THREE)
     site.apply()
+    assert len(site.store.voters) == 3 and not site.store.has_alarm
     require_data(site)
 
 

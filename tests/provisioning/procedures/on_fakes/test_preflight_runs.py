@@ -110,12 +110,14 @@ def test_only_a_restore_continues_without_most_masters(three: Site, options: dic
 def test_most_masters_may_repair_their_stopped_services(three: Site) -> None:
     stop(three, ETCD, APISERVER, off=("master-3",))
     check(three, skip_unreachable=True)
+    assert "Skipped: master-3." in three.notes
 
 
 def test_one_master_suffices_with_an_external_etcd(three: Site) -> None:
     use_external_etcd(three)
     stop(three, APISERVER, off=OTHERS)
     check(three, skip_unreachable=True)
+    assert "Skipped: master-2, master-3." in three.notes
 
 
 def test_the_only_master_is_not_skipped_with_an_external_etcd(site: Site) -> None:
