@@ -20,11 +20,10 @@ from pathlib import Path
 
 import orjson
 
-from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX
 from tests.support.recorded.generated import path_of
 from tests.support.tenant import namespace
 from tests.support.tenant.cases import Answer, Case, find_faults, select_once
-from tests.support.tenant.combinations import generate_combinations
+from tests.support.tenant.combinations import Combination, generate_combinations
 from tests.support.tenant.components import COMPONENTS
 from tests.support.tenant.neighbor import PERIODS_S, Waits, compare_waits
 from tests.support.tenant.objects import ObjectCase, generate_object_cases
@@ -44,13 +43,16 @@ the caches with a limit need a part of them.
 """
 REJECTED_BYTES_MAX = 1024**2
 """The memory that a rejected request may keep. Caches with a limit need a part of it."""
+CONFIRMED_BYTES_MAX = 1024**2
+"""The largest size with which a case is repeated. Most larger objects cannot be stored."""
 LEADERS = {"kube-controller-manager", "kube-scheduler", "ingress-nginx-leader"}
 WARM_UP_S = 3.0
 _pause = threading.Event().wait
 
 Steps = dict[str, tuple[Answer, dict[str, Work]]]
-Faults = dict[tuple[str, str], str]
-"""Descriptions by step and component."""
+Place = tuple[str, str]
+"""A step and a component."""
+Faults = dict[Place, str]
 
 
 def play(cluster: Cluster, case: Case, size_bytes: int) -> Steps:
@@ -100,13 +102,23 @@ def run_case(cluster: Cluster, case: Case, options: argparse.Namespace) -> tuple
         faults = {key: fault for key, fault in found.items() if key in faults or not attempt}
         if not faults:
             break
-    if faults and isinstance(case, ObjectCase) and size_bytes // 4 <= INLINE_BYTES_MAX < size_bytes:
-        # Only the larger request needed threads. A cost that really grows too fast also does so at the next size.
-        larger = play(cluster, case, 4 * size_bytes)
-        if [answer.status for answer, _ in larger.values()] == [answer.status for answer, _ in large.values()]:
-            found = judge(large, larger, math.inf)
-            faults = {key: fault for key, fault in faults.items() if key in found or not fault.startswith("the cost")}
+    growing = {key for key, fault in faults.items() if fault.startswith("the cost")}
+    if growing and isinstance(case, ObjectCase | Combination):
+        for key in growing - confirm_growth(cluster, case, size_bytes, large, growing):
+            del faults[key]
     return faults, large
+
+
+def confirm_growth(cluster: Cluster, case: Case, size_bytes: int, steps: Steps, growing: set[Place]) -> set[Place]:
+    """Returns those of the `growing` costs that also grow too fast at larger sizes, or all if those are rejected.
+
+    A linear cost jumps once at the size that needs a thread, or no longer fits into a cache. `steps` had `size_bytes`.
+    """
+    for larger_bytes in (size for size in (4 * size_bytes, 2 * size_bytes) if size <= CONFIRMED_BYTES_MAX):
+        larger = play(cluster, case, larger_bytes)
+        if [answer.status for answer, _ in larger.values()] == [answer.status for answer, _ in steps.values()]:
+            return growing & judge(play(cluster, case, larger_bytes // 4), larger, math.inf).keys()
+    return growing
 
 
 def select(rights: namespace.Rights, options: argparse.Namespace) -> Sequence[Case]:
