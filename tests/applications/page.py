@@ -39,6 +39,11 @@ def main() -> None:
     latest = {tuple(cells): f"{result} | {commit}" for commit, *cells, result in rows}
     if not latest:
         raise SystemExit("no application has run: run `make apps`")
+    # Charts run only where somebody provides them, so their earlier results stay.
+    charts = {name for name, _, source, _ in latest if source != "manifest"}
+    for line in PAGE.read_text().partition(_HEADING)[2].splitlines():
+        if " | chart " in line and (cells := line.strip("| ").split(" | "))[0] not in charts:
+            latest[tuple(cells[:4])] = " | ".join(cells[4:])
     lines = [
         "`make apps` writes this table. It shows the latest run of each task.\n",
         "| application | version | installed from | task | result | commit |",
