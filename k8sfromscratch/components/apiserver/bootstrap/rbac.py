@@ -93,18 +93,15 @@ async def ensure(client: Client, policy: Sequence[Item], create: Create | None =
         for obj in (await client.list(resource))["items"]:
             existing[resource, obj["metadata"].get("namespace") or "", obj["metadata"]["name"]] = obj
     gate = asyncio.Semaphore(_WRITES_AT_ONCE)
-    written = 0
 
-    async def one(resource: Resource, wanted: Object) -> None:
-        nonlocal written
+    async def one(resource: Resource, wanted: Object) -> bool:
         key = (resource, wanted["metadata"].get("namespace") or "", wanted["metadata"]["name"])
         async with gate:
-            written += await _ensure_one(client, create or client.create, resource, existing.get(key), wanted)
+            return await _ensure_one(client, create or client.create, resource, existing.get(key), wanted)
 
     async with asyncio.TaskGroup() as group:
-        for resource, wanted in policy:
-            group.create_task(one(resource, wanted))
-    return written
+        tasks = [group.create_task(one(resource, wanted)) for resource, wanted in policy]
+    return sum(task.result() for task in tasks)
 
 
 async def _ensure_one(

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES
+from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.components.apiserver.bootstrap.policy import (
     AUTOUPDATE,
     cluster_binding,
@@ -81,6 +82,22 @@ def test_changed_and_deleted_roles_are_repaired_at_the_next_start(cluster: Runni
             assert (await c.root.get(CLUSTER_ROLE_BINDINGS, "system:kube-scheduler"))["roleRef"][
                 "name"
             ] == "system:kube-scheduler"
+
+    asyncio.run(main())
+
+
+def test_concurrent_repairs_are_all_counted(cluster: Running) -> None:
+    async def main() -> None:
+        async with cluster() as c:
+
+            async def create_later(resource: Resource, obj: dict[str, Any]) -> None:
+                await asyncio.sleep(0)
+                await c.root.create(resource, obj)
+
+            for name in ("system:node-proxier", "system:kube-scheduler"):
+                await c.root.delete(CLUSTER_ROLES, name)
+            await c.server.feed.caught_up()
+            assert await ensure(c.root, POLICY, create_later) == 2
 
     asyncio.run(main())
 
