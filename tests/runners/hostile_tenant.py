@@ -50,9 +50,8 @@ WARM_UP_S = 3.0
 _pause = threading.Event().wait
 
 Steps = dict[str, tuple[Answer, dict[str, Work]]]
-Place = tuple[str, str]
-"""A step and a component."""
-Faults = dict[Place, str]
+Faults = dict[tuple[str, str], str]
+"""Descriptions by step and component."""
 
 
 def play(cluster: Cluster, case: Case, size_bytes: int) -> Steps:
@@ -102,23 +101,23 @@ def run_case(cluster: Cluster, case: Case, options: argparse.Namespace) -> tuple
         faults = {key: fault for key, fault in found.items() if key in faults or not attempt}
         if not faults:
             break
-    growing = {key for key, fault in faults.items() if fault.startswith("the cost")}
-    if growing and isinstance(case, ObjectCase | Combination):
-        for key in growing - confirm_growth(cluster, case, size_bytes, large, growing):
-            del faults[key]
     return faults, large
 
 
-def confirm_growth(cluster: Cluster, case: Case, size_bytes: int, steps: Steps, growing: set[Place]) -> set[Place]:
-    """Returns those of the `growing` costs that also grow too fast at larger sizes, or all if those are rejected.
+def confirm(cluster: Cluster, case: Case, size_bytes: int, steps: Steps, faults: Faults) -> Faults:
+    """Returns the faults without the costs that grow in proportion at larger sizes. `steps` had `size_bytes`.
 
-    A linear cost jumps once at the size that needs a thread, or no longer fits into a cache. `steps` had `size_bytes`.
+    A linear cost jumps once at the size that needs a thread, or no longer fits into a cache.
     """
+    growing = {key for key, fault in faults.items() if fault.startswith("the cost")}
+    if not growing or not isinstance(case, ObjectCase | Combination):
+        return faults
     for larger_bytes in (size for size in (4 * size_bytes, 2 * size_bytes) if size <= CONFIRMED_BYTES_MAX):
         larger = play(cluster, case, larger_bytes)
         if [answer.status for answer, _ in larger.values()] == [answer.status for answer, _ in steps.values()]:
-            return growing & judge(play(cluster, case, larger_bytes // 4), larger, math.inf).keys()
-    return growing
+            found = judge(play(cluster, case, larger_bytes // 4), larger, math.inf)
+            return {key: fault for key, fault in faults.items() if key in found or key not in growing}
+    return faults
 
 
 def select(rights: namespace.Rights, options: argparse.Namespace) -> Sequence[Case]:
@@ -130,7 +129,7 @@ def select(rights: namespace.Rights, options: argparse.Namespace) -> Sequence[Ca
         *generate_object_cases(rights),
     ]
     cases = [case for case in generated if re.search(options.match, str(case))]
-    return (select_once(cases) if options.once else cases)[:: options.every]
+    return (select_once(cases) if options.once else cases)[:: options.every] * options.rounds
 
 
 def start_components(cluster: Cluster) -> None:
@@ -163,16 +162,23 @@ def run_cases(cluster: Cluster, options: argparse.Namespace) -> Iterator[tuple[s
     leases, blocks, started = cluster.read_leases(), cluster.ask("blocks", cluster.components), cluster.settle()
     idle = start_neighbor(cluster, max(options.idle_s, 2 * options.patience * max(PERIODS_S.values())))
     failed, turns_s = 0, dict.fromkeys(cluster.components, 0.0)
+    suspects: list[tuple[Case, Steps, Faults]] = []
     for number, case in enumerate(cases, 1):
         faults, steps = run_case(cluster, case, options)
-        failed += bool(faults)
+        if faults:
+            suspects.append((case, steps, faults))
+            yield f"{case}: not yet confirmed: {'; '.join(faults.values())}", False
         turns_s = {name: max(old, *(work[name].turn_s for _, work in steps.values())) for name, old in turns_s.items()}
         if options.verbose or number % 100 == 0:
             total_s = sum(each.processor_s for _, work in steps.values() for each in work.values())
             yield f"{number}. {case}: {[answer.status for answer, _ in steps.values()]} in {total_s:.2f} s", False
+    # The neighbor's limit is for the size of this run, and confirmations use larger ones.
+    yield from compare_waits(idle, cluster.ask("waits", ["neighbor"])["neighbor"])
+    for case, steps, suspected in suspects:
+        faults = confirm(cluster, case, options.bytes, steps, suspected)
+        failed += bool(faults)
         yield from ((f"{case}: {step}: {name}: {fault}", True) for (step, name), fault in faults.items())
     yield f"{failed} of {len(cases)} cases failed", False
-    yield from compare_waits(idle, cluster.ask("waits", ["neighbor"])["neighbor"])
     present, ended = cluster.read_leases(), cluster.settle()
     yield from ((f"{name} has lost its lease", True) for name in leases if present.get(name) != leases[name])
     for name, count in cluster.ask("blocks", cluster.components).items():
@@ -188,6 +194,7 @@ def main(argv: Sequence[str]) -> int:
     parser.add_argument("--match", default="", help="regular expression for the names of the cases")
     parser.add_argument("--once", action="store_true", help="test a field only in one of the kinds that have it")
     parser.add_argument("--every", type=int, default=1, help="run only each nth case")
+    parser.add_argument("--rounds", type=int, default=1, help="how often all cases run")
     parser.add_argument("--attempts", type=int, default=3, help="a garbage collection can fall into any request")
     parser.add_argument("--idle-s", type=float, default=20, help="how long the second tenant measures the idle cluster")
     parser.add_argument("--patience", type=float, default=1, help="factor for leases and periods on a busy machine")

@@ -29,6 +29,8 @@ DIRECTORY = ROOT / ".soak"
 _TENANT = (sys.executable, "-m", "tests.runners.hostile_tenant")
 _SAMPLE = ("--match=^(?!combination|many)", "--once", "--every=13")
 """Lasts long enough for a 99th percentile of the neighbor's pods. Below 100 of them, it would be the maximum."""
+_COMBINATIONS = ("--match=^combination", "--rounds=3")
+"""One round gives only about 50 of the neighbor's pods."""
 _UNUSED_RIGHTS = Step("unused rights of add-ons", (sys.executable, "-m", "tests.runners.unused_rights"), 300)
 _SLOW = (sys.executable, "-m", "tests.runners.slow_clients")
 _NODE = (sys.executable, "-m", "tests.runners.hostile_node")
@@ -280,7 +282,7 @@ _SLOW_TESTS = (
         (
             Step("each field with 64 KiB", (*_TENANT, "--bytes=65536", "--once"), 3600),
             # A thread does not help within one call of orjson, pydantic-core or the garbage collector.
-            Step("combinations with 256 KiB", (*_TENANT, "--bytes=262144", "--match=^combination", "--turn-s=1"), 1800),
+            Step("combinations with 256 KiB", (*_TENANT, "--bytes=262144", *_COMBINATIONS, "--turn-s=1"), 1800),
             Step("a sample with 2.5 MB", (*_TENANT, "--bytes=2500000", *_SAMPLE, "--turn-s=1"), 3600),
         ),
     ),
