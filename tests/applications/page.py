@@ -39,7 +39,7 @@ def main() -> None:
     latest = {tuple(cells): f"{result} | {commit}" for commit, *cells, result in rows}
     if not latest:
         raise SystemExit("no application has run: run `make apps`")
-    # Charts run only where somebody provides them, so their earlier results stay.
+    # The charts are optional. Keep the earlier results of those that did not run.
     charts = {name for name, _, source, _ in latest if source != "manifest"}
     for line in PAGE.read_text().partition(_HEADING)[2].splitlines():
         if " | chart " in line and (cells := line.strip("| ").split(" | "))[0] not in charts:
