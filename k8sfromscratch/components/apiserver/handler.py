@@ -106,14 +106,14 @@ class RequestHandler:
         except errors.ApiError as error:
             if isinstance(error, Overloaded | TimeLimitExceeded | NoRoom):
                 self.metrics.requests.terminate(kind, error.http_code)
-            response = await responses.finish(responses.from_error(error, request), request)
+            response = await responses.finish(await responses.from_error(error, request), request)
         except Exception as error:
             # Only the log contains the details, because they can be confidential.
             log.exception("%s %s failed", request.method, request.path)
             if request.record is not None:
                 request.record.failed(error)
             unknown = errors.InternalError("an error on the server has prevented the request from succeeding")
-            response = await responses.finish(responses.from_error(unknown, request), request)
+            response = await responses.finish(await responses.from_error(unknown, request), request)
         except asyncio.CancelledError:
             if request.record is not None:
                 request.record.canceled()
@@ -223,7 +223,7 @@ class RequestHandler:
         except errors.ApiError as error:
             if not call.warnings or isinstance(error, NoRoom):
                 raise
-            response = responses.from_error(error, request)
+            response = await responses.from_error(error, request)
         if isinstance(response, Upgrade):
             return response
         if call.warnings:

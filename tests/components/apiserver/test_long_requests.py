@@ -276,3 +276,12 @@ def test_a_deleted_definition_leaves_no_series_and_no_cache(with_api: RunWithApi
         assert kept() is None
 
     with_api(main)
+
+
+@pytest.mark.parametrize("size_bytes", [10, INLINE_BYTES_MAX])
+def test_only_a_large_error_is_encoded_in_a_thread(size_bytes: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    threads = record_calls(monkeypatch, responses, "from_json", threading.current_thread)
+    error, request = errors.BadRequest("a" * size_bytes), Request("GET", "/", headers={"accept": "application/yaml"})
+    response = asyncio.run(responses.from_error(error, request))
+    assert (response.status, response.body) == (400, to_yaml(error.status()))
+    assert [thread is threading.main_thread() for thread in threads] == [size_bytes == 10]

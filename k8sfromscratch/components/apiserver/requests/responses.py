@@ -114,11 +114,12 @@ def _join_list(head: bytes, member: str, parts: list[bytes]) -> bytes:
     return b",".join(parts)
 
 
-def from_error(error: ApiError, request: Request) -> Response:
+async def from_error(error: ApiError, request: Request) -> Response:
     """Creates a response with a Status. It is indented JSON if the client accepts no supported format."""
     status = error.status()
     try:
-        response = from_object(status, negotiation.choose_output(request), error.http_code)
+        output, body = negotiation.choose_output(request), orjson.dumps(status)
+        response = await run_sized(len(body), from_json, body, output, error.http_code)  # it can quote a large value
     except NotAcceptable:
         response = indent(status, error.http_code)
     if error.retry_after_s is not None:
