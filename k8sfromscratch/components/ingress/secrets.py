@@ -7,6 +7,7 @@ import asyncio
 import base64
 import contextlib
 import logging
+import math
 import ssl
 import tempfile
 from collections import Counter
@@ -14,7 +15,6 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import chain
-from weakref import WeakValueDictionary
 
 from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.names import check_dns_subdomain
@@ -38,15 +38,17 @@ NEW_SECRETS_S = 5.0
 """Longest time for which a new or changed Ingress or Gateway waits for the watches of its Secrets."""
 START_S = 60.0
 """Longest time for which a new pod waits for all Secrets."""
+_UNREADABLE = "cannot read the Secret %s/%s: %s; retrying"
 
 
 @dataclass(slots=True)
 class _Followed:
-    is_watched: bool
     secret: Object | None = None
     settled: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when the Secret is known, or is no longer awaited."""
-    task: asyncio.Task[None] = field(init=False)
+    watch: asyncio.Task[None] | None = None
+    """None for a Secret that is polled."""
+    poll_at_s: float = -math.inf
 
 
 class UsedSecrets:
@@ -56,7 +58,8 @@ class UsedSecrets:
         self._client, self._env, self._on_change = client, env, on_change
         self._followed: dict[SecretName, _Followed] = {}
         self._tasks = asyncio.TaskGroup()
-        self._polls: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._polled: dict[str, dict[str, _Followed]] = {}
+        """The Secrets without a watch, by namespace and name. One task reads those of a namespace."""
         self._selected: dict[str, Object] = {}
         """The last result of `select`, by uid."""
 
@@ -94,29 +97,38 @@ class UsedSecrets:
             elif uid in previous:
                 self._selected[uid] = previous[uid]
                 used.update(list_names(previous[uid]))
-        for key in self._followed.keys() - used:
-            self._followed.pop(key).task.cancel()
+        for namespace, name in self._followed.keys() - used:
+            if watch := self._followed.pop((namespace, name)).watch:
+                watch.cancel()
+            else:
+                del self._polled[namespace][name]
         return [*self._selected.values()]
 
     def _follow(self, names: Iterable[SecretName], *, is_start: bool) -> None:
-        watches = Counter(namespace for (namespace, _), followed in self._followed.items() if followed.is_watched)
-        for key in names:
-            if key not in self._followed and not check_dns_subdomain(key[1]):
-                watches[key[0]] += 1
-                followed = self._followed[key] = _Followed(watches[key[0]] <= WATCHES_MAX)
-                followed.task = self._tasks.create_task(self._keep(*key, followed))
-                if followed.is_watched and not is_start:
+        watches = Counter(namespace for (namespace, _), followed in self._followed.items() if followed.watch)
+        for namespace, name in names:
+            if (namespace, name) in self._followed or check_dns_subdomain(name):
+                continue
+            followed = self._followed[namespace, name] = _Followed()
+            if watches[namespace] < WATCHES_MAX:
+                watches[namespace] += 1
+                followed.watch = self._tasks.create_task(self._keep(namespace, name, followed))
+                if not is_start:
                     self._env.clock.call_later(NEW_SECRETS_S, partial(self._settle, followed))
-                elif not is_start:
+            else:
+                if namespace not in self._polled:
+                    self._tasks.create_task(self._poll(namespace))
+                self._polled.setdefault(namespace, {})[name] = followed
+                if not is_start:
                     followed.settled.set()
 
     async def _keep(self, namespace: str, name: str, followed: _Followed) -> None:
         """Keeps the last known content after an error."""
         while True:
             try:
-                await (self._watch if followed.is_watched else self._poll)(namespace, name, followed)
+                await self._watch(namespace, name, followed)
             except* (ApiError, TransportError, OSError) as errors:
-                log.warning("cannot read the Secret %s/%s: %s; retrying", namespace, name, errors.exceptions[0])
+                log.warning(_UNREADABLE, namespace, name, errors.exceptions[0])
             await asyncio.sleep(RETRY_S)
 
     async def _watch(self, namespace: str, name: str, followed: _Followed) -> None:
@@ -130,15 +142,27 @@ class UsedSecrets:
             self._store(followed, informer.store.get(f"{namespace}/{name}"))
             informer.add_handler(lambda old, new: self._store(followed, new))
 
-    async def _poll(self, namespace: str, name: str, followed: _Followed) -> None:
-        while True:
-            async with self._polls.setdefault(namespace, asyncio.Lock()):
-                await asyncio.sleep(POLL_PAUSE_S)
-                try:
-                    self._store(followed, decode_secret(await self._client.get(SECRETS, name, namespace)))
-                except NotFound:
-                    self._store(followed, None)
-            await asyncio.sleep(POLL_S)
+    async def _poll(self, namespace: str) -> None:
+        """Ends when the namespace has no Secret to poll."""
+        while polled := self._polled[namespace]:
+            now_s = self._env.clock.monotonic()
+            for name in [name for name, followed in polled.items() if followed.poll_at_s <= now_s]:
+                if name in polled:
+                    await self._read(namespace, name, polled[name])
+                    await asyncio.sleep(POLL_PAUSE_S)
+            await asyncio.sleep(RETRY_S)
+        del self._polled[namespace]
+
+    async def _read(self, namespace: str, name: str, followed: _Followed) -> None:
+        """Keeps the last known content after an error."""
+        try:
+            self._store(followed, decode_secret(await self._client.get(SECRETS, name, namespace)))
+        except NotFound:
+            self._store(followed, None)
+        except (ApiError, TransportError, OSError) as error:
+            log.warning(_UNREADABLE, namespace, name, error)
+            return
+        followed.poll_at_s = self._env.clock.monotonic() + POLL_S
 
     def _store(self, followed: _Followed, secret: Object | None) -> None:
         if secret != followed.secret:

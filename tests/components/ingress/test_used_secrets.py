@@ -148,6 +148,33 @@ def test_secrets_beyond_the_limit_of_watches_are_polled(monkeypatch: pytest.Monk
     play(story)
 
 
+def test_polled_secrets_share_a_task_and_a_refused_one_delays_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(secrets, "WATCHES_MAX", 0)
+
+    async def story(admin: Client, controller: Client, env: Env) -> None:
+        await create_ingress(admin, "b")
+        used = secrets.UsedSecrets(controller, env, lambda: None)
+        user = build_user("web", "a", "b", *(f"other-{number}" for number in range(20)))
+        async with asyncio.TaskGroup() as tasks:
+            running = tasks.create_task(used.run())
+            await asyncio.sleep(1)
+            before = asyncio.all_tasks()
+            await used.select([user], list_ingress_secrets, is_start=False)
+            (polling,) = asyncio.all_tasks() - before
+            await asyncio.sleep(1)
+            assert used.get("default", "b") and not used.get("default", "a")
+            await admin.patch(INGRESSES, "web", {"spec": user["spec"]}, "default")
+            await asyncio.sleep(secrets.RETRY_S)
+            assert used.get("default", "a")
+            await used.select([], list_ingress_secrets, is_start=False)
+            await polling
+            await used.select([user], list_ingress_secrets, is_start=True)
+            assert used.get("default", "a")
+            running.cancel()
+
+    play(story)
+
+
 def test_a_new_secret_delays_only_the_objects_that_use_it() -> None:
     async def story(admin: Client, controller: Client, env: Env) -> None:
         async def select(*objects: Object) -> list[Object]:
