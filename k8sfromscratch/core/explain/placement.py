@@ -39,7 +39,7 @@ from k8sfromscratch.core.scheduler import scores
 from k8sfromscratch.core.scheduler.algorithm import Refusal, diagnose, feasible_rows
 from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.device_filters import PLUGIN
-from k8sfromscratch.core.scheduler.filters import find_taint, node_affinity
+from k8sfromscratch.core.scheduler.filters import TOO_MANY_PODS, find_taint, node_affinity
 from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
 from k8sfromscratch.core.scheduler.topology_spread import find_default_constraints
 from k8sfromscratch.core.scheduler.volume_filters import explain_missing_claims
@@ -172,7 +172,7 @@ def _describe_refusal(pod: PodInfo, cluster: ClusterState, refusal: Refusal) -> 
         case "NodeResourcesFit" if refusal.reason.startswith("Insufficient "):
             resource = refusal.reason.removeprefix("Insufficient ")
             return f"{subject} {have} less than {_amount(resource, pod.requests[resource])} free {resource}"
-        case "NodeResourcesFit":
+        case "NodeResourcesFit" if refusal.reason == TOO_MANY_PODS:
             return f"{subject} {have} too many pods"
         case "DynamicResources":
             return describe_device_refusal(pod, cluster, refusal, subject, have)

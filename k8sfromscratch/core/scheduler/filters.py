@@ -18,6 +18,10 @@ from k8sfromscratch.core.scheduler.template_cache import Rows
 
 HARD_EFFECTS = ("NoSchedule", "NoExecute")
 
+TOO_MANY_PODS = "Too many pods"
+NAMED_RESOURCES_MAX = 100
+"""A pod can request thousands of resources. A reason for each one would delay all other pods."""
+
 
 def untolerated(pod: PodInfo, cluster: ClusterState, effects: Sequence[str]) -> list[tuple[tuple[str, str, str], int]]:
     """Returns the taints with these effects that the pod does not tolerate, with their column.
@@ -170,9 +174,13 @@ def fit_reasons(pod: PodInfo, cluster: ClusterState, refused: Mask) -> Iterable[
 
 
 def group_by_resource(cluster: ClusterState, lacking: Mask, refused: Mask) -> Iterable[tuple[str, Mask]]:
-    """Groups the `refused` rows by the columns in which `lacking` is true."""
-    for resource, column in cluster.resources.items():
-        yield "Too many pods" if resource == "pods" else f"Insufficient {resource}", refused & lacking[:, column]
+    """Groups the `refused` rows by the columns in which `lacking` is true. Names at most NAMED_RESOURCES_MAX of them."""
+    names, columns = [*cluster.resources], np.flatnonzero(lacking[refused].any(axis=0))
+    for column in columns[:NAMED_RESOURCES_MAX].tolist():
+        reason = TOO_MANY_PODS if names[column] == "pods" else f"Insufficient {names[column]}"
+        yield reason, refused & lacking[:, column]
+    if len(further := columns[NAMED_RESOURCES_MAX:]):
+        yield "node(s) lacked further resources", refused & lacking[:, further].any(axis=1)
 
 
 def needed_resources(pod: PodInfo, cluster: ClusterState) -> Ints:

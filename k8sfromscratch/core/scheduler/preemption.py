@@ -99,7 +99,7 @@ def explain_preemption(pod: PodInfo, cluster: ClusterState, failure: Unschedulab
         ):
             reasons += [(each.reason, only) for each in diagnose(pod, cluster).refusals if each.rows[row]]
         left = left & ~only
-    if left.any():  # a pod can have thousands of refusals, one for each resource
+    if left.any():
         reasons += [(refusal.reason, refusal.rows & left) for refusal in failure.refusals]
     refusals = [Refusal("DefaultPreemption", text, rows, False) for text, rows in reasons if rows.any()]
     return Unschedulable(failure.nodes, refusals).message()

@@ -102,3 +102,16 @@ def test_an_event_does_not_process_pods_that_it_cannot_help(objects: Objects) ->
         queue.add(objects.pod("next"), 1.0)
         spent[size] = count_instructions(partial(_decide, queue))
     assert spent[MANY] <= spent[FEW] + 100, "the garbage collector can add a few instructions to either"
+
+
+def test_the_reasons_of_a_pod_with_thousands_of_resources_are_limited(objects: Objects) -> None:
+    cluster, wanted = ClusterState(), {f"example.com/r{number}": "1" for number in range(2000)}
+    cluster.set_node(objects.node("plain"))
+    nearly = objects.node("nearly")
+    nearly["status"]["allocatable"] |= wanted | {"example.com/r1999": "0"}
+    cluster.set_node(nearly)
+    pod = objects.pod("p", containers=[{"name": "c", "image": "i", "resources": {"requests": wanted}}])
+    result = Nominations(cluster).decide(pod, tie=lambda count: 0)
+    assert isinstance(result, Refused)
+    assert result.message().count("1 Insufficient example.com/") == 100
+    assert "2 node(s) lacked further resources. preemption" in result.message()
