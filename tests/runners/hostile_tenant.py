@@ -25,7 +25,7 @@ from tests.support.tenant import namespace
 from tests.support.tenant.cases import Answer, Case, find_faults, select_once
 from tests.support.tenant.combinations import Combination, generate_combinations
 from tests.support.tenant.components import COMPONENTS
-from tests.support.tenant.neighbor import PERIODS_S, Waits, compare_waits
+from tests.support.tenant.neighbor import EXTRA_S_MAX, PERIODS_S, Waits, compare_waits
 from tests.support.tenant.objects import ObjectCase, generate_object_cases
 from tests.support.tenant.parameters import SIZE_BYTES_MAX, ParameterCase, generate_parameter_cases
 from tests.support.tenant.processes import Cluster, ClusterFailed, Work, run_cluster
@@ -78,7 +78,8 @@ def judge(small: Steps, large: Steps, turn_s_max: float) -> Faults:
                 faults[step, "apiserver"] = fault
             elif after[step].cost > PERIODIC_SHARE * large[step][1]["apiserver"].processor_s:
                 faults[step, name] = fault
-        for step, (answer, work) in large.items():
+        # If the larger object is too large to be stored, only the smaller one reaches the other components.
+        for step, (answer, work) in (*large.items(), *small.items()):
             total_s, turn_s, place, error, kept_bytes = work[name]
             if error:
                 faults[step, name] = error
@@ -173,7 +174,7 @@ def run_cases(cluster: Cluster, options: argparse.Namespace) -> Iterator[tuple[s
             total_s = sum(each.processor_s for _, work in steps.values() for each in work.values())
             yield f"{number}. {case}: {[answer.status for answer, _ in steps.values()]} in {total_s:.2f} s", False
     # The neighbor's limit is for the size of this run, and confirmations use larger ones.
-    yield from compare_waits(idle, cluster.ask("waits", ["neighbor"])["neighbor"])
+    yield from compare_waits(idle, cluster.ask("waits", ["neighbor"])["neighbor"], options.wait_s)
     for case, steps, suspected in suspects:
         faults = confirm(cluster, case, options.bytes, steps, suspected)
         failed += bool(faults)
@@ -191,6 +192,7 @@ def main(argv: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bytes", type=int, default=65536, help="the larger of the two sizes")
     parser.add_argument("--turn-s", type=float, default=TURN_S_MAX, help="the longest turn that is allowed")
+    parser.add_argument("--wait-s", type=float, default=EXTRA_S_MAX, help="the second tenant's allowed extra wait")
     parser.add_argument("--match", default="", help="regular expression for the names of the cases")
     parser.add_argument("--once", action="store_true", help="test a field only in one of the kinds that have it")
     parser.add_argument("--every", type=int, default=1, help="run only each nth case")

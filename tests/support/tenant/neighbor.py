@@ -38,7 +38,7 @@ SERVED_BY = {"GET": ("apiserver",), "pod start": ("apiserver", "scheduler", "kub
 ELAPSED_MAX_S = 60.0
 """The apiserver's time limit for a request. It finds an action that waits although no component works."""
 SLOWDOWN_MAX, EXTRA_S_MAX = 3, 0.1
-"""An action may need SLOWDOWN_MAX times its idle time, plus EXTRA_S_MAX."""
+"""An action may need SLOWDOWN_MAX times its idle time, plus by default EXTRA_S_MAX."""
 
 
 def _find_processor_clock(pid: int) -> int:
@@ -144,12 +144,12 @@ def find_percentiles(waits: Sequence[Sequence[float]]) -> Wait:
     return Wait(*(sorted(values)[math.ceil(0.99 * len(waits)) - 1] for values in zip(*waits, strict=True)))
 
 
-def compare_waits(idle: Waits, busy: Waits) -> Iterator[tuple[str, bool]]:
+def compare_waits(idle: Waits, busy: Waits, extra_s_max: float) -> Iterator[tuple[str, bool]]:
     """Yields a line for each action, and whether the action was too slow while the cluster was busy."""
     for action, waits in busy.items():
         if waits:  # a short run can end within a period
             idle_s, (busy_s, elapsed_s) = find_percentiles(idle[action]).processor_s, find_percentiles(waits)
-            limit_s = SLOWDOWN_MAX * idle_s + EXTRA_S_MAX
+            limit_s = SLOWDOWN_MAX * idle_s + extra_s_max
             line = (
                 f"{busy_s:.3f} s of processor time ({elapsed_s:.3f} s elapsed) in {len(waits)} samples;"
                 f" idle: {idle_s:.3f} s; limit: {limit_s:.3f} s"
