@@ -102,19 +102,20 @@ class RequestHandler:
         if self.auditor is not None:
             request.record = self.auditor.begin(request, info)
         try:
-            response = await self._process(request, info)
-        except errors.ApiError as error:
-            if isinstance(error, Overloaded | TimeLimitExceeded | NoRoom):
-                self.metrics.requests.terminate(kind, error.http_code)
-            response = await responses.finish(await responses.from_error(error, request), request)
-        except Exception as error:
-            # Only the log contains the details, because they can be confidential.
-            log.exception("%s %s failed", request.method, request.path)
-            if request.record is not None:
-                request.record.failed(error)
-            unknown = errors.InternalError("an error on the server has prevented the request from succeeding")
-            response = await responses.finish(await responses.from_error(unknown, request), request)
-        except asyncio.CancelledError:
+            try:
+                response = await self._process(request, info)
+            except errors.ApiError as error:
+                if isinstance(error, Overloaded | TimeLimitExceeded | NoRoom):
+                    self.metrics.requests.terminate(kind, error.http_code)
+                response = await responses.finish(await responses.from_error(error, request), request)
+            except Exception as error:
+                # Only the log contains the details, because they can be confidential.
+                log.exception("%s %s failed", request.method, request.path)
+                if request.record is not None:
+                    request.record.failed(error)
+                unknown = errors.InternalError("an error on the server has prevented the request from succeeding")
+                response = await responses.finish(await responses.from_error(unknown, request), request)
+        except asyncio.CancelledError:  # also while a thread encodes an error
             if request.record is not None:
                 request.record.canceled()
             raise

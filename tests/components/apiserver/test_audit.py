@@ -20,6 +20,7 @@ from k8sfromscratch.components.apiserver.audit import record
 from k8sfromscratch.components.apiserver.audit.auditor import Auditor, auditor_from_flags
 from k8sfromscratch.components.apiserver.audit.log_file import MB, LogFile, surplus
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
+from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.core.apiserver.audit.event import list_source_ips
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.components.apiserver.conftest import Api, ServeApi
@@ -374,3 +375,15 @@ def test_a_rejected_value_of_a_megabyte_does_not_reach_the_log(audited: Callable
     audited(test, {"level": "Metadata"})
     (event,) = events(tmp_path, stage="ResponseComplete")
     assert len(str(event)) < 10_000 and event["responseStatus"]["reason"] == "Invalid"
+
+
+def test_a_request_is_logged_if_its_client_leaves_while_the_error_is_encoded(
+    audited: Callable[..., None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def test(api: Api) -> None:
+        with monkeypatch.context() as patching, pytest.raises(TimeoutError):
+            patching.setattr(responses, "run_sized", lambda *arguments: asyncio.Event().wait())
+            await asyncio.wait_for(api.request("GET", f"{CONFIG_MAPS}/missing", user=ANN), 1)
+
+    audited(test, {"level": "Metadata"})
+    assert [event["stage"] for event in events(tmp_path)] == ["RequestReceived", "ResponseComplete"]
