@@ -84,7 +84,7 @@ def read_version() -> str:
     def git(*words: str) -> bytes:
         return subprocess.run(["git", *words], cwd=ROOT, capture_output=True, check=False).stdout
 
-    commit, changes = git("describe", "--always").decode().strip(), git("diff", "HEAD")
+    commit, changes = git("rev-parse", "--short", "HEAD").decode().strip(), git("diff", "HEAD")
     return f"{commit}+{hashlib.sha256(changes).hexdigest()[:8]}" if changes else commit
 
 

@@ -28,7 +28,7 @@ specs. `make conformance` also accepts the program of another release:
 ```sh
 sudo make lab
 sudo make conformance E2E_TEST=../kubernetes/_output/bin/e2e.test
-.venv/bin/python -m tests.runners.conformance.page .conformance/$(git describe --always)
+.venv/bin/python -m tests.runners.conformance.page .conformance/$(git rev-parse --short HEAD)
 ```
 
 Each spec runs in its own process, with a time limit. Failures run once more, alone. If the lab's machines reach no
