@@ -216,11 +216,12 @@ def test_openapi_documents_are_built_in_a_thread_and_once(monkeypatch: pytest.Mo
 @pytest.mark.parametrize(
     ("content_type", "body"),
     [
-        ("application/json", b'{"metadata":{"ownerReferences":[%b]}}' % b",".join([b"{}"] * 3000)),
+        ("application/json", b'{"metadata":{"ownerReferences":[%b]}}' % b",".join([b"{}"] * 700)),
+        (PROTOBUF, encode({"apiVersion": "v1", "kind": "Pod", "spec": {"tolerations": [{}] * 1100}})),
         ("application/yaml", b"data: {a: &a x, b: *a}"),
         ("application/json-patch+json", b'[{"op":"copy","from":"/data/a","path":"/data/b"}]'),
     ],
-    ids=["empty items", "alias", "copy"],
+    ids=["empty items", "empty messages", "alias", "copy"],
 )
 def test_a_short_body_that_can_cause_much_work_is_large(with_api: RunWithApi, content_type: str, body: bytes) -> None:
     async def main(api: Api) -> None:

@@ -7,8 +7,10 @@ from k8sfromscratch.components.apiserver.requests.negotiation import BODY_BYTES_
 
 _SHORT_BYTES_MAX = 2048
 """The values of a shorter body are too few to count them."""
-_VALUE_BYTES, _PROTOBUF_FACTOR = 8, 4
+_VALUE_BYTES, _PROTOBUF_FACTOR = 8, 6
 """An empty item of a list has three bytes in JSON and two in protobuf, but needs as much work as a usual one."""
+_ITEM_BYTES = 48
+"""An object in a list, such as a container, gets defaults and several errors even if it is empty."""
 _RULES_FACTOR = 16
 """CEL rules can compare each item of a list with all others."""
 
@@ -34,8 +36,9 @@ def _weigh_body(body: bytes, content_type: str) -> int:
     if len(body) <= _SHORT_BYTES_MAX:
         return len(body)
     if "protobuf" in content_type:
-        return len(body) * _PROTOBUF_FACTOR
-    return len(body) + _VALUE_BYTES * (body.count(b",") + body.count(b"\n"))
+        return len(body) * _PROTOBUF_FACTOR + _ITEM_BYTES * body.count(0)  # the length of each empty message
+    items = body.count(b"{") - body.count(b'":{') - body.count(b'": {')
+    return len(body) + _VALUE_BYTES * (body.count(b",") + body.count(b"\n")) + _ITEM_BYTES * items
 
 
 def _can_repeat_values(body: bytes, content_type: str) -> bool:
