@@ -12,6 +12,7 @@ from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.subresource_kinds import describe_subresource
 from k8sfromscratch.component_base.http.messages import Response, Upgrade
+from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.apiserver.admission.phases import Admission
 from k8sfromscratch.components.apiserver.nodes import target as streaming_target
 from k8sfromscratch.components.apiserver.nodes import tunnel as streaming_tunnel
@@ -81,7 +82,7 @@ class Streaming:
         pod = await self._prepare_connection(call)
         endpoint = self._kubelets.endpoint(streaming_target.find_host(pod), call.objects)
         ports = [port for value in call.request.query.get("ports", []) for port in value.split(",")]
-        target = streaming_target.build_port_forward_target(pod, ports)
+        target = await run_sized(len(ports) * len("&port=80"), streaming_target.build_port_forward_target, pod, ports)
         offered = call.request.headers.get("sec-websocket-protocol", "")
         if call.request.is_websocket and select_protocol(offered, (streaming_tunnel.PORT_FORWARD_TUNNEL,)):
             return streaming_tunnel.forward_port(call.request, endpoint, target)
