@@ -283,7 +283,7 @@ _SLOW_TESTS = (
             Step("each field with 64 KiB", (*_TENANT, "--bytes=65536", "--once"), 3600),
             # A thread does not help within one call of orjson, pydantic-core or the garbage collector.
             Step("combinations with 256 KiB", (*_TENANT, "--bytes=262144", *_COMBINATIONS, "--turn-s=1"), 1800),
-            # With 2.5 MB, such a call takes up to 0.3 s, and the second tenant waits for it.
+            # With 2.5 MB, such a call can take 0.3 s or more, and the second tenant waits for it.
             Step("a sample with 2.5 MB", (*_TENANT, "--bytes=2500000", *_SAMPLE, "--turn-s=1", "--wait-s=0.3"), 3600),
         ),
     ),
