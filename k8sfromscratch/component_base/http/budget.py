@@ -79,6 +79,17 @@ class _Ledger:
         """Returns the accounts of the owner with the most bytes."""
         return self.accounts[max(self.sums, key=self.sums.__getitem__)] if self.sums else ()
 
+    def find_victim(self, preferred: "Collection[Account]") -> "Account":
+        """Returns an account of the largest owner: a preferred one, or else the one that has stalled longest.
+
+        That one has at least half of the owner's average. Behind a proxy, a new client shares its address with others.
+        """
+        owner = max(self.sums, key=self.sums.__getitem__)
+        accounts = self.accounts[owner]
+        min_bytes = self.sums[owner] // (2 * len(accounts))
+        large = (account for account, size_bytes in accounts.items() if size_bytes >= min_bytes)
+        return next(filter(accounts.__contains__, preferred), None) or next(large)
+
 
 class Budget:
     """The reservations, charges and waiting requests of one party."""
@@ -202,9 +213,7 @@ class Account:
         self.charged, self.charged_at_s = size_bytes, asyncio.get_running_loop().time()
         ledger.enter(self, size_bytes)
         while size_bytes and ledger.free < 0:
-            largest = ledger.find_largest()
-            chosen = next(filter(largest.__contains__, self._budget.answered), None) or next(iter(largest))
-            chosen.evict("too many bytes wait for this client")
+            ledger.find_victim(self._budget.answered).evict("too many bytes wait for this client")
 
     def mark_answered(self) -> None:
         if self._abort is not None:

@@ -153,6 +153,22 @@ def test_strangers_with_unfinished_heads_displace_only_each_other(play, monkeypa
     play(story)
 
 
+@pytest.mark.parametrize(("size_bytes", "before", "after"), [(50_000, 0, 50), (0, 50, 10)])
+def test_a_new_client_survives_large_and_older_connections_of_its_address(play, monkeypatch, size_bytes, before, after):
+    monkeypatch.setattr(budget, "CHARGED_MAX_BYTES", 1_000_000)
+
+    async def story(connect):
+        head = "", "GET /", "Long: " + "x" * size_bytes
+        strangers = [connect(*head) for _ in range(before)]
+        user = connect("a", f"GET {MAPS}/small", "")
+        strangers += [connect(*head) for _ in range(after)]
+        user.connection.data_received(b"\r\n")
+        await asyncio.sleep(1)
+        assert user.sent.startswith(b"HTTP/1.1 200") and strangers[0].aborted
+
+    play(story)
+
+
 WEBSOCKET = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: a2V5\r\n\r\n"
 
 
