@@ -29,6 +29,8 @@ LOCAL_PROVISIONER = "k8sfromscratch.io/local-path"
 """The provisioner of local volumes, `components.local_volumes`."""
 LOCAL_NODE = "k8sfromscratch.io/node"
 """On a volume of this provisioner: the name of the node that has its storage."""
+MOVED_FROM = "k8sfromscratch.io/moved-from"
+"""On such a volume that has moved: the name of its earlier node."""
 DEFAULT_CLASS = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
 
 WAIT_FOR_FIRST_CONSUMER = "WaitForFirstConsumer"

@@ -18,6 +18,10 @@ measure_volumes() {
     for name; do [ ! -d "$VOLUMES/$name" ] || (cd "$VOLUMES" && du -s -B1 "$name" 2>/dev/null) || :; done
 }
 
+list_volumes() { for name; do [ ! -d "$VOLUMES/$name" ] || echo "$name"; done; }
+
+find_upload() { [ ! -d "$VOLUMES/.incoming/$1" ] || echo "$1"; }
+
 end_transfer() {
     systemctl stop $UNIT 2>/dev/null
     rm -rf $SPOOL
@@ -48,21 +52,27 @@ download_chunk() {
     if [ -e chunk ]; then base64 -w 8000 chunk && rm chunk; elif [ -e changed ]; then echo :changed; else echo :end; fi
 }
 
+# The copy has a hidden name until it is complete.
 begin_upload() {
     cancel_upload "$1"
-    mkdir -p "${VOLUMES%/*}" && (umask 077 && mkdir -p "$VOLUMES/.incoming/$1") || exit
+    mkdir -p "${VOLUMES%/*}" && (umask 077 && mkdir -p "$VOLUMES/.incoming/.$1") || exit
     collect="while await '[ -e chunk ] || [ -e end ]'; [ -e chunk ]; do cat chunk && rm chunk || exit; done"
-    unpack="tar --extract --same-permissions --delay-directory-restore $OPTIONS --directory=$VOLUMES/.incoming/$1"
+    unpack="tar --extract --same-permissions --delay-directory-restore $OPTIONS --directory=$VOLUMES/.incoming/.$1"
     begin_transfer "$collect | gzip -d | { $unpack && cat >/dev/null || { echo 2 >status; exit 2; }; } && sync -f $VOLUMES"
 }
 
 upload_chunk() { cd $SPOOL && base64 -d >chunk.new && await_transfer '[ ! -e chunk ]' && mv chunk.new chunk; }
 
-end_upload() { touch $SPOOL/end && await_transfer false && end_transfer; }
+end_upload() {
+    touch $SPOOL/end && await_transfer false && end_transfer || exit
+    cd "$VOLUMES/.incoming" && mv -T ".$1" "$1" && sync .
+}
 
 cancel_upload() {
     end_transfer
-    rm -rf --one-file-system "$VOLUMES/.incoming/$1"
+    rm -rf --one-file-system "$VOLUMES/.incoming/.$1" || exit
+    [ ! -d "$VOLUMES/.incoming/$1" ] || mv -T "$VOLUMES/.incoming/$1" "$VOLUMES/.incoming/.$1" || exit
+    rm -rf --one-file-system "$VOLUMES/.incoming/.$1"
 }
 
 # Prints the processes that have the volume or a part of it mounted. The mounts in the kubelet's directory do not count.

@@ -123,7 +123,31 @@ def _accepts(node: Object, pods: Sequence[Object], has_replica: bool) -> bool:
 
 
 def build_moved(volume: Object, node: str) -> Object:
-    """Returns the PersistentVolume with another node."""
-    metadata = volume["metadata"] | {"annotations": {**annotations_of(volume), volume_fields.LOCAL_NODE: node}}
+    """Returns the PersistentVolume with another node. An annotation names the earlier one."""
+    nodes = {volume_fields.LOCAL_NODE: node, volume_fields.MOVED_FROM: annotations_of(volume)[volume_fields.LOCAL_NODE]}
+    metadata = volume["metadata"] | {"annotations": {**annotations_of(volume), **nodes}}
     affinity = build_node_affinity({"metadata": {"name": node}})
     return volume | {"metadata": metadata, "spec": volume["spec"] | {"nodeAffinity": affinity}}
+
+
+@dataclass(frozen=True)
+class InterruptedMove:
+    moved: Object
+    """The result of `build_moved`."""
+    source: LocalVolume
+    """The volume before the move. Its node is empty if release 0.37.1 has deleted the only object that names it."""
+    target: str
+    bound_to: str | None
+    """The node on which pods can use the volume now. None while it has no PersistentVolume."""
+
+
+def describe_move(moved: Object, volumes: Sequence[Object]) -> InterruptedMove:
+    """`moved` is the result of `build_moved`, and `volumes` are the present PersistentVolumes."""
+    name = key_of(moved)
+    target = annotations_of(moved)[volume_fields.LOCAL_NODE]
+    present = next((volume for volume in volumes if key_of(volume) == name), None)
+    bound_to = annotations_of(present).get(volume_fields.LOCAL_NODE) if present else None
+    source = annotations_of(moved).get(volume_fields.MOVED_FROM, "")
+    if bound_to and bound_to != target:
+        source = bound_to
+    return InterruptedMove(moved, LocalVolume(name, source, _name_claim(moved)), target, bound_to)

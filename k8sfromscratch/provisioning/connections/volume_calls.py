@@ -32,6 +32,14 @@ class VolumeCalls:
         free, *lines = self._run_volume_step("measure_volumes", *names).splitlines()
         return Storage(int(free), {name: int(size) for size, name in map(str.split, lines)})
 
+    def list_volumes(self, names: Sequence[str]) -> set[str]:
+        """Returns those of the volumes that have a directory on this machine. It reads no files."""
+        return set(self._run_volume_step("list_volumes", *names).split())
+
+    def has_uploaded_volume(self, name: str) -> bool:
+        """Returns whether `upload_volume` has left a complete copy that is not in use yet."""
+        return bool(self._run_volume_step("find_upload", name))
+
     def is_volume_used(self, name: str) -> bool:
         """Returns whether a container has it mounted."""
         return bool(self._run_volume_step("list_volume_users", name))
@@ -54,7 +62,7 @@ class VolumeCalls:
             with archive.open("rb") as source:
                 while chunk := source.read(CHUNK_MIB * 2**20):
                     self._run_volume_step("upload_chunk", stdin=base64.b64encode(chunk).decode())
-            self._run_volume_step("end_upload")
+            self._run_volume_step("end_upload", name)
         except StepFailed:
             with suppress(StepFailed):
                 self._run_volume_step("cancel_upload", name)

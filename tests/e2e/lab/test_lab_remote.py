@@ -45,12 +45,15 @@ def test_a_copy_of_a_volume_keeps_owners_modes_links_and_holes(lab: Lab, machine
             assert not source.download_volume(name, output)
         target.upload_volume(name, archive)
         assert target.hash_volume(name, is_uploaded=True) == source.hash_volume(name, is_uploaded=False)
+        target.upload_volume(name, archive)  # replaces the earlier copy
+        assert target.has_uploaded_volume(name) and target.list_volumes([name]) == set()
         target.use_uploaded_volume(name, "aside")
+        assert not target.has_uploaded_volume(name) and target.list_volumes([name]) == {name}
         assert lab.ssh(machines.worker_name, f"cd {VOLUMES}/{name} && {LIST}") == before
         archive.write_bytes(archive.read_bytes()[:-9])
         with pytest.raises(StepFailed, match="unexpected end"):
             target.upload_volume(name, archive)
-        assert lab.ssh(machines.worker_name, f"ls {VOLUMES}/.incoming") == ""
+        assert lab.ssh(machines.worker_name, f"ls -A {VOLUMES}/.incoming") == ""
     finally:
         for machine in (machines.master_name, machines.worker_name):
             lab.ssh(machine, f"rm -rf {VOLUMES}/{name} {VOLUMES}/.incoming")

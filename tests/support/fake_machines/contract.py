@@ -192,6 +192,7 @@ class RemoteContract:
     def test_a_missing_volume_cannot_be_copied(self, machines: Machines, tmp_path: Path) -> None:
         worker = machines.worker
         assert worker.measure_volumes([UNKNOWN]).sizes_bytes == {} and not worker.is_volume_used(UNKNOWN)
+        assert worker.list_volumes([UNKNOWN]) == set() and not worker.has_uploaded_volume(UNKNOWN)
         with (tmp_path / "copy").open("wb") as output, pytest.raises(StepFailed, match="No such file"):
             worker.download_volume(UNKNOWN, output)
         with pytest.raises(StepFailed, match="No such file"):

@@ -111,6 +111,14 @@ class RepairCalls(MachineCalls):
         )
 
     @reading
+    def list_volumes(self, names: Sequence[str]) -> set[str]:
+        return self._host.volumes.keys() & names
+
+    @reading
+    def has_uploaded_volume(self, name: str) -> bool:
+        return name in self._host.uploaded
+
+    @reading
     def is_volume_used(self, name: str) -> bool:
         """Each volume has a pod, which runs unless the node is drained."""
         host = self._host

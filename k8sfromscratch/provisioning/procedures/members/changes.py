@@ -112,6 +112,8 @@ def _remove(deployment: Deployment) -> None:
     survey = replace(survey, moves=Placement({}, {}))  # a volume that is still on its node has not moved
     for is_last in deployment.clock.repeat(SETTLE_S * deployment.data.patience, POLL_S):
         survey = _read_nodes(survey)
+        if survey.unfinished_moves:  # no apiserver has responded to the preflight
+            raise StepFailed("no machine is removed, because the move of a volume was interrupted: deploy again")
         plan = plan_changes(survey.topology)
         if not plan.problems and not survey.topology.is_etcd_unknown:
             return node_steps.perform(survey, plan.removals)

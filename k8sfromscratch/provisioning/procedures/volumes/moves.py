@@ -2,19 +2,30 @@
 
     drain ─► stop the kubelet ─► copy ─► compare the hashes ─► replace the PersistentVolume ─► use the copy
 
+A PersistentVolume is replaced only directly after the comparison. An interrupted move therefore begins with the drain
+again, because pods may have written to the source since.
+
 No step deletes the source. It moves into a hidden folder, so that no restore takes it for the present data.
 Its node leaves only when the API shows no volume on it (`core.lifecycle.departures`).
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 
 from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.volume_fields import LOCAL_NODE
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.core.diagnosis.machines import advise_on_lost
 from k8sfromscratch.core.lifecycle.backups import format_time
-from k8sfromscratch.core.lifecycle.local_volumes import DIRECTORY, LocalVolume, build_moved, list_local_volumes
+from k8sfromscratch.core.lifecycle.local_volumes import (
+    DIRECTORY,
+    InterruptedMove,
+    LocalVolume,
+    build_moved,
+    describe_move,
+    list_local_volumes,
+    list_users,
+)
 from k8sfromscratch.provisioning.backup.opening import explaining
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.connections.remote import Remote
@@ -22,6 +33,10 @@ from k8sfromscratch.provisioning.errors import LabError, StepFailed
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change
 from k8sfromscratch.provisioning.procedures.drain import drain
 from k8sfromscratch.provisioning.procedures.preflight.survey import Survey, get_survey
+
+Targets = Mapping[LocalVolume, Machine]
+Sources = Mapping[str, Remote]
+"""By the name of the node."""
 
 
 def _plan(machine: Machine) -> Iterator[Change]:
@@ -39,73 +54,150 @@ def _plan(machine: Machine) -> Iterator[Change]:
 
 def _move_all(deployment: Deployment) -> None:
     survey = get_survey(deployment)
-    api, machines = deployment.leading_master.remote, {each.name: each for each in deployment.machines}
-    lost = {}
-    for name, volume in survey.unfinished_moves.items():
-        node = annotations_of(volume)[LOCAL_NODE]
-        if node in machines and machines[node].is_active:
-            _complete(api, volume, machines[node])
-        elif node not in {*machines, *survey.leaving} and survey.topology.may_prune and not deployment.is_limited:
-            lost[name] = volume
+    api = deployment.leading_master.remote
+    if survey.unfinished_moves:
+        _continue_moves(survey, api)
+    if survey.topology.may_prune and survey.moves.targets:
+        _begin_moves(survey, api)
+
+
+def _begin_moves(survey: Survey, api: Remote) -> None:
+    machines = {machine.name: machine for machine in survey.deployment.machines}
+    remaining = list_local_volumes(api.list_volume_objects()["persistentvolumes"])
+    targets = {volume: machines[name] for volume, name in survey.moves.targets.items() if volume in remaining}
+    if not targets:
+        return
+    if failed := [target.name for target in targets.values() if not target.is_active]:
+        raise StepFailed(f"no volume moves, because the deployment has failed on {failed[0]}")
+    sources = {volume.node: survey.leaving[volume.node] for volume in targets}
+    drain(api, *sources)
+    with _serving_after_failure(api, sources):
+        # Ephemeral volumes end with their pods.
+        remaining = list_local_volumes(api.list_volume_objects()["persistentvolumes"])
+        targets = {volume: target for volume, target in targets.items() if volume in remaining}
+        _update_copies(targets, sources)
+    objects = {key_of(found): found for found in api.list_volume_objects()["persistentvolumes"]}
+    moved = {
+        volume: build_moved(objects[volume.name], target.name)
+        for volume, target in targets.items()
+        if volume.name in objects
+    }
+    if moved:
+        api.begin_volume_moves([*moved.values()])
+    for volume, new_object in moved.items():
+        _complete(api, new_object, targets[volume])
+        survey.deployment.report.notify(f"The {volume} has moved from {volume.node} to {targets[volume].name}")
+
+
+def _continue_moves(survey: Survey, api: Remote) -> None:
+    deployment = survey.deployment
+    machines = {machine.name: machine for machine in deployment.machines}
+    volumes = api.list_volume_objects()["persistentvolumes"]
+    possible = []
+    lost = []
+    for moved in survey.unfinished_moves.values():
+        move = describe_move(moved, volumes)
+        if move.target in machines and machines[move.target].is_active:
+            possible.append(move)
+        elif move.target not in {*machines, *survey.leaving} and survey.topology.may_prune:
+            lost.append(move)
         else:
             raise StepFailed(
-                f"the volume {name} is on its way to {node}, so no machine leaves: list and"
-                f" {advise_on_lost(node, is_master=False)}"
+                f"the volume {move.source.name} is on its way to {move.target}, so no machine leaves: list and"
+                f" {advise_on_lost(move.target, is_master=False)}"
             )
+    _finish(survey, api, [(move, machines[move.target]) for move in possible])
     if lost:  # the preflight has planned with other places
+        results = [_cancel(survey, api, move) for move in lost]
+        raise StepFailed("\n".join((*results, "No machine has left: run `kfs cluster apply --prune`")))
+
+
+def _finish(survey: Survey, api: Remote, moves: Sequence[tuple[InterruptedMove, Machine]]) -> None:
+    """Completes interrupted moves. First updates each copy that pods cannot use yet."""
+    targets: dict[LocalVolume, Machine] = {}
+    sources: dict[str, Remote] = {}
+    without_copy = []
+    for move, target in moves:
+        name = move.source.name
+        if move.bound_to == target.name and target.remote.list_volumes([name]):
+            continue  # pods may have written to the copy, so the source is outdated
+        if source := _find_source(survey, move.source):
+            targets[move.source] = target
+            sources[move.source.node] = source
+        elif not target.remote.has_uploaded_volume(name):
+            _accept_loss(survey, move.source, f"{target.name} has no copy")
+            without_copy.append(move)
+        elif move.bound_to == move.source.node:
+            _accept_loss(survey, move.source, f"the copy on {target.name} may lack its last writes")
+    # The nodes that stay keep their other pods.
+    staying = {
+        node: source for node, source in sources.items() if node not in survey.leaving or not survey.topology.may_prune
+    }
+    if leaving := [node for node in sources if node not in staying]:
+        drain(api, *leaving)
+    if staying:
+        users = list_users([*targets], api.list_volume_objects()["pods"])
+        drain(api, *staying, only=[key_of(pod) for pod in users])
+    with _serving_after_failure(api, sources):
+        _update_copies(targets, sources)
+    for move, target in moves:
+        _complete(api, move.moved, target, has_files=move not in without_copy)
+    for node, source in staying.items():
+        _serve_again(api, node, source)
+
+
+def _find_source(survey: Survey, volume: LocalVolume) -> Remote | None:
+    """Returns the volume's node, if it responds and has the files. No other machine is asked."""
+    remotes = survey.leaving | {machine.name: machine.remote for machine in survey.deployment.active}
+    remote = remotes.get(volume.node)
+    return remote if remote and remote.list_volumes([volume.name]) else None
+
+
+def _accept_loss(survey: Survey, volume: LocalVolume, loss: str) -> None:
+    """Reports that a move ends without its source. Raises StepFailed unless the user has agreed."""
+    node = volume.node or "its earlier node"
+    problem = f"the {volume} cannot be read on {node} after an interrupted move, and {loss}"
+    is_listed = any(machine.name == volume.node for machine in survey.deployment.machines)
+    if is_listed or not survey.topology.may_discard_volumes:
         raise StepFailed(
-            "\n".join((*_cancel(survey, api, lost), "No machine has left: run `kfs cluster apply --prune`"))
+            f"{problem}: start {node} with its disks, and deploy again. If the files are lost, remove {node} from the"
+            " file, and run `kfs cluster apply --prune --discard-volumes`"
         )
-    moves = {each: machines[name] for each, name in survey.moves.targets.items() if survey.topology.may_prune}
-    sources = {each.node: survey.leaving[each.node] for each in moves}
-    if not moves:
-        return
-    if failed := [target.name for target in moves.values() if not target.is_active]:
-        raise StepFailed(f"no volume moves, because the deployment has failed on {failed[0]}")
-    drain(api, *sources)
+    survey.deployment.report.notify(f"Warning: {problem}")
+
+
+def _cancel(survey: Survey, api: Remote, move: InterruptedMove) -> str:
+    """Ends a move to a lost machine. The volume returns to its source if that still has it. Returns the result."""
+    name = move.source.name
+    node = move.source.node
+    if _find_source(survey, move.source):
+        present = {key_of(volume): volume for volume in api.list_volume_objects()["persistentvolumes"]}
+        api.rebind_volume(build_moved(present.get(name, move.moved), node), node)
+        result = f"the volume {name} is on {node} again, because {move.target} was lost during its move"
+    else:
+        if move.bound_to is None:
+            api.rebind_volume(move.moved, move.target)
+        result = f"{move.target} was lost during the move of the volume {name}. Its source has a copy in {DIRECTORY}"
+    api.end_volume_move(name)
+    return result
+
+
+@contextmanager
+def _serving_after_failure(api: Remote, sources: Sources) -> Iterator[None]:
     try:
-        remaining = list_local_volumes(api.list_volume_objects()["persistentvolumes"])
-        moves = {
-            each: target for each, target in moves.items() if each in remaining
-        }  # ephemeral ones end with their pods
-        _copy_all(moves, sources)
+        yield
     except LabError as error:
-        for name, source in sources.items():
+        for node, source in sources.items():
             with suppress(StepFailed):
-                source.restart_service("kubelet")
-                api.uncordon(name)
+                _serve_again(api, node, source)
         raise StepFailed(
             f"{error}\nNo volume has moved, and no machine has left. Repair this and deploy again"
         ) from error
-    objects = {key_of(each): each for each in api.list_volume_objects()["persistentvolumes"]}
-    moved = {each: build_moved(objects[each.name], moves[each].name) for each in moves if each.name in objects}
-    if moved:
-        api.begin_volume_moves([*moved.values()])
-    for each, volume in moved.items():
-        _complete(api, volume, moves[each])
-        deployment.report.notify(f"The {each} has moved from {each.node} to {moves[each].name}")
 
 
-def _cancel(survey: Survey, api: Remote, volumes: Mapping[str, Object]) -> list[str]:
-    """Ends the moves to lost machines. A volume returns to its source if that still has it. Returns the results."""
-    remotes = survey.leaving | {each.name: each.remote for each in survey.deployment.active}
-    sources = {
-        name: node for node, remote in remotes.items() for name in remote.measure_volumes([*volumes]).sizes_bytes
-    }
-    live, results = {key_of(each): each for each in api.list_volume_objects()["persistentvolumes"]}, []
-    for name, volume in volumes.items():
-        target = annotations_of(volume)[LOCAL_NODE]
-        if name in sources:
-            api.rebind_volume(build_moved(live.get(name, volume), sources[name]), sources[name])
-            results.append(f"the volume {name} is on {sources[name]} again, because {target} was lost during its move")
-        else:
-            if name not in live:
-                api.rebind_volume(volume, target)
-            results.append(
-                f"{target} was lost during the move of the volume {name}. Its source has a copy in {DIRECTORY}"
-            )
-        api.end_volume_move(name)
-    return results
+def _serve_again(api: Remote, node: str, source: Remote) -> None:
+    source.restart_service("kubelet")
+    api.uncordon(node)
 
 
 def require_unused(remote: Remote, volumes: Sequence[LocalVolume]) -> None:
@@ -117,30 +209,53 @@ def require_unused(remote: Remote, volumes: Sequence[LocalVolume]) -> None:
             )
 
 
-def _copy_all(moves: Mapping[LocalVolume, Machine], sources: Mapping[str, Remote]) -> None:
+def _update_copies(targets: Targets, sources: Sources) -> None:
+    """Makes each copy equal to its source. The last step compares all of them, because a copy can take hours."""
     for source in sources.values():
         source.stop_services(["kubelet"])  # no pod can start and write from now on
-    for volume, target in moves.items():
+    outdated = _list_outdated(targets, sources)
+    for volume in outdated:
+        try:
+            _copy(volume.name, sources[volume.node], targets[volume].remote)
+        except StepFailed as error:
+            raise StepFailed(f"the {volume} cannot be copied: {error}") from error
+    if outdated and (differing := _list_outdated(targets, sources)):
+        raise StepFailed(
+            f"the copy of the {differing[0]} on {targets[differing[0]].name} differs from it: stop the program that"
+            " writes to it, or use a file system with ACLs and extended attributes"
+        )
+
+
+def _list_outdated(targets: Targets, sources: Sources) -> list[LocalVolume]:
+    """Returns the volumes whose copy is missing or differs. Raises StepFailed if a pod could still change one."""
+    outdated = []
+    for volume, target in targets.items():
         source = sources[volume.node]
+        if not _has_equal_copy(volume.name, source, target.remote):
+            outdated.append(volume)
         require_unused(source, [volume])
-        with explaining(), temporary_folder() as folder:
-            with (folder / "volume").open("wb") as output:
-                source.download_volume(volume.name, output)
-            target.remote.upload_volume(volume.name, folder / "volume")
-        if source.hash_volume(volume.name, is_uploaded=False) != target.remote.hash_volume(
-            volume.name, is_uploaded=True
-        ):
-            raise StepFailed(
-                f"the copy of the {volume} on {target.name} differs from it: stop the program that writes to it, or use"
-                " a file system with ACLs and extended attributes"
-            )
+    return outdated
 
 
-def _complete(api: Remote, volume: Object, target: Machine) -> None:
+def _has_equal_copy(name: str, source: Remote, target: Remote) -> bool:
+    if not target.has_uploaded_volume(name):
+        return False
+    return target.hash_volume(name, is_uploaded=True) == source.hash_volume(name, is_uploaded=False)
+
+
+def _copy(name: str, source: Remote, target: Remote) -> None:
+    with explaining(), temporary_folder() as folder:
+        with (folder / "volume").open("wb") as output:
+            source.download_volume(name, output)
+        target.upload_volume(name, folder / "volume")
+
+
+def _complete(api: Remote, volume: Object, target: Machine, *, has_files: bool = True) -> None:
     """The copy gets its name last, because the provisioner deletes an empty directory that belongs to another node."""
     api.rebind_volume(volume, target.name)
     deployment, aside = target.deployment, f"before-{format_time(target.deployment.clock.now())}"
-    target.remote.use_uploaded_volume(key_of(volume), aside)
+    if has_files:
+        target.remote.use_uploaded_volume(key_of(volume), aside)
     # After an interruption, the source may be in the file again.
     for other in (
         *get_survey(deployment).leaving.values(),

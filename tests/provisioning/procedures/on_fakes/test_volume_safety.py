@@ -1,5 +1,6 @@
 """No backup, restore or move omits the files of a volume without a report, or copies files that may still change."""
 
+from collections.abc import Iterator
 from functools import partial
 
 import pytest
@@ -10,6 +11,7 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.errors import StepFailed
 from tests.provisioning.procedures.on_fakes.conftest import RECIPIENT, build_restore, install, refuse
 from tests.provisioning.procedures.on_fakes.test_volumes import ROWS, back_up
+from tests.support.fake_machines.interruptions import interrupt
 from tests.support.fake_machines.site import Site
 from tests.support.fake_machines.store import Store, build_volume_object
 
@@ -80,6 +82,96 @@ def test_no_pod_can_start_during_a_move_and_the_source_keeps_a_hidden_copy(site:
     site.list_machines("master-1", "worker-2")
     site.apply(prune=True, after=dict.fromkeys(("worker-1 download_volume", "master-1 end_volume_move"), record))
     assert states == [(False, ()), (False, (ROWS,))] and "has moved from worker-1 to worker-2" in site.notes
+
+
+def interrupt_before_the_copy_is_used(site: Site) -> Iterator[str]:
+    """Yields in each state in which worker-2 has a copy, and pods can still use the volume on worker-1."""
+    site.list_machines("master-1", "worker-2")
+    count = 0
+    for cause in interrupt(site, partial(site.apply, prune=True)):
+        if site.store.moves and site.store.volumes["db"] == "worker-1":
+            count += 1
+            yield cause
+    assert count
+
+
+@pytest.mark.parametrize(
+    ("workers", "prune", "is_from_0_37_1"),
+    [
+        (["worker-2"], True, False),
+        (["worker-2"], True, True),
+        (["worker-2"], False, False),
+        (["worker-1", "worker-2"], False, False),
+    ],
+)
+def test_rows_that_follow_an_interrupted_move_survive(
+    site: Site, workers: list[str], prune: bool, is_from_0_37_1: bool
+) -> None:
+    for _ in interrupt_before_the_copy_is_used(site):
+        if is_from_0_37_1:
+            site.store.moves["db"] = build_volume_object("db", "worker-2")
+        site.list_machines("master-1", "worker-1")
+        site.connect("worker-1").restart_service("kubelet")
+        site.store.nodes["worker-1"].cordoned_by = ""
+        site["worker-1"].volumes["db"] = b"18 rows"
+        site.list_machines("master-1", *workers)
+        site.apply(prune=prune)
+        assert (site.store.volumes, site.store.moves) == ({"db": "worker-2"}, {})
+        assert site["worker-2"].volumes == {"db": b"18 rows"}
+        if not prune:
+            assert KUBELET in site["worker-1"].running and not site.store.nodes["worker-1"].cordoned_by
+
+
+def test_a_pod_may_write_after_each_step_of_a_move(site: Site) -> None:
+    site.list_machines("master-1", "worker-2")
+    for _ in interrupt(site, partial(site.apply, prune=True)):
+        usable = site[site.store.volumes["db"]].volumes
+        if "db" in usable:
+            usable["db"] = b"18 rows"
+        expected = usable.get("db", ROWS)
+        site.apply(prune=True)
+        assert site["worker-2"].volumes == {"db": expected}
+
+
+def test_a_copy_that_cannot_be_compared_needs_the_consent_of_the_user(site: Site) -> None:
+    for _ in interrupt_before_the_copy_is_used(site):
+        site["worker-1"].is_on = False
+        with pytest.raises(StepFailed, match=r"cannot be read on worker-1 .* may lack its last writes"):
+            site.apply()
+        assert site.store.volumes == {"db": "worker-1"}
+        site.apply(prune=True, discard_volumes=True)
+        assert "may lack its last writes" in site.notes and site["worker-2"].volumes == {"db": ROWS}
+
+
+def test_a_move_without_source_and_copy_ends_with_the_consent_of_the_user(site: Site) -> None:
+    site.store.moves["db"] = build_volume_object("db", "worker-2")
+    site["worker-1"].is_on = False
+    site.list_machines("master-1", "worker-2")
+    site.apply(prune=True, discard_volumes=True)
+    assert "worker-2 has no copy" in site.notes and site.store.moves == {}
+
+
+def test_a_write_during_the_copy_of_another_volume_stops_the_move(site: Site) -> None:
+    site.store.volumes["log"] = "worker-1"
+    site["worker-1"].volumes["log"] = b"1 line"
+    site.list_machines("master-1", "worker-2")
+
+    def write_after_both_copies() -> None:
+        if len(uploaded := site["worker-2"].uploaded) == 2:
+            site["worker-1"].volumes[next(iter(uploaded))] = b"later"
+
+    with pytest.raises(StepFailed, match="differs"):
+        site.apply(prune=True, after={"*": write_after_both_copies})
+
+
+def test_no_machine_leaves_before_a_move_that_the_preflight_could_not_see(site: Site) -> None:
+    site.store.moves["db"] = build_volume_object("db", "worker-2")
+    del site.store.volumes["db"]
+    site.connect("master-1").stop_services(["kube-apiserver"])
+    site.list_machines("master-1", "worker-2")
+    with pytest.raises(StepFailed, match="the move of a volume was interrupted"):
+        site.apply(prune=True)
+    assert "worker-1" in site.store.nodes
 
 
 def test_no_pod_stops_if_the_deployment_has_failed_on_the_target(site: Site) -> None:
