@@ -26,7 +26,7 @@ def judge_deployments(machines: Sequence[Observed]) -> Iterator[Finding]:
         if found.changed_files:
             cause = f"{', '.join(found.changed_files)} on {each.name} has changed since the last complete deployment"
             yield Finding("deployments", each.name, cause, APPLY, is_warning=True)
-    if keys := select_newest(found.keys for _, found in examined if found.keys):
+    if keys := select_newest(found.keys for each, found in examined if each.is_master and found.keys):
         yield from judge_rotation(keys)
         yield from _judge_list(keys, machines)
         for each, found in () if keys.rotation or unfinished else examined:

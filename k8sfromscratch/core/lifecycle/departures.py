@@ -62,6 +62,23 @@ def plan_replacements(topology: Topology) -> tuple[Step, ...]:
     return (*steps, *(Step(Action.FORGET, machine.name, machine.address) for machine in followed))
 
 
+def list_demoted(topology: Topology) -> set[str]:
+    """Returns the workers that have the mark of a master, although the API and etcd no longer know them as one.
+
+    The topology's nodes must be those of an apiserver.
+    """
+    if topology.is_etcd_unknown:
+        return set()
+    members = topology.etcd.members if topology.etcd else ()
+    return {
+        worker.name
+        for worker in topology.select(Role.WORKER)
+        if worker.was_master
+        and not any(node.is_master for node in topology.nodes if node.name == worker.name)
+        and not any(worker.name == member.name or worker.address == member.address for member in members)
+    }
+
+
 def _describe(topology: Topology, former: Machine) -> str:
     return f"{former.name} ({former.address})" if _find_listed(topology, former.name) else former.name
 

@@ -34,12 +34,13 @@ CROSS_CERTIFICATES = "cross.crt"
 SPEC = "spec.json"
 REVOCATIONS = "revoked-nodes.json"
 MACHINES = "machines.json"
+MOVED_VOLUMES = "moved-volumes.json"
 DUE = "rotation.due"
 """Has the parts that a master had when it left the cluster, and that no rotation has replaced since."""
 EXPOSED = "rotation.exposed"
 """Exists if a machine has left with the new keys of the rotation in progress."""
 NEXT, PREVIOUS, RETIRING, RETIRED = "next/", "previous/", "retiring/", "retired/"
-_RECORDS = (SPEC, REVOCATIONS, MACHINES, DUE, EXPOSED)
+_RECORDS = (SPEC, REVOCATIONS, MACHINES, MOVED_VOLUMES, DUE, EXPOSED)
 _AUTHORITY_FILES = {f"{name.rpartition('/')[2]}.crt" for name in AUTHORITIES} | {CROSS_CERTIFICATES}
 
 Part = Literal["certificates", "authorities", "service-account", "encryption"]

@@ -8,6 +8,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     ENCRYPTION_KEY,
     EXPOSED,
     MACHINES,
+    MOVED_VOLUMES,
     SPEC,
     KeySet,
     list_encryption_keys,
@@ -38,7 +39,7 @@ def select_restored_keys(saved: KeySet, found: Iterable[KeySet | None]) -> KeySe
     copies = [saved, *(keys for keys in found if keys and keys.cluster == saved.cluster)]
     newest = select_newest(copies) or saved
     if list_other_keys(newest, saved):
-        listed = {name: text for name, text in newest.files.items() if name == MACHINES}
+        listed = {name: text for name, text in newest.files.items() if name in (MACHINES, MOVED_VOLUMES)}
         newest = replace(saved, step=newest.step + 1, revision=newest.revision, files={**saved.files, **listed})
     files = {name: text for name, text in newest.files.items() if name != SPEC}
     if newest.rotation:

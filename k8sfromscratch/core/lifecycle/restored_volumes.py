@@ -1,14 +1,35 @@
-"""Decides on which node each local volume is after a restore. A volume that has moved stays on its new node."""
+"""Decides on which node each local volume is after a restore. A volume that has moved stays on its new node.
 
+A machine cannot take a volume from a listed node by reporting its files. Each move is therefore recorded with the
+cluster's keys, which the control host and the masters have.
+"""
+
+import json
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from k8sfromscratch.core.lifecycle.keys import MOVED_VOLUMES, Files
 from k8sfromscratch.core.lifecycle.local_volumes import DIRECTORY, SPARE_BYTES, LocalVolume, Placement, Storage
+
+
+def read_moved_volumes(files: Files) -> dict[str, str]:
+    """Returns the last node of each volume that has moved. A missing or damaged record is empty."""
+    try:
+        return dict(json.loads(files.get(MOVED_VOLUMES, "{}")))
+    except (ValueError, TypeError):
+        return {}
+
+
+def add_moved_volumes(files: Files, nodes: Mapping[str, str]) -> dict[str, str]:
+    """Returns the file of the record with these volumes and their nodes."""
+    return {MOVED_VOLUMES: json.dumps({**read_moved_volumes(files), **nodes}, indent=1, sort_keys=True)}
 
 
 @dataclass
 class RestoredVolumes:
+    last_nodes: Mapping[str, str]
+    """The nodes of volumes according to the masters. Other volumes are on the node that the backup names."""
     nodes: dict[str, str] = field(default_factory=dict)
     """The new node of each volume that has moved, or whose node is not in the file."""
     uploads: dict[str, str] = field(default_factory=dict)
@@ -34,7 +55,7 @@ class RestoredVolumes:
                     f"{' and '.join(holders)} have files of the {volume}: rename the outdated {DIRECTORY}/{volume.name}"
                 )
             elif holders and holders != [volume.node]:
-                self.nodes[volume.name] = holders[0]
+                self._follow(volume, holders[0], listed)
             node = self.nodes.get(volume.name, volume.node)
             if volume.name not in saved_bytes:
                 self.lost += [] if node in listed else [volume]
@@ -52,6 +73,17 @@ class RestoredVolumes:
                 needed = f"{(size_bytes + SPARE_BYTES) // 2**20} MiB beside its present volumes"
                 self.problems.append(f"{node} needs {needed}: free some space on {node}, or use --keep-volumes")
         return waiting
+
+    def _follow(self, volume: LocalVolume, holder: str, listed: Collection[str]) -> None:
+        """`holder` reports files of a volume that was on another node at the time of the backup."""
+        last_node = self.last_nodes.get(volume.name, volume.node)
+        if holder == last_node or last_node not in listed:
+            self.nodes[volume.name] = holder
+        else:
+            self.problems.append(
+                f"{holder} has files of the {volume}, which belongs to {last_node}: rename {DIRECTORY}/{volume.name} on"
+                f" {holder}. If these are the right files, first copy them to {last_node}"
+            )
 
     def add_placement(self, placement: Placement) -> None:
         for volume, node in placement.targets.items():

@@ -41,7 +41,7 @@ def select_restored_revocations(
 ) -> dict[str, str]:
     """Returns the entries that a restore adds to those of the backup. Raises ValueError.
 
-    `copies` are the keys of all machines, and `live` is the ConfigMap if an apiserver still responds. Each node that the
+    `copies` are the keys of the masters and of the control host, and `live` is the ConfigMap if an apiserver still responds. Each node that the
     cluster has had and that is not `listed` is revoked now, because all records of its removal may be lost.
     """
     removed = {name for files in copies for name in list_removed_nodes(files)}

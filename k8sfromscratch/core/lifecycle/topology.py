@@ -41,7 +41,7 @@ class Machine:
     ips: frozenset[str] = frozenset()
     """Addresses that its node should have."""
     was_master: bool = False
-    """True if an earlier deployment may have started etcd on it."""
+    """True if an earlier deployment may have started etcd on it, and no later one has made it a worker."""
     is_read: bool = False
     """False if the following fields are unknown."""
     is_usable: bool = False

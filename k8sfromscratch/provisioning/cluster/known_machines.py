@@ -44,7 +44,7 @@ def read_known_machines(data: HostData, first_master: KnownMachine, keys: KeySet
     known = {(each.name, each.address): each for each in own if each.name not in removed}
     for key, entry in shared.items():
         found = known.get(key) or _build_like(first_master, *key, was_master=False)
-        known[key] = replace(found, was_master=found.was_master or entry.was_master)
+        known[key] = replace(found, was_master=entry.was_master)  # another administrator may have changed its role
     return list(known.values())
 
 
@@ -83,7 +83,7 @@ def _read_certificates(directory: Path, model: KnownMachine) -> Iterator[KnownMa
 def write_known_machines(
     data: HostData, known: Iterable[KnownMachine], deployed: Iterable[KnownMachine] = ()
 ) -> list[KnownMachine]:
-    """Returns the new list. `deployed` replace their earlier entries. A machine that has been a master keeps this mark."""
+    """Returns the new list. `deployed` replace their earlier entries, but keep the mark of a master."""
     machines = {(each.name, each.address): each for each in known}
     for each in deployed:
         earlier = machines.get((each.name, each.address), each)

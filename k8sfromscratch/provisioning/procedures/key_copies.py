@@ -9,6 +9,7 @@ from collections.abc import Iterable
 
 from k8sfromscratch.core.lifecycle.keys import DUE, EXPOSED, MACHINES, PARTS, REVOCATIONS, is_outdated
 from k8sfromscratch.core.lifecycle.machine_list import Entry, format_machine_list, read_machine_list
+from k8sfromscratch.core.lifecycle.restored_volumes import add_moved_volumes
 from k8sfromscratch.core.lifecycle.revocations import Entries, merge_revocations, read_revocations
 from k8sfromscratch.core.lifecycle.rotation import is_exposed_by
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
@@ -46,6 +47,12 @@ def record_revocations(deployment: Deployment, entries: Entries) -> None:
             raise StepFailed(str(error)) from error
         if (merged := merge_revocations(stored, entries)) != stored:
             update_copies(deployment, {REVOCATIONS: json.dumps(merged, indent=1)})
+
+
+def record_moved_volume(deployment: Deployment, name: str, node: str) -> None:
+    """Stores a volume's new node with the keys, so that the restore of an earlier backup finds it."""
+    if keys := deployment.key_store.read():
+        update_copies(deployment, add_moved_volumes(keys.files, {name: node}))
 
 
 def record_departure(deployment: Deployment, *, is_master: bool) -> None:

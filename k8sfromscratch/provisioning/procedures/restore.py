@@ -27,7 +27,7 @@ from k8sfromscratch.core.lifecycle.backups import (
 from k8sfromscratch.core.lifecycle.departures import plan_replacements
 from k8sfromscratch.core.lifecycle.keys import REVOCATIONS, KeySet
 from k8sfromscratch.core.lifecycle.restored_keys import list_other_keys, select_restored_keys
-from k8sfromscratch.core.lifecycle.restored_volumes import RestoredVolumes
+from k8sfromscratch.core.lifecycle.restored_volumes import RestoredVolumes, add_moved_volumes, read_moved_volumes
 from k8sfromscratch.core.lifecycle.revocations import select_restored_revocations
 from k8sfromscratch.core.lifecycle.topology import Node, Refused
 from k8sfromscratch.machine_tool import layout
@@ -73,9 +73,11 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     now, directory, manifest = deployment.clock.now(), deployment.data.pki_directory, backup.manifest
     saved_nodes = {**manifest.masters, **manifest.workers}
     lost_nodes = sorted(saved_nodes.keys() - {each.name for each in deployment.machines})
-    own_keys, copies = read_key_set(directory), run_on_all(lambda each: each.remote.read_keys(), deployment.active)
+    own_keys = read_key_set(directory)
+    copies = run_on_all(lambda each: each.remote.read_keys(), deployment.active_masters)  # a worker could invent some
+    keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
     revoked = _collect_revocations(deployment, [backup.keys, *copies.values(), own_keys], lost_nodes)
-    volumes = RestoredVolumes()
+    volumes = RestoredVolumes(read_moved_volumes(keys.files) | get_survey(deployment).volume_nodes)
     data = build_members(
         backup.folder / archive.SNAPSHOT,
         backup.folder,
@@ -104,7 +106,8 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     if problems := [*find_restore_problems(found), *_list_obstacles(deployment, kept_nodes), *volumes.problems]:
         raise StepFailed("\n  - ".join(("the restore stops before any change:", *problems)))
     aside, has_other_keys = f"before-{format_time(now)}", any(target.other_keys for target in targets)
-    keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
+    if volumes.nodes:
+        keys = replace(keys, files={**keys.files, **add_moved_volumes(keys.files, volumes.nodes)})
     if revoked:
         keys = replace(keys, files={**keys.files, REVOCATIONS: json.dumps(revoked, indent=1)})
     machines = {each.name: each for each in deployment.active}
@@ -122,6 +125,8 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     )
     if uploads:
         notify(f"If a volume had files, they are now in {layout.VOLUMES}/.{aside} of its node.")
+    for name, node in volumes.nodes.items():
+        notify(f"The volume {name} is now on {node}, which is not its node in the backup.")
     for each in volumes.lost:
         notify(
             f"The {each} was on {each.node}, so its pods cannot start. If that machine runs, list it again, or move the"

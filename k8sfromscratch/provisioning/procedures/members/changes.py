@@ -10,7 +10,7 @@ run with --limit.
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from k8sfromscratch.core.lifecycle.departures import plan_changes, plan_replacements
+from k8sfromscratch.core.lifecycle.departures import list_demoted, plan_changes, plan_replacements
 from k8sfromscratch.core.lifecycle.local_volumes import Placement
 from k8sfromscratch.core.lifecycle.topology import Action, Refused, Role, Step
 from k8sfromscratch.machine_tool.layout import KEYS
@@ -85,6 +85,8 @@ def _make_way(deployment: Deployment) -> None:
     except Refused as refused:
         raise StepFailed("\n".join(refused.args)) from None
     record_revocations(deployment, survey.revoked)  # those of users, and of releases that did not record them
+    if survey.find_apiserver() and (demoted := list_demoted(survey.topology)):  # release 0.37.1 did not record them
+        node_steps.record_demotions(deployment, demoted)
     node_steps.perform(survey, steps)
     has_revoked = any(step.action is Action.REVOKE for step in steps)
     node_steps.admit(_read_nodes(survey) if has_revoked else survey)

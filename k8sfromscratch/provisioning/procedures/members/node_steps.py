@@ -1,7 +1,8 @@
 """Does the steps of `core.lifecycle.departures` on the machines. All functions raise StepFailed."""
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
@@ -81,11 +82,20 @@ def _perform(survey: Survey, step: Step, drained: Sequence[str]) -> None:
         case Action.DEMOTE:
             _get_api(survey).demote_node(step.name)
             survey.remotes[key].remove_control_plane(("kfs-backup", "docker-registry", "etcd", *CONTROL_PLANE))
+            record_demotions(deployment, {step.name})
             deployment.report.notify(ROTATE)
         case Action.CLEAN:
             _clean(survey, step)
         case Action.FORGET:
             _forget(deployment, step)
+
+
+def record_demotions(deployment: Deployment, names: Collection[str]) -> None:
+    """Records that these machines are no masters any more, so that their answers about the cluster no longer count."""
+    known = [
+        replace(machine, was_master=False) if machine.name in names else machine for machine in read_known(deployment)
+    ]
+    record_machines(deployment, write_known_machines(deployment.data, known))
 
 
 def _clean(survey: Survey, step: Step) -> None:

@@ -1,10 +1,13 @@
-"""Converts what the preflight has read to the `Topology` from which `core.lifecycle` plans changes of the machines."""
+"""Converts what the preflight has read to the `Topology` from which `core.lifecycle` plans changes of the machines.
+
+Only masters describe the cluster. Root on a worker can return any answer, so it counts only for the worker itself.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from k8sfromscratch.core.lifecycle import topology
-from k8sfromscratch.core.lifecycle.topology import Etcd, Role, Topology
+from k8sfromscratch.core.lifecycle.topology import Etcd, EtcdData, Role, Topology
 from k8sfromscratch.provisioning.cluster.host_data import Node
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation
 
@@ -24,14 +27,23 @@ class Observation:
     def key(self) -> tuple[str, str]:
         return self.node.name, self.node.address
 
+    @property
+    def may_describe_cluster(self) -> bool:
+        """Whether it is a master of the file, or an earlier one whose control plane no deployment has removed yet."""
+        return self.node.is_master or self.was_master
+
 
 def list_installations(machines: Iterable[Observation]) -> list[tuple[Observation, Installation]]:
     return [(machine, machine.found) for machine in machines if isinstance(machine.found, Installation)]
 
 
+def _list_masters(machines: Iterable[Observation]) -> list[tuple[Observation, Installation]]:
+    return list_installations(machine for machine in machines if machine.may_describe_cluster)
+
+
 def find_apiserver(machines: Iterable[Observation]) -> tuple[Observation, ApiState] | None:
-    """Returns a machine whose apiserver has listed the nodes. It prefers a master of the inventory."""
-    responding = [(machine, found.api) for machine, found in list_installations(machines) if found.api]
+    """Returns a master whose apiserver has listed the nodes. It prefers a master of the inventory."""
+    responding = [(machine, found.api) for machine, found in _list_masters(machines) if found.api]
     return min(responding, key=lambda pair: (not pair[0].node.is_master, pair[0].is_excluded), default=None)
 
 
@@ -52,7 +64,7 @@ def build_topology(
 
 def _select_etcd(machines: Sequence[Observation]) -> Etcd | None:
     """If masters of the inventory have data, only their cluster counts. Others may still run one from before a restore."""
-    installations = sorted(list_installations(machines), key=lambda pair: not pair[0].node.is_master)
+    installations = sorted(_list_masters(machines), key=lambda pair: not pair[0].node.is_master)
     clusters = {
         found.etcd_data.cluster_id for each, found in installations if each.node.is_master and found.has_etcd_data
     }
@@ -68,6 +80,8 @@ def _convert(machine: Observation) -> topology.Machine:
         return topology.Machine(*listed)
     # If the address is not the machine's, the list names a wrong machine, which `requirements` rejects.
     has_address = node.address in found.addresses or not found.addresses
+    # Without an identity, data belong only to the member at the machine's own address.
+    data = found.etcd_data if machine.may_describe_cluster else EtcdData(0, 0)
     return topology.Machine(
         *listed,
         is_read=True,
@@ -75,6 +89,6 @@ def _convert(machine: Observation) -> topology.Machine:
         own_addresses=frozenset(found.addresses),
         node_name=found.node_name,
         has_control_plane=found.has_control_plane,
-        data=found.etcd_data if found.has_etcd_data else None,
+        data=data if found.has_etcd_data else None,
         is_etcd_started=found.is_etcd_started,
     )

@@ -63,6 +63,11 @@ class Survey:
     def unfinished_moves(self) -> Mapping[str, Object]:
         return found[1].moves if (found := find_apiserver(self.observations)) else {}
 
+    @property
+    def volume_nodes(self) -> dict[str, str]:
+        """The node of each volume, if an apiserver responds."""
+        return {volume.split()[0]: node for node, volumes in self.topology.volumes.items() for volume in volumes}
+
     @cached_property
     def plan(self) -> Plan:
         return plan_changes(self.topology)
@@ -125,12 +130,12 @@ def get_survey(deployment: Deployment) -> Survey:
     ):
         # Only the excluded workers can still show that a cluster exists.
         found |= run_on_all(read, [(each.name, each.address) for each in left_out])
-    were_masters = {(each.name, each.address) for each in known if each.was_master}
+    were_masters = {each.address for each in known if each.was_master}
     observations = []
     for machine in deployment.machines:
         key, is_excluded = (machine.name, machine.address), machine.remote.presence is Presence.EXCLUDED
         state = found.get(key, "--limit excludes it")
-        observations.append(Observation(machine, state, is_excluded, was_master=key in were_masters))
+        observations.append(Observation(machine, state, is_excluded, was_master=machine.address in were_masters))
         machine.installation = state if isinstance(state, Installation) else Installation()
     if not deployment.is_before_restore:
         refuse(check_store(observations, has_own_etcd=deployment.settings.external_etcd is None))

@@ -32,6 +32,7 @@ from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import LabError, StepFailed
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change
 from k8sfromscratch.provisioning.procedures.drain import drain
+from k8sfromscratch.provisioning.procedures.key_copies import record_moved_volume
 from k8sfromscratch.provisioning.procedures.preflight.survey import Survey, get_survey
 
 Targets = Mapping[LocalVolume, Machine]
@@ -173,6 +174,7 @@ def _cancel(survey: Survey, api: Remote, move: InterruptedMove) -> str:
     if _find_source(survey, move.source):
         present = {key_of(volume): volume for volume in api.list_volume_objects()["persistentvolumes"]}
         api.rebind_volume(build_moved(present.get(name, move.moved), node), node)
+        record_moved_volume(survey.deployment, name, node)
         result = f"the volume {name} is on {node} again, because {move.target} was lost during its move"
     else:
         if move.bound_to is None:
@@ -254,6 +256,7 @@ def _complete(api: Remote, volume: Object, target: Machine, *, has_files: bool =
     """The copy gets its name last, because the provisioner deletes an empty directory that belongs to another node."""
     api.rebind_volume(volume, target.name)
     deployment, aside = target.deployment, f"before-{format_time(target.deployment.clock.now())}"
+    record_moved_volume(deployment, key_of(volume), target.name)
     if has_files:
         target.remote.use_uploaded_volume(key_of(volume), aside)
     # After an interruption, the source may be in the file again.
