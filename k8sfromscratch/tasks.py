@@ -83,12 +83,15 @@ def restore(
     replace_keys: bool = False,
     ignore_addresses: str | Sequence[str] = (),
     keep_volumes: bool = False,
+    problems_file: str = "",
 ) -> None:
     """Replaces the cluster's state by that of the backup `file`. `deploy.py` then starts the cluster.
 
     `identity` is the file of the private key. `replace_keys` allows a backup whose keys differ from the machines'.
     `ignore_addresses` are those of earlier masters that another cluster now uses.
     With `keep_volumes`, the files of volumes stay as they are, although the backup has some.
+    If a volume cannot be restored, the task restores the rest and then fails. With `problems_file`, it writes the message
+    there instead.
     """
     with rehearsal():  # all checks of that deployment come before the first destructive step
         cluster()
@@ -100,6 +103,7 @@ def restore(
             may_replace_keys=replace_keys,
             ignored_addresses=ignored,
             keeps_volumes=keep_volumes,
+            problems_file=_locate(problems_file) if problems_file else None,
         )
     )
 

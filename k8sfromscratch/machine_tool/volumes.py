@@ -24,10 +24,10 @@ BLOCK_BYTES, POLL_S = 2**20, 0.2
 
 
 def list_objects() -> dict[str, list[Object]]:
-    """Returns the `nodes`, the `persistentvolumes`, and the `pods` that have claims."""
+    """Returns the `nodes`, the `persistentvolumes`, the `pods` that have claims, and the new objects of `moving` volumes."""
     api = connect()
     found = {plural: api.list_items(f"/api/v1/{plural}") for plural in ("nodes", "persistentvolumes", "pods")}
-    return found | {"pods": list(filter(has_claims, found["pods"]))}
+    return found | {"pods": list(filter(has_claims, found["pods"])), "moving": list(read_moves(api).values())}
 
 
 def has_claims(pod: Object) -> bool:

@@ -11,10 +11,11 @@ from k8sfromscratch.api.objects import annotations_of, key_of
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.core.diagnosis.findings import APPLY, TOPICS, Diagnosis, Finding, Topic, list_broken
 from k8sfromscratch.core.diagnosis.machines import judge_machines
-from k8sfromscratch.core.diagnosis.objects import judge_objects
+from k8sfromscratch.core.diagnosis.objects import describe_missing_volume, judge_objects
 from k8sfromscratch.core.diagnosis.observations import Observed, list_examined
 from k8sfromscratch.core.diagnosis.pod_tests import judge_pod_test, list_unjudged_topics
 from k8sfromscratch.core.lifecycle.addon_pods import AddonPods
+from k8sfromscratch.core.lifecycle.local_volumes import LocalVolume, list_bound_volumes
 from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
 from k8sfromscratch.machine_tool.objects import ANNOTATION, LAST_APPLIED
 from k8sfromscratch.machine_tool.probe import TIMED_OUT
@@ -62,10 +63,32 @@ def diagnose(deployment: Deployment, *, with_pods: bool) -> Diagnosis:
             skipped |= dict.fromkeys(list_unjudged_topics(result, findings), "repair the failures first") | unused
         else:
             skipped |= dict.fromkeys(WITH_PODS, "repair the failures first")
+        if with_pods:
+            examined = [machine for machine in machines if machine.name in names]
+            findings += map(describe_missing_volume, _list_missing_volumes(master, examined))
     except StepFailed as error:
         findings.append(Finding("nodes", master.name, f"the API cannot be used ({error})", APPLY))
         skipped |= dict.fromkeys(WITH_API, "the API does not work")
     return Diagnosis(tuple(findings), skipped)
+
+
+def _list_missing_volumes(master: Machine, machines: Sequence[Machine]) -> list[LocalVolume]:
+    """Returns the bound volumes of these machines that have no directory."""
+
+    def list_bound() -> list[LocalVolume]:
+        objects = master.remote.list_volume_objects()
+        moving = {key_of(volume) for volume in objects["moving"]}
+        return [volume for volume in list_bound_volumes(objects["persistentvolumes"]) if volume.name not in moving]
+
+    def list_missing(machine: Machine) -> list[LocalVolume]:
+        own = [volume for volume in bound if volume.node == machine.name]
+        present = machine.remote.list_volumes([volume.name for volume in own]) if own else set()
+        return [volume for volume in own if volume.name not in present]
+
+    bound = list_bound()
+    missing = [volume for volumes in run_on_all(list_missing, machines).values() for volume in volumes]
+    still_bound = list_bound() if missing else []  # a user may have deleted a claim meanwhile
+    return [volume for volume in missing if volume in still_bound]
 
 
 def _serves(seen: Observed, service: str) -> bool:

@@ -15,6 +15,7 @@ from k8sfromscratch.components.backup import archive
 from k8sfromscratch.core.lifecycle.backups import name_backup
 from k8sfromscratch.provisioning.backup.opening import PASSPHRASE, explaining, open_backup, select_cipher
 from k8sfromscratch.provisioning.backup.stored import list_bucket, report_stored
+from k8sfromscratch.provisioning.backup.volume_archives import list_damaged_volumes, list_missing_volumes
 from k8sfromscratch.provisioning.errors import LabError, SpecError
 
 CREATE = "k8sfromscratch.tasks.backup"
@@ -80,10 +81,12 @@ def verify(arguments: argparse.Namespace) -> int:
     with open_backup(arguments.backup, arguments.identity, ask_passphrase(arguments.backup)) as backup:
         contents = asyncio.run(read_contents(backup))
         manifest, has_file = backup.manifest, (backup.folder / archive.CLUSTER_FILE).exists()
+        volume_problems = list_missing_volumes(manifest) + list_damaged_volumes(backup.folder, manifest)
+    problems = [f"the apiserver cannot read {name}" for name in contents.unreadable] + volume_problems
     if arguments.json:
-        found = {"revision": backup.revision, "has_cluster_file": has_file, **vars(contents)}
-        selection.print_json({"succeeded": not contents.unreadable, **manifest.model_dump(mode="json"), **found})
-        return selection.FAILED if contents.unreadable else 0
+        found = {"revision": backup.revision, "has_cluster_file": has_file, "problems": problems, **vars(contents)}
+        selection.print_json({"succeeded": not problems, **manifest.model_dump(mode="json"), **found})
+        return selection.FAILED if problems else 0
     print(f"Backup of the cluster {manifest.cluster}")
     print(
         f"Made: {manifest.created:%Y-%m-%d %H:%M:%S %Z}, by release {manifest.version}, at revision {backup.revision}"
@@ -97,8 +100,8 @@ def verify(arguments: argparse.Namespace) -> int:
         print(
             f"{each.size_bytes / 2**20:>8.0f}  MiB of {each.claim}{'' if each.is_consistent else ', read while in use'}"
         )
-    if contents.unreadable:
-        raise LabError("the apiserver cannot read these objects:\n  " + "\n  ".join(contents.unreadable))
+    if problems:
+        raise LabError("\n  ".join(("a restore of this backup would be incomplete:", *problems)))
     print("An apiserver has started with this backup, and has decrypted all Secrets.")
     return 0
 

@@ -11,9 +11,11 @@ from pathlib import Path
 
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.cli.cluster.backup import ask_passphrase
+from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.provisioning.backup.opening import open_backup
 from k8sfromscratch.provisioning.cluster.cluster_file import RECORDED_HEADER
+from k8sfromscratch.provisioning.errors import LabError
 
 RESTORE = "k8sfromscratch.tasks.restore"
 
@@ -41,25 +43,33 @@ def run(arguments: argparse.Namespace) -> int:
     if not selection.confirm(question, arguments):
         return selection.NOT_CONFIRMED
     began_s = time.monotonic()
-    status = cluster.run_task(
-        RESTORE,
-        host_data=bundle | selection.read_consents(arguments),
-        file=arguments.backup,
-        identity=arguments.identity,
-        replace_keys=arguments.replace_keys,
-        keep_volumes=arguments.keep_volumes,
-        ignore_addresses=arguments.ignore_address,
-    )
+    with temporary_folder() as folder:
+        problems_file = folder / "problems"
+        status = cluster.run_task(
+            RESTORE,
+            host_data=bundle | selection.read_consents(arguments),
+            file=arguments.backup,
+            identity=arguments.identity,
+            replace_keys=arguments.replace_keys,
+            keep_volumes=arguments.keep_volumes,
+            ignore_addresses=arguments.ignore_address,
+            problems_file=problems_file,
+        )
+        problems = problems_file.read_text() if problems_file.exists() else ""
     if status != 0:
         return status
     unreachable = cluster.outcome.unreachable
     limit = [name for name in cluster.machine_names if name not in unreachable] if unreachable else []
     if cluster.apply(limit=limit, **bundle) != 0:
         option = f" --limit {','.join(limit)}" if limit else ""
+        if problems:
+            print(problems, file=sys.stderr)
         print(f"The data are restored. `kfs cluster apply{option}` continues from here.", file=sys.stderr)
         return selection.FAILED
     if unreachable:
         print(f"Not reached: {', '.join(sorted(unreachable))}. Run `kfs cluster apply` when they are back.")
+    if problems:
+        raise LabError(f"the cluster {cluster.name} runs again: {problems}")
     print(
         f"The cluster {cluster.name} is restored after {time.monotonic() - began_s:.1f} s. Use it with:\n\n"
         f"    export KUBECONFIG={shlex.quote(str(cluster.kubeconfig))}\n"

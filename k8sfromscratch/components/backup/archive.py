@@ -76,6 +76,8 @@ class Manifest(BaseModel):
     """Name → address."""
     workers: dict[str, str]
     volumes: dict[str, SavedVolume] = {}
+    missing_volumes: dict[str, str] = {}
+    """Name → claim of the volumes that the backup should contain, and that could not be read."""
 
 
 @dataclass(frozen=True)

@@ -10,6 +10,7 @@ from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.core.diagnosis.findings import APPLY, Finding
 from k8sfromscratch.core.lifecycle.addon_pods import AddonPods, describe
+from k8sfromscratch.core.lifecycle.local_volumes import DIRECTORY, LocalVolume
 
 PRESSURES = {
     "DiskPressure": ("disk space", "free some space on {}"),
@@ -38,6 +39,14 @@ def judge_nodes(nodes: Iterable[Object]) -> Iterator[Finding]:
         for condition, (resource, remedy) in PRESSURES.items():
             if is_condition_true(node, condition):
                 yield Finding("nodes", name, f"{name} is short of {resource}, and evicts pods", remedy.format(name))
+
+
+def describe_missing_volume(volume: LocalVolume) -> Finding:
+    remedy = (
+        f"mount the disk with {DIRECTORY}/{volume.name} on {volume.node}. If the files are lost, restore a backup that"
+        " has them, or delete the claim"
+    )
+    return Finding("volumes", volume.node, f"the {volume} has no directory on {volume.node}", remedy)
 
 
 def judge_objects(found: Mapping[str, Any], addons: AddonPods, broken: Collection[str]) -> Iterator[Finding]:

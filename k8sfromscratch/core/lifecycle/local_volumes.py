@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from k8sfromscratch.api import volume_fields
-from k8sfromscratch.api.objects import Object, annotations_of, controller_of, key_of, spec_of
+from k8sfromscratch.api.objects import Object, annotations_of, controller_of, key_of, spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.core.pods.node_selection import is_selected_by_pod
 from k8sfromscratch.core.pods.tolerations import find_tolerations
@@ -52,6 +52,11 @@ def list_local_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
         and spec_of(each).get("local") == {"path": f"{DIRECTORY}/{key_of(each)}"}
         and not must_delete(each, volume_fields.LOCAL_PROVISIONER)
     ]
+
+
+def list_bound_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
+    """Returns those of `list_local_volumes` that a claim uses. Each of them must have a directory on its node."""
+    return list_local_volumes([volume for volume in volumes if status_of(volume).get("phase") == "Bound"])
 
 
 def _name_claim(volume: Object) -> str:

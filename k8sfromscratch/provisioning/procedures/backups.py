@@ -4,12 +4,14 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
+from k8sfromscratch.api.objects import key_of
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import Manifest
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, list_encryption_keys
 from k8sfromscratch.provisioning.backup.opening import explaining, select_cipher
 from k8sfromscratch.provisioning.backup.stored import Stored, list_bucket, report_stored
+from k8sfromscratch.provisioning.backup.volume_archives import list_damaged_volumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.connections.remote import StoreMember
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -19,6 +21,8 @@ from k8sfromscratch.provisioning.procedures.volumes.backups import save_volumes
 from k8sfromscratch.storage.engine.snapshot import read_revision
 
 SERVICE = "kfs-backup"
+INCOMPLETE = ".incomplete"
+"""Ends the name of a backup that lacks a volume, so that neither `fetch` nor a script takes it for the newest one."""
 
 
 def create_backup(
@@ -73,8 +77,12 @@ def _create(
         for name, text in texts.items():
             if text:
                 (folder / name).write_text(text)
-        if objects:
-            manifest.volumes = save_volumes(master, objects, folder, stops_pods=stops_pods)
+        causes = save_volumes(master, objects, folder, manifest, stops_pods=stops_pods) if objects else []
+        if problems := [*causes, *list_damaged_volumes(folder, manifest)]:
+            incomplete = file.with_name(file.name + INCOMPLETE)
+            archive.write_backup(folder, manifest, incomplete, cipher)
+            title = f"{file} was not written. {incomplete} contains the objects and the other volumes:"
+            raise StepFailed("\n  - ".join((title, *problems)))
         archive.write_backup(folder, manifest, file, cipher)
     volumes = (
         f"contains {len(manifest.volumes)} local volumes" if objects else "does not contain the contents of volumes"
@@ -86,11 +94,16 @@ def _create(
 
 def _list_volumes(master: Machine) -> Objects:
     try:
-        return master.remote.list_volume_objects()
+        objects = master.remote.list_volume_objects()
     except StepFailed as error:
         raise StepFailed(
             f"only the API knows the volumes ({error}): run `kfs cluster check`, or omit --volumes"
         ) from error
+    if moving := [key_of(volume) for volume in objects["moving"]]:
+        raise StepFailed(
+            f"the move of the volumes {', '.join(moving)} was interrupted: run `kfs cluster apply`, or omit --volumes"
+        )
+    return objects
 
 
 def _select_source(deployment: Deployment) -> tuple[Machine, StoreMember]:

@@ -33,13 +33,14 @@ from k8sfromscratch.core.lifecycle.topology import Node, Refused
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.backup.opening import Backup, open_backup
 from k8sfromscratch.provisioning.backup.restored_data import build_members
+from k8sfromscratch.provisioning.backup.volume_archives import list_missing_volumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.keys import install_key_set, read_key_set
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
 from k8sfromscratch.provisioning.procedures.preflight.survey import get_survey
-from k8sfromscratch.provisioning.procedures.volumes.backups import plan_restore
+from k8sfromscratch.provisioning.procedures.volumes.backups import plan_restore, upload_volumes
 
 CONTROL_PLANE = ("kube-controller-manager", "kube-scheduler", "kube-apiserver", "etcd")
 NODE_SERVICES = ("kubelet", "kube-proxy", "flanneld", "apiserver-balancer")
@@ -55,6 +56,7 @@ def restore_backup(
     may_replace_keys: bool,
     ignored_addresses: Collection[str],
     keeps_volumes: bool = False,
+    problems_file: Path | None = None,
 ) -> Procedure:
     """`k8sfromscratch.tasks.restore` describes the arguments. The deployment must be `is_before_restore`."""
 
@@ -62,14 +64,23 @@ def restore_backup(
         with open_backup(file, identity) as backup:
             if keeps_volumes:
                 backup.manifest.volumes = {}
-            _restore(deployment, backup, may_replace_keys, ignored_addresses)
+                backup.manifest.missing_volumes = {}
+            problems = _restore(deployment, backup, may_replace_keys, ignored_addresses)
+        if not problems:
+            return
+        title = "the objects and the other volumes are restored, but these volumes keep their present files, if any:"
+        message = "\n  - ".join((title, *problems))
+        if problems_file is None:
+            raise StepFailed(f"{message}\nDeploy now to start the cluster")
+        problems_file.write_text(message)
 
     return Procedure(
         "Restore | Replace the data and the keys", run, check=lambda machine: hold_lock(machine.deployment)
     )
 
 
-def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ignored: Collection[str]) -> None:
+def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ignored: Collection[str]) -> list[str]:
+    """Returns the volumes that were not restored, with the causes."""
     now, directory, manifest = deployment.clock.now(), deployment.data.pki_directory, backup.manifest
     saved_nodes = {**manifest.masters, **manifest.workers}
     lost_nodes = sorted(saved_nodes.keys() - {each.name for each in deployment.machines})
@@ -112,9 +123,8 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         keys = replace(keys, files={**keys.files, REVOCATIONS: json.dumps(revoked, indent=1)})
     machines = {each.name: each for each in deployment.active}
     uploads = {name: machines[node] for name, node in volumes.uploads.items()}
-    for name, machine in uploads.items():
-        machine.remote.remember_state()
-        machine.remote.upload_volume(name, backup.folder / archive.name_volume(name))
+    failures = upload_volumes(backup, uploads)
+    uploads = {name: machine for name, machine in uploads.items() if name not in failures}
     _replace(deployment, data.files, keys, uploads, aside, has_other_keys)
 
     notify = deployment.report.notify
@@ -138,6 +148,7 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         )
     if has_other_keys:
         notify("The cluster has the backup's keys again. If they were replaced after a leak, run `kfs cluster rotate`.")
+    return [*failures.values(), *list_missing_volumes(manifest)]
 
 
 def _replace(

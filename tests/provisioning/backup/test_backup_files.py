@@ -34,6 +34,7 @@ from k8sfromscratch.provisioning.errors import LabError
 from k8sfromscratch.storage.disk.lmdb_backend import read_identity
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.provisioning.backup.conftest import ENCRYPTION, PASSWORD, Source
+from tests.provisioning.backup.test_volume_archives import pack_volume
 from tests.support.programs.etcd_process import EtcdProcess
 
 
@@ -62,6 +63,21 @@ def test_verify_fails_if_a_secret_cannot_be_decrypted(
     )
     assert main(["cluster", "backup", "verify", str(file), f"--identity={source.identity}"]) == 1
     assert "secrets default/db" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("path_bytes", "status"), [(100, 0), (4096, 1), (None, 1)], ids=["plain", "deep", "missing"])
+def test_verify_accepts_only_volumes_that_can_be_restored(
+    source: Source, tmp_path: Path, capsys: pytest.CaptureFixture[str], path_bytes: int | None, status: int
+) -> None:
+    with open_backup(source.backup, str(source.identity)) as backup:
+        if path_bytes is None:
+            backup.manifest.missing_volumes["db"] = "shop/orders"
+        else:
+            shutil.copy(pack_volume(tmp_path, path_bytes), backup.folder / archive.name_volume("db"))
+            backup.manifest.volumes["db"] = archive.SavedVolume(claim="shop/orders", size_bytes=1, is_consistent=True)
+        archive.write_backup(backup.folder, backup.manifest, tmp_path / "b", select_cipher(source.flags.recipients))
+    assert main(["cluster", "backup", "verify", str(tmp_path / "b"), f"--identity={source.identity}"]) == status
+    assert ("of the claim shop/orders" in capsys.readouterr().err) == bool(status)
 
 
 @pytest.mark.parametrize(

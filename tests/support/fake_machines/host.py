@@ -111,6 +111,8 @@ class Host:
     volumes: dict[str, bytes] = field(default_factory=dict)
     uploaded: dict[str, bytes] = field(default_factory=dict)
     volumes_aside: tuple[bytes, ...] = ()
+    deep_volumes: tuple[str, ...] = ()
+    """Volumes with a path that is too long for the kernel."""
     pinned_volumes: tuple[str, ...] = ()
     """Their pods run despite a drain."""
     boots: int = 0

@@ -1,9 +1,11 @@
 """The calls of `Remote` for a damaged cluster: its diagnosis, a full etcd, reboots, and the data of volumes."""
 
+import io
+import tarfile
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, cast
 
 from k8sfromscratch.core.diagnosis.observations import Disk, Examination, Service
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
@@ -133,12 +135,21 @@ class RepairCalls(MachineCalls):
 
     @reading
     def download_volume(self, name: str, output: IO[bytes]) -> bool:
-        output.write(self._get_volume(name))
+        data = self._get_volume(name)
+        entry = tarfile.TarInfo("./folder" * 600 if name in self._host.deep_volumes else "./data")
+        entry.size = len(data)
+        with tarfile.open(fileobj=output, mode="w:gz") as tar:
+            tar.addfile(entry, io.BytesIO(data))
         return False
 
     @changing
     def upload_volume(self, name: str, archive: Path) -> None:
-        self._host.uploaded[name] = archive.read_bytes()
+        self._host.uploaded.pop(name, None)
+        with tarfile.open(archive) as tar:
+            (entry,) = tar.getmembers()
+            if len(entry.name) >= 4096:
+                raise self._fail("tar: Cannot open: File name too long")
+            self._host.uploaded[name] = cast("IO[bytes]", tar.extractfile(entry)).read()
 
     @reading
     def hash_volume(self, name: str, *, is_uploaded: bool) -> str:
@@ -163,6 +174,7 @@ class RepairCalls(MachineCalls):
             "nodes": [node.build_object(name) for name, node in store.nodes.items()],
             "persistentvolumes": [build_volume_object(*each) for each in store.volumes.items()],
             "pods": store.list_volume_pods(),
+            "moving": list(store.moves.values()),
         }
 
     @changing

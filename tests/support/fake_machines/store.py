@@ -50,7 +50,7 @@ class FakeNode:
 
 def build_volume_object(name: str, node: str) -> Object:
     spec = {"local": {"path": f"{layout.VOLUMES}/{name}"}, "claimRef": {"namespace": "default", "name": name}}
-    return {"metadata": {"name": name, "annotations": {LOCAL_NODE: node}}, "spec": spec}
+    return {"metadata": {"name": name, "annotations": {LOCAL_NODE: node}}, "spec": spec, "status": {"phase": "Bound"}}
 
 
 @dataclass

@@ -6,19 +6,28 @@ from pathlib import Path
 
 from k8sfromscratch.api.objects import controller_of, key_of
 from k8sfromscratch.components.backup import archive
-from k8sfromscratch.components.backup.archive import SavedVolume
-from k8sfromscratch.core.lifecycle.local_volumes import LocalVolume, list_local_volumes, list_users
+from k8sfromscratch.components.backup.archive import Manifest, SavedVolume
+from k8sfromscratch.core.diagnosis.objects import describe_missing_volume
+from k8sfromscratch.core.lifecycle.local_volumes import LocalVolume, list_bound_volumes, list_local_volumes, list_users
 from k8sfromscratch.core.lifecycle.restored_volumes import RestoredVolumes
+from k8sfromscratch.provisioning.backup.opening import Backup
+from k8sfromscratch.provisioning.backup.volume_archives import find_archive_problem
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
-from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.procedures.drain import drain
 from k8sfromscratch.provisioning.procedures.preflight.volume_placement import Objects, place
 from k8sfromscratch.provisioning.procedures.volumes.moves import require_unused
 
 
-def save_volumes(master: Machine, objects: Objects, folder: Path, *, stops_pods: bool) -> dict[str, SavedVolume]:
-    """Writes an archive of each local volume among the `objects` into the backup's folder, one node after the other."""
-    deployment, volumes = master.deployment, list_local_volumes(objects["persistentvolumes"])
+def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Manifest, *, stops_pods: bool) -> list[str]:
+    """Writes an archive of each local volume among the `objects` into the backup's folder, one node after the other.
+
+    Lists the volumes in the manifest. One that cannot be read stops no other. Returns the causes, with their remedies.
+    """
+    deployment = master.deployment
+    volumes = list_local_volumes(objects["persistentvolumes"])
+    bound = list_bound_volumes(objects["persistentvolumes"])
     machines = {each.name: each for each in deployment.machines}
     for volume in [each for each in volumes if each.node not in machines]:
         if volume.node in map(key_of, objects["nodes"]):
@@ -35,17 +44,30 @@ def save_volumes(master: Machine, objects: Objects, folder: Path, *, stops_pods:
         raise StepFailed(
             f"no controller would start the pods {', '.join(bare)} again: delete them, or omit --stop-pods"
         )
-    saved: dict[str, SavedVolume] = {}
+    causes = []
     for node in sorted({each.node for each in volumes}):
         own = [each for each in volumes if each.node == node]
+        remote = machines[node].remote
         with _stopping_pods(master, node, [*map(key_of, list_users(own, objects["pods"]))] if stops_pods else []):
-            saved |= _save(machines[node], own, folder, must_be_unused=stops_pods)
-    if used := [each.claim for each in saved.values() if not each.is_consistent]:
+            sizes_bytes = remote.measure_volumes([each.name for each in own]).sizes_bytes
+            require_unused(remote, own if stops_pods else [])
+            for volume in own:
+                if volume.name in sizes_bytes:
+                    cause = _save(remote, volume, sizes_bytes[volume.name], folder, manifest)
+                elif volume in bound:
+                    cause = str(describe_missing_volume(volume))
+                else:
+                    deployment.report.notify(f"The backup lacks the {volume}, which has no files and no claim any more")
+                    continue
+                if cause:
+                    manifest.missing_volumes[volume.name] = volume.claim
+                    causes.append(cause)
+    if used := [each.claim for each in manifest.volumes.values() if not each.is_consistent]:
         deployment.report.notify(
             f"Pods have used the volumes of {', '.join(used)} during the backup, so their files are from different moments."
             " A database may not start with them: use --stop-pods"
         )
-    return saved
+    return causes
 
 
 @contextmanager
@@ -60,23 +82,35 @@ def _stopping_pods(master: Machine, node: str, pods: Sequence[str]) -> Iterator[
             master.remote.uncordon(node)
 
 
-def _save(
-    machine: Machine, volumes: Sequence[LocalVolume], folder: Path, *, must_be_unused: bool
-) -> dict[str, SavedVolume]:
-    remote, saved = machine.remote, {}
-    sizes_bytes = remote.measure_volumes([each.name for each in volumes]).sizes_bytes
-    require_unused(remote, volumes if must_be_unused else [])
-    for volume in volumes:
-        if volume.name not in sizes_bytes:
-            machine.deployment.report.notify(f"The backup lacks the {volume}, which has no files on {volume.node}")
-            continue
-        is_used = remote.is_volume_used(volume.name)
+def _save(remote: Remote, volume: LocalVolume, size_bytes: int, folder: Path, manifest: Manifest) -> str:
+    """Adds one volume to the backup. Returns the cause if its files cannot be read."""
+    is_used = remote.is_volume_used(volume.name)
+    try:
         with archive.create_file(folder / archive.name_volume(volume.name)) as output:
-            is_used |= remote.download_volume(volume.name, output) or remote.is_volume_used(volume.name)
-        saved[volume.name] = SavedVolume(
-            claim=volume.claim, size_bytes=sizes_bytes[volume.name], is_consistent=not is_used
-        )
-    return saved
+            has_changed = remote.download_volume(volume.name, output)
+    except Unreachable:
+        raise
+    except StepFailed as error:
+        return f"the {volume} cannot be read: {error}"
+    is_consistent = not (is_used or has_changed or remote.is_volume_used(volume.name))
+    manifest.volumes[volume.name] = SavedVolume(claim=volume.claim, size_bytes=size_bytes, is_consistent=is_consistent)
+    return ""
+
+
+def upload_volumes(backup: Backup, uploads: Mapping[str, Machine]) -> dict[str, str]:
+    """Unpacks the backup's volumes beside the present ones. Returns the error of each one that has failed, by its name."""
+    failures = {}
+    for name, machine in uploads.items():
+        machine.remote.remember_state()
+        file = backup.folder / archive.name_volume(name)
+        try:
+            machine.remote.upload_volume(name, file)
+        except Unreachable:
+            raise
+        except StepFailed as error:
+            cause = find_archive_problem(file) or f"tar has failed: {error}"
+            failures[name] = f"the volume {name} of the claim {backup.manifest.volumes[name].claim}, because {cause}"
+    return failures
 
 
 def plan_restore(

@@ -9,8 +9,9 @@ from k8sfromscratch import tasks
 from k8sfromscratch.core.lifecycle.rollout import KUBELET
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.errors import StepFailed
-from tests.provisioning.procedures.on_fakes.conftest import RECIPIENT, build_restore, install, refuse
+from tests.provisioning.procedures.on_fakes.conftest import RECIPIENT, build_restore, install, refuse, require_data
 from tests.provisioning.procedures.on_fakes.test_volumes import ROWS, back_up
+from tests.support.fake_machines import repair_calls
 from tests.support.fake_machines.interruptions import interrupt
 from tests.support.fake_machines.site import Site
 from tests.support.fake_machines.store import Store, build_volume_object
@@ -26,11 +27,50 @@ def site(empty: Site) -> Site:
 # Backups and restores
 
 
-def test_a_backup_names_each_volume_that_it_lacks(site: Site) -> None:
-    site.store.volumes |= {"old": "worker-9", "unused": "worker-1"}
+def test_a_backup_names_a_volume_whose_node_has_left(site: Site) -> None:
+    site.store.volumes["old"] = "worker-9"
     back_up(site, volumes=True)
-    for note in ("worker-9 has left", "does not contain the files of old", "unused, which has no files on worker-1"):
-        assert note in site.notes
+    assert "worker-9 has left" in site.notes and "does not contain the files of old" in site.notes
+
+
+def test_a_check_names_the_claim_of_a_volume_without_a_directory(site: Site) -> None:
+    site.run(tasks.check)
+    del site["worker-1"].volumes["db"]
+    refuse(site, "claim default/db has no directory on worker-1", partial(site.run, tasks.check))
+
+
+def test_a_released_volume_needs_no_directory(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    released = build_volume_object("db", "worker-1") | {"status": {"phase": "Released"}}
+    monkeypatch.setattr(repair_calls, "build_volume_object", lambda *_: released)
+    del site["worker-1"].volumes["db"]
+    site.run(tasks.check)
+    assert back_up(site, volumes=True).exists() and "has no files and no claim" in site.notes
+
+
+@pytest.mark.parametrize("cause", ["has no directory", "cannot be read", "a path in it has more than"])
+def test_one_volume_fails_a_backup_and_blocks_no_other(site: Site, cause: str) -> None:
+    site.store.volumes["bad"] = "master-1"
+    if cause != "has no directory":
+        site["master-1"].volumes["bad"] = b"saved"
+        site["master-1"].deep_volumes = ("bad",)
+    file = site.directory.with_name("backup")
+    failing = ("master-1 download_volume",) if cause == "cannot be read" else ()
+    with pytest.raises(StepFailed, match=f"claim default/bad.* {cause}"):
+        site.run(partial(tasks.backup, str(file), RECIPIENT, volumes=True), failing=failing)
+    assert not file.exists()
+    site["master-1"].volumes["bad"] = b"present"
+    site["worker-1"].volumes["db"] = b"later"
+    with pytest.raises(StepFailed, match=r"(?s)keep their present files.* claim default/bad"):
+        build_restore(site, file.with_name("backup.incomplete"))()
+    site.apply()
+    require_data(site)
+    assert site["worker-1"].volumes == {"db": ROWS} and site["master-1"].volumes == {"bad": b"present"}
+
+
+def test_a_backup_waits_for_the_end_of_an_interrupted_move(site: Site) -> None:
+    site.store.moves["db"] = build_volume_object("db", "worker-2")
+    del site.store.volumes["db"]
+    refuse(site, "the move of the volumes db was interrupted", partial(back_up, site, volumes=True))
 
 
 def test_a_backup_stops_no_pod_without_a_controller(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
