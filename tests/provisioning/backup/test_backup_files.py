@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.registry import PODS
+from k8sfromscratch.cli.cluster.own import OwnCluster
 from k8sfromscratch.cli.main import main
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
@@ -28,9 +29,11 @@ from k8sfromscratch.components.backup.app import back_up
 from k8sfromscratch.components.etcd.restore import main as restore_snapshot
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.machine_tool import cluster_state
+from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.backup.opening import PASSPHRASE, open_backup, select_cipher
 from k8sfromscratch.provisioning.backup.restored_data import build_members
 from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.runner.run import Outcome
 from k8sfromscratch.storage.disk.lmdb_backend import read_identity
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.provisioning.backup.conftest import ENCRYPTION, PASSWORD, Source
@@ -78,6 +81,27 @@ def test_verify_accepts_only_volumes_that_can_be_restored(
         archive.write_backup(backup.folder, backup.manifest, tmp_path / "b", select_cipher(source.flags.recipients))
     assert main(["cluster", "backup", "verify", str(tmp_path / "b"), f"--identity={source.identity}"]) == status
     assert ("of the claim shop/orders" in capsys.readouterr().err) == bool(status)
+
+
+def test_restore_starts_the_cluster_before_it_fails_for_a_volume(
+    source: Source, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    deployments = []
+
+    def run_task(cluster: OwnCluster, _function: str, problems_file: Path, **_: object) -> int:
+        problems_file.write_text("the volume of the claim shop/orders")
+        cluster.outcome = Outcome(0)
+        return 0
+
+    monkeypatch.setattr(paths, "CLUSTERS_DIR", tmp_path / "clusters")
+    monkeypatch.setattr(OwnCluster, "check_host", lambda _: None)
+    monkeypatch.setattr(OwnCluster, "run_task", run_task)
+    monkeypatch.setattr(OwnCluster, "apply", lambda cluster, **_: deployments.append(cluster.name) or 0)
+    file = tmp_path / "cluster.yaml"
+    file.write_text("name: shop\nmasters: [{name: m, address: 192.0.2.1}]\n")
+    words = ["restore", str(source.backup), f"--identity={source.identity}", f"--file={file}", "--yes"]
+    assert main(["cluster", *words]) == 1
+    assert deployments == ["shop"] and "shop/orders" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
