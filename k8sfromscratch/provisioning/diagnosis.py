@@ -15,7 +15,7 @@ from k8sfromscratch.core.diagnosis.objects import describe_missing_volume, judge
 from k8sfromscratch.core.diagnosis.observations import Observed, list_examined
 from k8sfromscratch.core.diagnosis.pod_tests import judge_pod_test, list_unjudged_topics
 from k8sfromscratch.core.lifecycle.addon_pods import AddonPods
-from k8sfromscratch.core.lifecycle.local_volumes import LocalVolume, list_bound_volumes
+from k8sfromscratch.core.lifecycle.local_volumes import LocalVolume, list_claimed_volumes
 from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
 from k8sfromscratch.machine_tool.objects import ANNOTATION, LAST_APPLIED
 from k8sfromscratch.machine_tool.probe import TIMED_OUT
@@ -78,7 +78,7 @@ def _list_missing_volumes(master: Machine, machines: Sequence[Machine]) -> list[
     def list_bound() -> list[LocalVolume]:
         objects = master.remote.list_volume_objects()
         moving = {key_of(volume) for volume in objects["moving"]}
-        return [volume for volume in list_bound_volumes(objects["persistentvolumes"]) if volume.name not in moving]
+        return [volume for volume in list_claimed_volumes(objects["persistentvolumes"]) if volume.name not in moving]
 
     def list_missing(machine: Machine) -> list[LocalVolume]:
         own = [volume for volume in bound if volume.node == machine.name]

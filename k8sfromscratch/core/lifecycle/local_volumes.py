@@ -54,7 +54,7 @@ def list_local_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
     ]
 
 
-def list_bound_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
+def list_claimed_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
     """Returns those of `list_local_volumes` that a claim uses. Each of them must have a directory on its node."""
     return list_local_volumes([volume for volume in volumes if status_of(volume).get("phase") == "Bound"])
 

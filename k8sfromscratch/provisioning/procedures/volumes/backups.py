@@ -8,7 +8,12 @@ from k8sfromscratch.api.objects import controller_of, key_of
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import Manifest, SavedVolume
 from k8sfromscratch.core.diagnosis.objects import describe_missing_volume
-from k8sfromscratch.core.lifecycle.local_volumes import LocalVolume, list_bound_volumes, list_local_volumes, list_users
+from k8sfromscratch.core.lifecycle.local_volumes import (
+    LocalVolume,
+    list_claimed_volumes,
+    list_local_volumes,
+    list_users,
+)
 from k8sfromscratch.core.lifecycle.restored_volumes import RestoredVolumes
 from k8sfromscratch.provisioning.backup.opening import Backup
 from k8sfromscratch.provisioning.backup.volume_archives import find_archive_problem
@@ -27,7 +32,7 @@ def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Mani
     """
     deployment = master.deployment
     volumes = list_local_volumes(objects["persistentvolumes"])
-    bound = list_bound_volumes(objects["persistentvolumes"])
+    bound = list_claimed_volumes(objects["persistentvolumes"])
     machines = {each.name: each for each in deployment.machines}
     for volume in [each for each in volumes if each.node not in machines]:
         if volume.node in map(key_of, objects["nodes"]):
