@@ -87,6 +87,27 @@ def test_the_token_reads_only_the_secrets_of_ingresses_and_cannot_add_one() -> N
     play(story)
 
 
+@pytest.mark.parametrize(
+    "metadata",
+    [
+        {"ownerReferences": [{"apiVersion": "v1", "kind": "ConfigMap", "name": "missing", "uid": "1"}]},
+        {"finalizers": ["example.com/first", "example.com/second"]},
+        {"finalizers": None},
+        {"labels": {"team": "other"}},
+    ],
+)
+def test_the_token_changes_only_the_status_of_an_ingress(metadata: Object) -> None:
+    async def story(admin: Client, controller: Client, env: Env) -> None:
+        await create_ingress(admin)
+        await admin.patch(INGRESSES, "web", {"metadata": {"finalizers": ["example.com/first"]}}, "default")
+        status = {"status": {"loadBalancer": {"ingress": [{"hostname": "a.test"}]}}}
+        await controller.patch(INGRESSES, "web", status, "default", subresource="status")
+        with pytest.raises(ApiError, match="or other metadata"):
+            await controller.patch(INGRESSES, "web", {"metadata": metadata}, "default", subresource="status")
+
+    play(story)
+
+
 def test_a_gateway_needs_a_grant_for_the_secret_of_another_namespace() -> None:
     def build(kind: str, spec: Object) -> Object:
         return {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": {"name": "web"}, "spec": spec}
