@@ -1,9 +1,11 @@
 # Prometheus with its web pages, for the add-on `monitoring`. Debian 12 has a version without discovery by the API.
 reference: localhost/kfs-prometheus:{hash}
 debian: trixie
-packages: [prometheus]
+packages: [prometheus, busybox-static]
 drop:
-  - usr/bin/[!p]*
+  - usr/bin/[!bp]*
+  - usr/bin/b[!u]*
+  - usr/bin/bu[!s]*
   - usr/bin/p[!r]*
   - usr/bin/promtool
   - usr/sbin
@@ -22,5 +24,18 @@ directories: [tmp, proc, sys, dev, prometheus]
 files:
   etc/passwd: "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n"
   etc/group: "root:x:0:\nnogroup:x:65534:\n"
-entrypoint: [/usr/bin/prometheus]
+  # Prometheus 2 does not follow its files. It reads them again after SIGHUP, and keeps the old ones if one is invalid.
+  usr/bin/prometheus-with-reload: |
+    #!/usr/bin/busybox sh
+    hash_files() { busybox sha256sum /etc/prometheus/* /etc/prometheus-rules/* 2>/dev/null; }
+    loaded=$(hash_files)
+    while busybox sleep 5; do
+        found=$(hash_files)
+        [ "$found" = "$loaded" ] || kill -HUP $$
+        loaded=$found
+    done &
+    exec prometheus "$@"
+entrypoint: [/usr/bin/prometheus-with-reload]
+env:
+  PATH: /usr/bin
 user: "65534"

@@ -41,6 +41,11 @@ def test_the_volume_is_persistent_if_it_has_a_size(disk_gb: int, volume: str, tm
     assert sizes == [f"--storage.tsdb.retention.size={6144 if disk_gb else 1536}MB"]
 
 
+def test_prometheus_has_no_endpoints_that_stop_or_change_it(tmp_path: Path) -> None:
+    (container,) = build(tmp_path)["Deployment"]["spec"]["template"]["spec"]["containers"]
+    assert [argument for argument in container["args"] if argument.startswith("--web.enable-")] == []
+
+
 def test_the_objects_are_removed_when_monitoring_is_turned_off(tmp_path: Path) -> None:
     present, removed = build(tmp_path), build(tmp_path, monitoring=False)
     assert set(removed) == {"Namespace", "ClusterRole", "ClusterRoleBinding"}

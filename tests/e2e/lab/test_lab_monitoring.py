@@ -1,6 +1,7 @@
 """Prometheus of a lab with LAB_MONITORING=1: reachable from the host, reads all components, and finds pods and Services."""
 
 import json
+import urllib.error
 import urllib.parse
 import urllib.request
 from typing import Any
@@ -90,11 +91,15 @@ def test_rules_of_the_user_are_loaded(lab: Lab, prometheus: Prometheus) -> None:
     }
     lab.kubectl(*in_monitoring, "apply", "-f", "-", stdin=json.dumps(manifest))
 
-    def reload() -> bool:
-        urllib.request.urlopen(urllib.request.Request(f"{prometheus.url}/-/reload", method="POST"), timeout=10).close()
-        return bool(prometheus.get("/api/v1/rules")["groups"])
-
     try:
-        until(reload, "the rules are not loaded")
+        until(lambda: prometheus.get("/api/v1/rules")["groups"], "the rules are not loaded")
     finally:
         lab.kubectl(*in_monitoring, "delete", "configmap", "prometheus-rules")
+
+
+@pytest.mark.parametrize("path", ["/-/quit", "/-/reload"])
+def test_a_client_cannot_stop_or_reload_prometheus(prometheus: Prometheus, path: str) -> None:
+    with pytest.raises(urllib.error.HTTPError) as refusal:
+        urllib.request.urlopen(urllib.request.Request(prometheus.url + path, method="POST"), timeout=10)
+    refusal.value.close()
+    assert refusal.value.code == 403
