@@ -1,6 +1,7 @@
 """Tests admission webhooks that fail: the failure policy, invalid answers and patches, and unusual addresses."""
 
 import asyncio
+import base64
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -102,6 +103,26 @@ def test_an_inapplicable_patch_is_an_error_of_the_webhook(
         rejected = await s.create(status=500)
         assert "bad.example.com" in rejected["message"] and message in rejected["message"]
         assert not any(record.exc_info for record in caplog.records)
+
+    setting(test)
+
+
+def test_the_patch_null_changes_nothing(setting: Any) -> None:
+    """Go encodes a list without operations as null."""
+
+    async def test(s: Setting) -> None:
+        s.hooks.raw = _alter(patch=base64.b64encode(b"null").decode(), patchType="JSONPatch")
+        await s.configure("mutating", "m", s.webhook("idle"))
+        assert (await s.create())["data"] == {"k": "v"}
+
+    setting(test)
+
+
+def test_allowed_null_is_a_denial_and_no_failure(setting: Any) -> None:
+    async def test(s: Setting) -> None:
+        s.hooks.raw = _alter(allowed=None)
+        await s.configure("validating", "v", s.webhook("check", failurePolicy="Ignore"))
+        assert "denied the request" in (await s.create(status=400))["message"]
 
     setting(test)
 

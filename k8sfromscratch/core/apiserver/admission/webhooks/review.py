@@ -120,8 +120,8 @@ def read_verdict(body: Any, version: str, uid: str, name: str, *, mutating: bool
             raise InvalidResponse(
                 f"expected webhook response of {wanted}, got {_truncate(received[0] or '/')}, Kind={_truncate(received[1])}"
             )
-    allowed = response.get("allowed", False)
-    if not isinstance(allowed, bool):
+    allowed = response.get("allowed")
+    if not isinstance(allowed, bool | None):
         raise InvalidResponse("response.allowed is not a boolean")
     warnings = response.get("warnings") or []
     if not isinstance(warnings, list) or not all(isinstance(text, str) for text in warnings):
@@ -153,6 +153,8 @@ def _decode_patch(response: Object, version: str, mutating: bool) -> tuple[Objec
         operations = orjson.loads(base64.b64decode(text, validate=True))
     except ValueError as error:
         raise InvalidResponse(f"response.patch is not base64-encoded JSON: {error}") from error
+    if operations is None:  # Go encodes a list without elements as null
+        return ()
     if not isinstance(operations, list):
         raise InvalidResponse("response.patch is not a list of operations")
     return tuple(operations)
