@@ -35,7 +35,7 @@ async def relay(
         return
     key = request.headers.get("sec-websocket-key", "")
     browser.writer.write(build_handshake_response(key, server.protocol or ""))
-    frames = WebSocketServer()
+    frames = WebSocketServer(has_channels=True)  # the browser sends messages only to terminals
     try:
         await run_until_first(_send_to_browser(server, frames, browser), _send_to_server(browser, frames, server))
     except (aiohttp.ClientError, OSError) as error:

@@ -161,8 +161,8 @@ async def _forward_messages(websocket: WebSocketServer, client: Connection, kube
 
     async def to_kubelet(data: bytes) -> bool:
         events = websocket.receive(data)
-        client.note_unfinished(websocket.unfinished_bytes)
-        writer.writelines([event.data for event in events if isinstance(event, Message)])
+        messages = [event.data for event in events if isinstance(event, Message)]
+        writer.write(b"".join([*messages, websocket.take_unfinished()]))
         await flush()
         await writer.drain()
         return not any(isinstance(event, Closed) for event in events)

@@ -82,7 +82,7 @@ class Translator:
     wanted: RequestedStreams
     protocol: str
     kubelet: SpdyConnection = field(default_factory=lambda: SpdyConnection(client=True))
-    client: WebSocketServer = field(default_factory=WebSocketServer)
+    client: WebSocketServer = field(default_factory=lambda: WebSocketServer(has_channels=True))
     done: bool = False
     _channel_of: dict[int, int] = field(default_factory=dict)
     _stream_of: dict[int, int] = field(default_factory=dict)

@@ -14,7 +14,7 @@ from wsproto.frame_protocol import FrameProtocol, Opcode
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint
-from k8sfromscratch.components.apiserver.nodes.tunnel import forward_command
+from k8sfromscratch.components.apiserver.nodes.tunnel import forward_command, forward_port
 from k8sfromscratch.core.protocols.streams.remotecommand import ERROR, STDIN, STDOUT, RequestedStreams
 from k8sfromscratch.core.protocols.streams.spdy import Data, Opened, SpdyConnection
 
@@ -73,11 +73,11 @@ class Client:
 
 
 @asynccontextmanager
-async def connected(kubelet: Callable[[Runtime], Awaitable[None]]) -> AsyncIterator[Client]:
+async def connected(kubelet: Callable[[Runtime], Awaitable[None]], *, is_port: bool = False) -> AsyncIterator[Client]:
     async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         runtime = Runtime(reader, writer)
         try:
-            await runtime.start(3)
+            await runtime.start(0 if is_port else 3)
             await kubelet(runtime)
             while await reader.read(65536):  # like the kubelet's server: unread data would reset the connection
                 pass
@@ -88,6 +88,8 @@ async def connected(kubelet: Callable[[Runtime], Awaitable[None]]) -> AsyncItera
     endpoint = Endpoint("127.0.0.1", backend.sockets[0].getsockname()[1], None)
 
     async def handle(request: Request) -> Response | Upgrade:
+        if is_port:
+            return forward_port(request, endpoint, "/portForward/x")
         return forward_command(
             request,
             endpoint,
@@ -184,6 +186,23 @@ def test_input_is_half_closed() -> None:
             )
             await client.until_closed()
             assert (client.heard[STDOUT], client.heard[ERROR]) == (b"cba", STATUS)
+
+    asyncio.run(story())
+
+
+def test_port_forward_passes_on_a_large_message_before_its_end() -> None:
+    data = OUTPUT[: 2**21 + 1]
+
+    async def kubelet(runtime: Runtime) -> None:
+        is_complete = await runtime.reader.readexactly(len(data)) == data
+        runtime.writer.write(bytes([STDOUT, is_complete]))
+        runtime.writer.close()
+
+    async def story() -> None:
+        async with asyncio.timeout(30), connected(kubelet, is_port=True) as client:
+            client.writer.write(bytes(client.frames.send_data(data, fin=False)))
+            await client.until_closed()
+            assert client.heard[STDOUT] == bytes([True])
 
     asyncio.run(story())
 

@@ -1,6 +1,7 @@
 """Translation between WebSocket channels and SPDY streams. This project's SPDY server has the role of the kubelet."""
 
 import base64
+import random
 
 import pytest
 from wsproto.frame_protocol import FrameProtocol, Opcode
@@ -189,3 +190,25 @@ def test_base64_protocols(protocol: str) -> None:
     story.client.receive_bytes(story.translator.to_client())
     frames = [(frame.opcode, frame.payload) for frame in story.client.received_frames()]
     assert frames == [(Opcode.TEXT, "1"), (Opcode.TEXT, "1" + base64.b64encode(b"out").decode())]
+
+
+@pytest.mark.parametrize("fragment_bytes", [2**22, 50_001])
+@pytest.mark.parametrize("protocol", ["v5.channel.k8s.io", "v4.base64.channel.k8s.io"])
+def test_a_large_message_is_passed_on_in_pieces(protocol: str, fragment_bytes: int) -> None:
+    story = Story(protocol=protocol)
+    story.take_streams()
+    data = random.Random(1).randbytes(2**21 + 1)
+    message = "0" + base64.b64encode(data).decode() if "base64" in protocol else bytes([STDIN]) + data
+    wire = b"".join(
+        story.client.send_data(message[start : start + fragment_bytes], fin=start + fragment_bytes >= len(message))
+        for start in range(0, len(message), fragment_bytes)
+    )
+    received = bytearray()
+    for start in range(0, len(wire), 10_007):
+        story.translator.from_client(wire[start : start + 10_007])
+        assert story.translator.client.unfinished_bytes < 100_000
+        for event in story.runtime.receive(story.translator.to_kubelet()):
+            assert isinstance(event, Data) and event.stream == story.streams["stdin"]
+            received += event.data
+    assert received == data
+    assert not story.translator.done

@@ -3,7 +3,7 @@
 import pytest
 from wsproto.frame_protocol import CloseReason, FrameProtocol, Opcode
 
-from k8sfromscratch.core.protocols.streams.websocket import MESSAGE_BYTES_MAX, Closed, Message, WebSocketServer
+from k8sfromscratch.core.protocols.streams.websocket import PIECE_BYTES, Closed, Message, WebSocketServer
 from k8sfromscratch.core.protocols.streams.websocket_handshake import build_handshake_response, select_protocol
 
 
@@ -80,10 +80,9 @@ def test_a_protocol_error_closes_the_connection(wire: bytes, code: CloseReason) 
     assert [payload[0] for opcode, payload in heard(peer, server.take()) if opcode is Opcode.CLOSE] == [code]
 
 
-def test_a_message_that_is_too_large_closes_the_connection() -> None:
-    peer, server = client(), WebSocketServer()
-    chunk = bytes(64 * 1024)
-    events: list[object] = []
-    for _ in range(MESSAGE_BYTES_MAX // len(chunk) + 1):
-        events += server.receive(bytes(peer.send_data(chunk, fin=False)))
-    assert [event.code for event in events if isinstance(event, Closed)] == [CloseReason.MESSAGE_TOO_BIG]
+@pytest.mark.parametrize(
+    ("size_bytes", "pieces"), [(PIECE_BYTES, [PIECE_BYTES]), (2 * PIECE_BYTES + 1, [PIECE_BYTES, PIECE_BYTES, 1])]
+)
+def test_each_piece_of_a_long_message_starts_with_its_channel(size_bytes: int, pieces: list[int]) -> None:
+    events = WebSocketServer(has_channels=True).receive(bytes(client().send_data(b"c" + bytes(size_bytes))))
+    assert events == [Message(b"c" + bytes(size)) for size in pieces]
