@@ -19,7 +19,7 @@ from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation
 from k8sfromscratch.components.apiserver.published.paths import Paths
 from k8sfromscratch.components.apiserver.requests import info as request_info
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
-from k8sfromscratch.components.apiserver.requests.access import AccessControl
+from k8sfromscratch.components.apiserver.requests.access import AccessControl, build_starting_error
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.deadlines import Deadlines
 from k8sfromscratch.components.apiserver.requests.flow_control import FlowControl
@@ -52,6 +52,8 @@ requests_log = logging.getLogger(f"{__name__}.requests")
 _REQUEST_TIMEOUT_S = 60.0
 """The time limit for requests, except for long-running ones. Upstream's --request-timeout has the same default."""
 _CHANGING = frozenset({"create", "update", "patch", "delete", "deletecollection"})
+_DISCOVERY_PATHS = ("/apis", "/openapi/")
+"""The documents below these paths lack custom resources until the caches are filled."""
 
 
 @dataclass
@@ -134,7 +136,10 @@ class RequestHandler:
         """Authenticates the client, applies the limits of its flow, and returns the response. Raises ApiError."""
         if is_renewal(info) and request.direct_user is None:  # requests in the same process would gain nothing
             await self.renewals.gather()
+        was_synced = self.feed.is_synced  # the authentication needs the caches to find revoked certificates
         user = await self.access.authenticate(request, info)
+        if not was_synced and (info.is_resource or info.path.startswith(_DISCOVERY_PATHS)):
+            raise build_starting_error()
         end_step("authentication")
         assign_owner(request, user)
         flow = self.flow_control.classify(info, user)
@@ -184,8 +189,6 @@ class RequestHandler:
             # OpenAPI documents are never indented: they are large, and only programs read them.
             finish = responses.compress if info.path.startswith("/openapi/") else responses.finish
             return await finish(await self.paths.respond(request, user), request)
-        if not self.feed.is_synced:
-            raise errors.ServiceUnavailable("the server is starting: its caches are not filled yet", retry_after_s=1)
         while True:
             try:
                 served = self.catalog.find(info.group, info.version, info.resource)

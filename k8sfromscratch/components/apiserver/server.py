@@ -327,6 +327,7 @@ class ApiServer:
         self.tasks.start("custom resource definitions", self._custom.run)
         for name, hook in self._hooks:
             await self._run_hook(name, hook)
+        self.access.is_starting = False
         if self.options.compaction_interval_s:
             interval_s = self.options.compaction_interval_s
             self.tasks.start("compaction", lambda: compaction.run(self.storage, self.env.clock, interval_s))

@@ -1,11 +1,14 @@
 """Authenticates and authorizes requests.
 
 Impersonation belongs to the authentication: all later steps see only the impersonated user.
+
+While the apiserver starts, it lacks roles and service accounts. It then answers 503 instead of 401 and 403, because
+clients repeat only that.
 """
 
 from typing import Protocol
 
-from k8sfromscratch.api.errors import Unauthorized
+from k8sfromscratch.api.errors import Forbidden, ServiceUnavailable, Unauthorized
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests.authorization import build_attributes
 from k8sfromscratch.components.apiserver.requests.call import Call
@@ -17,6 +20,10 @@ from k8sfromscratch.core.apiserver.authz.errors import build_forbidden
 from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
 
 _ALLOWED = Decision(True)
+
+
+def build_starting_error() -> ServiceUnavailable:
+    return ServiceUnavailable("the server is starting: its caches are not filled yet", retry_after_s=1)
 
 
 class Authenticator(Protocol):
@@ -32,12 +39,23 @@ class AccessControl:
         Without an authorizer, all authenticated users have all permissions.
         """
         self._authenticator, self._authorizer, self._view = authenticator, authorizer, view
+        self.is_starting = True
+        """True until the caches are filled and the hooks have created the default roles."""
 
     async def authenticate(self, request: Request, info: RequestInfo) -> UserInfo:
         """Returns the impersonated user if the request has one, else the authenticated user.
 
-        Raises Unauthorized, Forbidden, BadRequest.
+        Raises Unauthorized, Forbidden, BadRequest, ServiceUnavailable.
         """
+        was_starting = self.is_starting
+        try:
+            return await self._find_user(request, info)
+        except (Unauthorized, Forbidden) as error:
+            if was_starting:
+                raise build_starting_error() from error
+            raise
+
+    async def _find_user(self, request: Request, info: RequestInfo) -> UserInfo:
         if isinstance(request.direct_user, UserInfo):
             user = request.direct_user
         elif self._authenticator is None:
@@ -54,13 +72,13 @@ class AccessControl:
         return impersonation.user
 
     def authorize(self, request: Request, info: RequestInfo, user: UserInfo) -> None:
-        """Checks whether the user has the permission for the request. Raises Forbidden."""
+        """Checks whether the user has the permission for the request. Raises Forbidden, ServiceUnavailable."""
         attributes = build_attributes(user, info)
         decision = self.decide(attributes)
         if request.record is not None:
             request.record.authorized(decision)
         if not decision.allowed:
-            raise build_forbidden(attributes, decision)
+            raise build_starting_error() if self.is_starting else build_forbidden(attributes, decision)
 
     def authorize_create(self, call: Call) -> None:
         """Checks whether the user also has the right `create`, for example for an update of a missing object. Raises Forbidden."""
