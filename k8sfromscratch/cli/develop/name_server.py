@@ -1,13 +1,17 @@
-"""The name server in a program's private network. The cluster answers for its domain, and this computer for the rest."""
+"""The name server in a program's private network.
+
+The cluster's DNS gets each question first, because its Corefile can define any name. If it does not know a name outside
+of the cluster's domain, the name servers of this computer answer.
+"""
 
 import asyncio
 import contextlib
 import socket
-from collections.abc import Awaitable
 from pathlib import Path
 
-from k8sfromscratch.cli.develop.agent.streams import Stream, Tasks, Tcp, dial, listen
-from k8sfromscratch.cli.develop.session import Session
+from k8sfromscratch.cli.develop.agent.streams import Tasks, Tcp, dial, listen
+from k8sfromscratch.cli.develop.dns_stream import exchange, read_packet, write_packet
+from k8sfromscratch.cli.develop.session import NAME_TIMEOUT_S, Session
 from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
 from k8sfromscratch.core.dns import message
 from k8sfromscratch.core.dns.forwarding import Upstream
@@ -43,8 +47,8 @@ class NameServer:
 
     async def _serve_tcp(self, client: Tcp) -> None:
         received = bytearray()
-        while packet := await _read_packet(client, received):
-            await _write_packet(client, await self._answer(packet, is_tcp=True))
+        while packet := await read_packet(client, received):
+            await write_packet(client, await self._answer(packet, is_tcp=True))
 
     async def _answer(self, packet: bytes, *, is_tcp: bool) -> bytes:
         try:
@@ -52,38 +56,12 @@ class NameServer:
         except FormatError as error:
             return message.build_error(error.ident or 0, error.rcode)
         size_max = message.TCP_SIZE_BYTES if is_tcp else query.udp_size_bytes
-        if is_below(query.name, self._domain):
-            with contextlib.suppress(OSError, FormatError):
-                response = await _exchange(self._session.dial_in_cluster(self._session.name_server, 53), packet)
-                return message.build_answer(query, message.parse_answer(response, query), size_max)
-        else:
+        is_clusters = is_below(query.name, self._domain)
+        answer = await self._session.ask_name_server(query, EXCHANGE_TIMEOUT_S if is_clusters else NAME_TIMEOUT_S)
+        if not is_clusters and answer.rcode != message.NOERROR:
             for server in self._own_servers:
                 with contextlib.suppress(OSError):
                     if is_tcp:
-                        return await _exchange(dial(server, 53), packet)
+                        return await exchange(dial(server, 53), packet, EXCHANGE_TIMEOUT_S)
                     return await asyncio.wait_for(exchange_by_udp(Upstream(server), packet), EXCHANGE_TIMEOUT_S)
-        return message.build_answer(query, message.Answer(message.SERVFAIL, authoritative=False), size_max)
-
-
-async def _exchange(dialing: Awaitable[Stream], packet: bytes) -> bytes:
-    async with asyncio.timeout(EXCHANGE_TIMEOUT_S):
-        with contextlib.closing(await dialing) as server:
-            await _write_packet(server, packet)
-            if response := await _read_packet(server, bytearray()):
-                return response
-    raise ConnectionResetError("the name server has closed the connection")
-
-
-async def _write_packet(stream: Stream, packet: bytes) -> None:
-    await stream.write(len(packet).to_bytes(2) + packet)
-
-
-async def _read_packet(stream: Stream, received: bytearray) -> bytes:
-    """Returns no bytes at the end of the stream. `received` keeps the start of the next packet."""
-    while len(received) < (end := 2 + int.from_bytes(received[:2])):
-        if not (data := await stream.read()):
-            return b""
-        received += data
-    packet = bytes(received[2:end])
-    del received[:end]
-    return packet
+        return message.build_answer(query, answer, size_max)

@@ -1,12 +1,17 @@
 """The command's side of a tunnel to an agent: decides which addresses belong to the cluster, and connects to them."""
 
 import asyncio
+import socket
 import sys
 from collections.abc import Awaitable, Callable, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from k8sfromscratch.cli.develop.agent.streams import Stream, dial, splice
 from k8sfromscratch.cli.develop.agent.tunnel import VERSION, Channel, Message, Tunnel
+from k8sfromscratch.cli.develop.dns_stream import exchange
+from k8sfromscratch.core.dns import message
+from k8sfromscratch.core.dns.names import parse_name
+from k8sfromscratch.core.dns.records import AAAA, IN, A, FormatError
 
 NAME_TIMEOUT_S = 2.0
 """The cluster's DNS knows its own addresses at once. It forwards other questions, which may never get an answer."""
@@ -54,11 +59,47 @@ class Session:
 
     async def dial(self, host: str, port: int) -> Stream:
         """Connects to a name or address: through the agent if it is the cluster's, else directly. Raises OSError."""
-        address = await self._find_in_cluster(host)
-        return await self.dial_in_cluster(address, port) if address else await dial(host, port)
+        if address := await self._find_in_cluster(host):
+            return await self.dial_in_cluster(address, port)
+        resolved = await self._resolve(host)
+        if resolved and await self._find_in_cluster(resolved):
+            return await self.dial_in_cluster(resolved, port)
+        try:
+            return await dial(host, port)
+        except socket.gaierror:
+            if not resolved:
+                raise
+            return await dial(resolved, port)
 
     async def dial_in_cluster(self, address: str, port: int) -> Stream:
         return await self.tunnel.open(action="dial", address=address, port=port)
+
+    async def ask_name_server(self, query: message.Query, timeout_s: float) -> message.Answer:
+        """Returns the answer of the cluster's DNS, or SERVFAIL if it sends no valid one in time."""
+        packet = message.build_query(query, query.ident)
+        try:
+            response = await exchange(self.dial_in_cluster(self.name_server, 53), packet, timeout_s)
+            return message.parse_answer(response, query)
+        except (OSError, FormatError):
+            return message.Answer(message.SERVFAIL, authoritative=False)
+
+    async def _resolve(self, host: str) -> str:
+        """Returns the address that the cluster's DNS has for a complete name, such as one of its Corefile, or ""."""
+        if host == "localhost" or _is_address(host):
+            return ""
+        try:
+            name = parse_name(host.encode("idna").decode())
+        except ValueError:
+            return ""
+        for record_type in (A, AAAA):
+            query = message.Query(0, name, b"", record_type, IN, recursion_desired=True, udp_size_bytes=0, edns=False)
+            answer = await self.ask_name_server(query, NAME_TIMEOUT_S)
+            if answer.rcode != message.NOERROR:
+                break
+            for record in answer.records:
+                if record.type == record_type:
+                    return str(record.data)
+        return ""
 
     async def _find_in_cluster(self, host: str) -> str:
         """Returns the address in the cluster, or an empty string.
@@ -98,6 +139,14 @@ class Session:
         self._closed_ports.discard(port)
         channel.accept()
         await splice(channel, program)
+
+
+def _is_address(host: str) -> bool:
+    try:
+        ip_address(host)
+    except ValueError:
+        return False
+    return True
 
 
 def _surround(address: str) -> Network:

@@ -2,15 +2,20 @@
 
 import asyncio
 import os
+import socket
 import sys
 from collections.abc import Callable
 from pathlib import Path
 
 import dns.message
+import dns.query
+import dns.rcode
+import dns.rdatatype
 import dns.rrset
 import pytest
 import uvloop
 
+from k8sfromscratch.cli.develop import name_server
 from k8sfromscratch.cli.develop.agent.streams import Stream, Tcp
 from k8sfromscratch.cli.develop.container import Container
 from k8sfromscratch.cli.develop.private_network import Unavailable, start_in_private_network
@@ -27,13 +32,18 @@ CONTAINER = Container(
     },
 )
 READ_CONTAINER = 'echo "$COLOR"; cd "$KFS_ROOT/"; cat kfs-test/deep/a/b etc/kfs-test/c etc/kfs-test/file'
+CLUSTER_NAMES = {"web.shop.svc.cluster.local.": "172.31.0.9", "shop.test.": "172.31.0.9", "printer.test.": HOST}
+"""The last two are names of the Corefile."""
 
 
 async def answer_query(client: Tcp) -> None:
     query = dns.message.from_wire((await client.read())[2:])
     response, question = dns.message.make_response(query), query.question[0]
-    if question.to_text() == "web.shop.svc.cluster.local. IN A":
-        response.answer.append(dns.rrset.from_text(question.name, 5, "IN", "A", "172.31.0.9"))
+    address = CLUSTER_NAMES.get(question.name.to_text())
+    if address is None:
+        response.set_rcode(dns.rcode.NXDOMAIN)
+    elif question.rdtype == dns.rdatatype.A:
+        response.answer.append(dns.rrset.from_text(question.name, 5, "IN", "A", address))
     await client.write(response.to_wire(prepend_length=True))
 
 
@@ -85,6 +95,41 @@ def test_the_private_network_has_the_cluster_and_localhost(user: int, needs, tmp
     assert capfd.readouterr().out == f"{user}\npodpodpodhostblue\n123"
     assert Path("/etc/resolv.conf").read_text() == before
     assert not Path("/kfs-test").exists() and not Path("/etc/kfs-test").exists()
+
+
+@pytest.mark.parametrize("start", [start_in_private_network, start_with_proxy])
+def test_names_of_the_corefile_work(start: Callable, needs, capfd) -> None:
+    needs("ip", "nft", "curl", root=True)
+
+    async def check() -> None:
+        async with run_agent() as local:
+            await run_script(local, start, f"curl -sS shop.test. printer.test.:{await local.serve_web('host')}")
+
+    uvloop.run(check())
+    assert capfd.readouterr().out == "podhost"
+
+
+@pytest.mark.parametrize(
+    ("name", "addresses"), [("shop.test", ["172.31.0.9"]), ("office.test", ["192.0.2.1"]), ("a.cluster.local", [])]
+)
+def test_this_computer_answers_for_foreign_names_that_the_cluster_lacks(name: str, addresses, monkeypatch) -> None:
+    async def answer_locally(server: object, packet: bytes) -> bytes:
+        response = dns.message.make_response(dns.message.from_wire(packet))
+        response.answer.append(dns.rrset.from_text(f"{name}.", 5, "IN", "A", "192.0.2.1"))
+        return response.to_wire()
+
+    monkeypatch.setattr(name_server, "exchange_by_udp", answer_locally)
+
+    async def ask() -> dns.message.Message:
+        async with run_agent() as local:
+            server = name_server.NameServer(await join_cluster(local), local.tasks)
+            udp = socket.socket(type=socket.SOCK_DGRAM)
+            udp.bind((HOST, 0))
+            await server.listen(local.stack, udp, socket.create_server((HOST, 0)))
+            query = dns.message.make_query(name, "A")
+            return await asyncio.to_thread(dns.query.udp, query, HOST, timeout=60, port=udp.getsockname()[1])
+
+    assert [record.address for records in uvloop.run(ask()).answer for record in records] == addresses
 
 
 def test_a_port_of_the_private_network_appears_on_this_computer(needs, tmp_path: Path) -> None:
