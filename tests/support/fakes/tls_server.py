@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
+from cryptography import x509
+
 from k8sfromscratch.component_base.http.messages import Handler
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls import pki
@@ -32,6 +34,16 @@ class TlsServer:
         return f"https://{self.host}:{self.port}"
 
 
+def issue_certificates(names: Sequence[str], host: str) -> tuple[x509.Certificate, x509.Certificate, pki.PrivateKey]:
+    """Returns the certificate of a new CA, and the certificate and key of a server."""
+    now = datetime.now(UTC)
+    authority_key, key = pki.make_key(), pki.make_key()
+    authority = pki.issue(pki.Spec("test-ca", usages=(), ca=True), authority_key, None, now)
+    spec = pki.Spec("test-server", dns_names=tuple(names), ip_addresses=(host,), usages=("server",))
+    certificate = pki.issue(spec, key, pki.Authority(authority, authority_key), now)
+    return authority, certificate, key
+
+
 @asynccontextmanager
 async def tls_server(
     handler: Handler,
@@ -43,11 +55,7 @@ async def tls_server(
 ) -> AsyncIterator[TlsServer]:
     """Runs the server while the block runs. `folder` is for its certificate."""
     folder.mkdir(parents=True, exist_ok=True)
-    now = datetime.now(UTC)
-    authority_key, key = pki.make_key(), pki.make_key()
-    authority = pki.issue(pki.Spec("test-ca", usages=(), ca=True), authority_key, None, now)
-    spec = pki.Spec("test-server", dns_names=tuple(names), ip_addresses=(host,), usages=("server",))
-    certificate = pki.issue(spec, key, pki.Authority(authority, authority_key), now)
+    authority, certificate, key = issue_certificates(names, host)
     files = TlsFiles(str(folder / "tls.crt"), str(folder / "tls.key"))
     Path(files.cert_file).write_bytes(pki.certificate_pem(certificate))
     Path(files.key_file).write_bytes(pki.key_pem(key))

@@ -22,7 +22,8 @@ import orjson
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.urls import urlsplit
-from k8sfromscratch.component_base.tls.contexts import TlsError, client_context
+from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
+from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver, Unresolved
 from k8sfromscratch.core.network.families import format_host
 
@@ -35,7 +36,7 @@ RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 _CONNECTIONS_MAX = 256
 _CONNECTIONS_PER_HOST_MAX = 32
 _IDLE_S = 60.0
-_CONTEXTS_BYTES_MAX = 1024**2
+_BUNDLES_BYTES_MAX = 1024**2
 """The size of the CA bundles that are cached. Clusters have a few dozen webhooks, and a bundle has 2 KiB."""
 
 _HEADERS = {
@@ -52,7 +53,7 @@ class CallFailed(Exception):
 class WebhookClient:
     def __init__(self, services: ServiceResolver) -> None:
         self._services = services
-        self._contexts = BoundedCache[str, ssl.SSLContext](_CONTEXTS_BYTES_MAX)
+        self._bundles = BoundedCache[str, CaBundle](_BUNDLES_BYTES_MAX)
         self._session: aiohttp.ClientSession | None = None
 
     async def call(self, client: Object, review: Object, timeout_s: int, *, query: str = "") -> Any:
@@ -63,20 +64,21 @@ class WebhookClient:
         import aiohttp
 
         url, shown, name = self._find_target(client, query)
-        context = self._find_context(client.get("caBundle") or "")
+        bundle = self._find_bundle(client.get("caBundle") or "")
         headers = _HEADERS if name is None else {**_HEADERS, "Host": urlsplit(shown).netloc}
+
+        async def post(context: ssl.SSLContext) -> aiohttp.ClientResponse:
+            return await self._open_session().post(
+                url,
+                data=orjson.dumps(review),
+                headers=headers,
+                ssl=context,
+                server_hostname=name,
+                allow_redirects=False,
+            )
+
         try:
-            async with (
-                asyncio.timeout(timeout_s),
-                self._open_session().post(
-                    url,
-                    data=orjson.dumps(review),
-                    headers=headers,
-                    ssl=context,
-                    server_hostname=name,
-                    allow_redirects=False,
-                ) as response,
-            ):
+            async with asyncio.timeout(timeout_s), await bundle.connect(post) as response:
                 return await _read_body(response)
         except TimeoutError as error:
             raise CallFailed(f'Post "{shown}": context deadline exceeded: no response within {timeout_s}s') from error
@@ -127,16 +129,16 @@ class WebhookClient:
             server,
         )
 
-    def _find_context(self, bundle: str) -> ssl.SSLContext:
-        """Returns the TLS context of a CA bundle. Connections are only reused with the same context."""
-        context = self._contexts.get(bundle)
-        if context is None:
+    def _find_bundle(self, encoded: str) -> CaBundle:
+        """Returns the TLS contexts of a caBundle. Connections are only reused with the same context."""
+        bundle = self._bundles.get(encoded)
+        if bundle is None:
             try:
-                context = client_context(ca_data=base64.b64decode(bundle)) if bundle else client_context()
+                bundle = CaBundle(base64.b64decode(encoded))
             except (TlsError, ValueError) as error:
                 raise CallFailed(f"the caBundle is invalid: {error}") from error
-            self._contexts.put(bundle, context)
-        return context
+            self._bundles.put(encoded, bundle)
+        return bundle
 
     def _open_session(self) -> "aiohttp.ClientSession":
         """Returns the session. It is created with the first call, because most clusters have no webhooks."""

@@ -22,6 +22,7 @@ from k8sfromscratch.api.errors import InternalError, ServiceUnavailable
 from k8sfromscratch.api.registry import API_SERVICES, RESOURCES
 from k8sfromscratch.api.shapes import API_RESOURCE_LIST, Required, find_mismatch
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
+from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver, Unresolved
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, filter_headers
@@ -64,7 +65,7 @@ class Aggregation:
             proxy_client,
             front_proxy or FrontProxy(),
         )
-        self._contexts = BoundedCache[tuple[str, bool], ssl.SSLContext]()
+        self._contexts = BoundedCache[tuple[str, bool], ssl.SSLContext | CaBundle]()
         self._extensions = extensions or {}
         self._seen = -1
         self._remotes: list[Remote] = []
@@ -168,12 +169,14 @@ class Aggregation:
         except (Unresolved, TlsError, ValueError) as error:
             raise ServiceUnavailable(f"error trying to reach service: {error}") from error
 
-    def _context(self, remote: Remote) -> ssl.SSLContext:
+    def _context(self, remote: Remote) -> ssl.SSLContext | CaBundle:
         key = remote.ca_bundle, remote.insecure
         context = self._contexts.get(key)
         if context is None:
-            ca = base64.b64decode(remote.ca_bundle)
-            context = reloading_client_context(ca_data=ca, files=self._files, insecure=remote.insecure)
+            if remote.insecure:
+                context = reloading_client_context(files=self._files, insecure=True)
+            else:
+                context = CaBundle(base64.b64decode(remote.ca_bundle), self._files)
             self._contexts.put(key, context)
         return context
 

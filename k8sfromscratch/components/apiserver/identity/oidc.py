@@ -20,7 +20,7 @@ import orjson
 
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.component_base.clock import Clock
-from k8sfromscratch.component_base.tls.contexts import client_context
+from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
 from k8sfromscratch.core.apiserver.authn.claims import Rejected, user_of
 from k8sfromscratch.core.apiserver.authn.configuration import JwtAuthenticator
@@ -50,7 +50,7 @@ class _Issuer:
         """Verifies tokens of one issuer. Raises TlsError if the issuer's CA bundle is invalid."""
         self._configuration, self._clock, self._algorithms = configuration, clock, tuple(algorithms)
         authority = configuration.issuer.certificate_authority
-        self._context = client_context(ca_data=authority.encode()) if authority else client_context()
+        self._bundle = CaBundle((authority or "").encode())
         self._jwks_uri = ""
         self._keys: list[jwt.PyJWK] = []
         self._refresh: asyncio.Task[None] | None = None
@@ -118,17 +118,17 @@ class _Issuer:
     async def _read_keys(self) -> None:
         try:
             issuer = self._configuration.issuer
-            connector, timeout = aiohttp.TCPConnector(ssl=self._context), aiohttp.ClientTimeout(total=None)
             async with (
                 asyncio.timeout(_TIMEOUT_S),
-                aiohttp.ClientSession(connector=connector, timeout=timeout) as session,
+                aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=None)) as session,
             ):
                 if not self._jwks_uri:
-                    document = await _get_json(session, issuer.discovery_url or issuer.url.rstrip("/") + _DISCOVERY)
+                    url = issuer.discovery_url or issuer.url.rstrip("/") + _DISCOVERY
+                    document = await _get_json(session, self._bundle, url)
                     if document["issuer"] != issuer.url:
                         raise ValueError(f"the discovery document names another issuer: {document['issuer']!r}")
                     self._jwks_uri = str(document["jwks_uri"])
-                published = await _get_json(session, self._jwks_uri)
+                published = await _get_json(session, self._bundle, self._jwks_uri)
             self._keys = [key for each in published["keys"] if (key := _parse_key(each)) is not None]
         finally:
             self._refreshed_s = self._clock.monotonic()
@@ -174,8 +174,8 @@ class OidcAuthenticator:
         return user
 
 
-async def _get_json(session: aiohttp.ClientSession, url: str) -> Any:
-    async with session.get(url) as answer:
+async def _get_json(session: aiohttp.ClientSession, bundle: CaBundle, url: str) -> Any:
+    async with await bundle.connect(lambda context: session.get(url, ssl=context)) as answer:
         if answer.status != 200:
             raise ValueError(f"{url} returned status {answer.status}")
         body = await answer.content.read(_RESPONSE_BYTES_MAX + 1)

@@ -4,6 +4,7 @@ Each request uses its own connection, because such requests are rare.
 """
 
 import socket
+import ssl
 from collections.abc import AsyncIterator, Mapping
 from functools import partial
 from typing import Any
@@ -37,7 +38,7 @@ async def fetch(
     """
     create_socket = partial(_create_socket, is_tenants=is_tenants)
     session = aiohttp.ClientSession(
-        connector=aiohttp.TCPConnector(ssl=endpoint.context or False, force_close=True, socket_factory=create_socket),
+        connector=aiohttp.TCPConnector(force_close=True, socket_factory=create_socket),
         timeout=aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S),
         auto_decompress=False,
         skip_auto_headers=("Accept", "Accept-Encoding", "Content-Type", "User-Agent"),
@@ -47,9 +48,19 @@ async def fetch(
         if endpoint.through:
             url = url.with_host(endpoint.through[0]).with_port(endpoint.through[1])
             headers = {"Host": endpoint.authority, **(headers or {})}
-        answer = await session.request(
-            method, url, headers=headers, data=body or None, allow_redirects=False, server_hostname=name
-        )
+
+        async def send(context: ssl.SSLContext | None) -> aiohttp.ClientResponse:
+            return await session.request(
+                method,
+                url,
+                headers=headers,
+                data=body or None,
+                allow_redirects=False,
+                ssl=context or False,
+                server_hostname=name,
+            )
+
+        answer = await endpoint.connect(send)
     except (aiohttp.ClientError, OSError, TimeoutError, ValueError) as error:
         await session.close()
         raise build_error(endpoint, error) from error

@@ -9,8 +9,8 @@ The kubelet verifies the apiserver's client certificate. The apiserver verifies 
 
 import asyncio
 import ssl
-from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable, Mapping
+from typing import TYPE_CHECKING, TypeVar
 
 from k8sfromscratch.api.errors import ApiError, InternalError, ServiceUnavailable, not_found
 from k8sfromscratch.api.nodes import node_addresses
@@ -19,12 +19,15 @@ from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.sockets import watch_peer
+from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
 from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
 from k8sfromscratch.core.view import View
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.config import ApiServerFlags
+
+T = TypeVar("T")
 
 CONNECT_TIMEOUT_S = 10.0
 CHUNK_BYTES = 64 * 1024
@@ -59,7 +62,7 @@ class Endpoint:
 
     host: str
     port: int
-    context: ssl.SSLContext | None
+    context: ssl.SSLContext | CaBundle | None
     server_name: str = ""
     through: tuple[str, int] | None = None
 
@@ -70,6 +73,12 @@ class Endpoint:
     @property
     def url(self) -> str:
         return f"{'http' if self.context is None else 'https'}://{self.authority}"
+
+    async def connect(self, attempt: Callable[[ssl.SSLContext | None], Awaitable[T]]) -> T:
+        """Returns the result of `attempt`, which connects with the TLS context."""
+        if isinstance(self.context, CaBundle):
+            return await self.context.connect(attempt)
+        return await attempt(self.context)
 
 
 @record
@@ -127,15 +136,14 @@ def kubelets_from_flags(flags: "ApiServerFlags") -> Kubelets:
 async def dial(endpoint: Endpoint) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Opens a connection. Raises InternalError."""
     host, port = endpoint.through or (endpoint.host, endpoint.port)
+
+    async def open_connection(context: ssl.SSLContext | None) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        name = endpoint.server_name or None
+        return await asyncio.open_connection(host, port, ssl=context, server_hostname=name, limit=HEAD_BYTES_MAX)
+
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            reader, writer = await asyncio.open_connection(
-                host,
-                port,
-                ssl=endpoint.context,
-                server_hostname=endpoint.server_name or None,
-                limit=HEAD_BYTES_MAX,
-            )
+            reader, writer = await endpoint.connect(open_connection)
     except (OSError, TimeoutError) as error:
         raise build_error(endpoint, error) from error
     watch_peer(writer.get_extra_info("socket"), stall_max_s=0)

@@ -9,6 +9,7 @@ A cluster without autoscalers therefore has no cost. Only the last two readings 
 
 import asyncio
 import logging
+import ssl
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 
@@ -111,16 +112,17 @@ class NodeUsage:
         try:
             endpoint = self._kubelets.endpoint(name, self._view)
             headers = {"Authorization": f"Bearer {self._token_file.read_text().strip()}"} if self._token_file else {}
-            async with (
-                asyncio.timeout(REQUEST_TIMEOUT_S),
-                session.get(
+
+            async def get(context: ssl.SSLContext | None) -> aiohttp.ClientResponse:
+                return await session.get(
                     URL(f"{endpoint.url}/metrics/resource"),
                     headers=headers,
-                    ssl=endpoint.context or False,
+                    ssl=context or False,
                     server_hostname=endpoint.server_name or None,
                     allow_redirects=False,
-                ) as answer,
-            ):
+                )
+
+            async with asyncio.timeout(REQUEST_TIMEOUT_S), await endpoint.connect(get) as answer:
                 text = await _read_text(answer)
             if answer.status != 200:
                 raise ValueError(f"{answer.status} {text[:200]}")
