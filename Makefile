@@ -27,6 +27,16 @@ unexport PYTHONDONTWRITEBYTECODE
 PYTEST := $(BIN)/python -m pytest tests --ignore=tests/applications --ignore=tests/e2e --ignore=tests/newcomers --ignore=tests/repo --dist=loadfile --no-loadscope-reorder
 LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --universal --python-version 3.11 \
 	--generate-hashes --no-annotate --quiet --custom-compile-command 'make lock'
+# Each target names the parts of the Python environment that it needs. A file in .venv marks an installed part.
+parts = $(addprefix $(VENV)/has-,$(1))
+EXTRAS := node provisioner
+GROUPS := browser check docs format release test
+FOR_LABS := $(call parts,provisioner)
+FOR_TESTS := $(call parts,$(EXTRAS) test)
+INSTALL := $(BIN)/python tools/install_packages.py
+# Python cannot store compiled modules later if the environment belongs to another user.
+INSTALL_LOCKED := $(INSTALL) --constraints development.lock --require-hashes --compile-bytecode
+BUILD_CONSOLE := $(BIN)/python tools/build_console.py || echo "All commands except kfs console work without it." >&2
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
@@ -36,64 +46,81 @@ help: ## list these commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
 
 venv: $(VENV)/ready ## create the Python environment for development in .venv, and build the web console
-	@$(BIN)/python tools/build_console.py || echo "All commands except kfs console work without it." >&2
+	@$(BUILD_CONSOLE)
 
-$(VENV)/ready: pyproject.toml development.lock hatch_build.py k8sfromscratch/__init__.py $(wildcard proto/*.proto)
+$(VENV)/ready: $(call parts,base $(EXTRAS) $(GROUPS))
+	@touch $@
+
+$(call parts,uv): development.lock
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "Python 3.11 or later is needed; set PYTHON=..." >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || tools/system-packages python3-venv
 	@[ -x $(BIN)/python ] || $(PYTHON) -m venv $(VENV)
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --requirement development.lock
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --editable .
+	@$(INSTALL) --uv
+	@touch $@
+
+$(call parts,project): pyproject.toml hatch_build.py k8sfromscratch/__init__.py $(wildcard proto/*.proto) | $(call parts,uv)
+	@$(INSTALL) --no-deps --reinstall-package k8sfromscratch --editable .
+	@touch $@
+
+$(call parts,base $(EXTRAS)): $(call parts,%): pyproject.toml development.lock | $(call parts,project)
+	@$(INSTALL_LOCKED) --requirements pyproject.toml $(addprefix --extra=,$(filter-out base,$*))
+	@touch $@
+
+$(call parts,$(GROUPS)): $(call parts,%): pyproject.toml development.lock | $(call parts,uv)
+	@$(INSTALL_LOCKED) --group=$*
 	@touch $@
 
 # The nodes get the releases with which the tests run.
-lock: $(VENV)/ready ## pin new dependencies of pyproject.toml; UPGRADE=all, images or NAME also raises existing pins
+lock: $(call parts,uv) ## pin new dependencies of pyproject.toml; UPGRADE=all, images or NAME also raises existing pins
 	@for name in $(filter-out all images,$(UPGRADE)); do grep -qi "^$$name==" development.lock || \
 		{ echo "development.lock has no package $$name. For Debian's packages, use UPGRADE=images" >&2; exit 1; }; done
-	@$(LOCK) --extra provisioner --group docs --group test --group lock --group release --output-file development.lock \
+	@$(LOCK) --extra provisioner $(addprefix --group=,$(GROUPS) lock) --output-file development.lock \
 		$(if $(filter all,$(UPGRADE)),--upgrade,$(UPGRADE:%=--upgrade-package %))
 	@$(LOCK) --constraints development.lock --output-file k8sfromscratch/nodes.lock
+	$(if $(filter all images,$(UPGRADE)),@$(MAKE) --no-print-directory --silent $(FOR_LABS))
 	$(if $(filter all images,$(UPGRADE)),@$(BIN)/python tools/lock_images.py)
 
-schemas: $(VENV)/ready ## pack upstream's schemas for KUBERNETES_VERSION and compile proto/, if `make venv` has not done it
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --upgrade --target .cache/schemas \
+schemas: $(call parts,uv) ## pack upstream's schemas for KUBERNETES_VERSION and compile proto/, if `make venv` has not done it
+	@$(INSTALL) --upgrade --target .cache/schemas \
 		$$(sed -n 's/^requires = \[\(.*\)\]$$/\1/p' pyproject.toml | tr -d '",')
 	@PYTHONPATH=$(CURDIR)/.cache/schemas $(BIN)/python hatch_build.py
 
-console: $(VENV)/ready ## build the web console; downloads Node.js if it is not installed
+console: $(call parts,uv) ## build the web console; downloads Node.js if it is not installed
 	@$(BIN)/python tools/build_console.py
 
-clients: $(VENV)/ready # download kubectl and helm for the tests, unless they are installed
+clients: $(FOR_LABS) # download kubectl and helm for the tests, unless they are installed
 	@$(BIN)/python -m tests.support.programs.clients
 
-libvirt-python: $(VENV)/ready # install the Python bindings that the libvirt provider needs
+libvirt-python: $(FOR_LABS) # install the Python bindings that the libvirt provider needs
 	@tools/libvirt-python $(BIN)/python
 
 tools: ## install what the lab's provider needs, and pyinfra in .venv
 	$(if $(PACKAGES_$(PROVIDER)),@tools/system-packages $(PACKAGES_$(PROVIDER)))
-	@$(MAKE) --no-print-directory $(VENV)/ready $(TARGETS_$(PROVIDER))
+	@$(MAKE) --no-print-directory --silent $(FOR_LABS) $(TARGETS_$(PROVIDER))
 
-up: venv ## run a cluster in this process, with simulated nodes, until Ctrl-C
+up: $(call parts,base) ## run a cluster in this process, with simulated nodes, until Ctrl-C
+	@$(BUILD_CONSOLE)
 	@exec $(BIN)/kfs up
 
 lab: tools ## create and start a local cluster, or apply a changed configuration
 	@$(BIN)/python -m k8sfromscratch.lab up $(if $(filter yes,$(DISCARD_VOLUMES)),--discard-volumes)
 
-lab-down: $(VENV)/ready ## remove the local cluster with its machines, bridge and firewall rules
+lab-down: $(FOR_LABS) ## remove the local cluster with its machines, bridge and firewall rules
 	@$(BIN)/python -m k8sfromscratch.lab down
 
-test: $(VENV)/ready ## run the tests of all components; needs only Python
+test: $(FOR_TESTS) ## run the tests of all components; needs only Python
 	$(PYTEST) -m 'not e2e' --numprocesses=3 $(TEST_FLAGS)
 
 # The tools of the tests keep their pins.
 test-lowest: LOWEST := .cache/lowest
 test-lowest: ## run `make test` with the lowest releases that pyproject.toml allows
-	@$(MAKE) --no-print-directory VENV=$(LOWEST) $(LOWEST)/ready
-	@$(LOWEST)/bin/uv pip install --quiet --python $(LOWEST) --upgrade --resolution lowest-direct --only-binary :all: \
+	@$(MAKE) --no-print-directory VENV=$(LOWEST) $(FOR_TESTS:$(VENV)/%=$(LOWEST)/%)
+	@$(LOWEST)/bin/python tools/install_packages.py --upgrade --resolution lowest-direct --only-binary :all: \
 		--requirement pyproject.toml --extra node --extra provisioner --extra docker
 	@$(MAKE) --no-print-directory VENV=$(LOWEST) test
 
-e2e: clients console ## run the tests with real programs, a browser and a lab; needs root and Node.js 20
+# The tests of the documentation run `make venv`, which must not change the environment while other tests run.
+e2e: $(VENV)/ready clients console ## run the tests with real programs, a browser and a lab; needs root and Node.js 20
 	@[ -n "$(IS_ROOT)" ] || { echo "These tests need root for containers and machines. Run: sudo make e2e" >&2; exit 1; }
 	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES)
 	@$(MAKE) --no-print-directory libvirt-python
@@ -102,49 +129,50 @@ e2e: clients console ## run the tests with real programs, a browser and a lab; n
 	@$(MAKE) --no-print-directory lab
 	$(BIN)/python -m pytest tests/e2e/lab $(TEST_FLAGS)
 
-check: $(VENV)/ready ## check format, lint, types, layers, conventions and wording
+# mypy reads the types of all packages that the tests import.
+check: $(FOR_TESTS) $(call parts,browser check format) ## check format, lint, types, layers, conventions and wording
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
 	$(BIN)/python -m pytest --quiet --numprocesses=2 tests/repo
 
-fix: $(VENV)/ready ## format the code and fix lint errors
+fix: $(call parts,format) ## format the code and fix lint errors
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 
-docs: $(VENV)/ready ## build the documentation in build/docs; warnings, such as broken links, are errors
+docs: $(call parts,$(EXTRAS) docs) ## build the documentation in build/docs; warnings, such as broken links, are errors
 	$(BIN)/python -m sphinx -W --keep-going --quiet -c docs . build/docs
 
-box: $(VENV)/ready ## build a box for Vagrant, if none can be downloaded
+box: $(FOR_LABS) ## build a box for Vagrant, if none can be downloaded
 	@tools/system-packages $(VM_PACKAGES)
 	@$(BIN)/python -m k8sfromscratch.lab.providers.libvirt.box
 
-nightly: clients ## run the end-to-end tests on virtual machines, or continue an interrupted run; report in .nightly
+nightly: $(FOR_TESTS) clients ## run the end-to-end tests on virtual machines, or continue an interrupted run; report in .nightly
 	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools
 	@$(MAKE) --no-print-directory libvirt-python
 	@$(BIN)/python -m tests.runners.nightly
 
-soak: clients console ## run all other long tests, or continue an interrupted run; report in .soak
+soak: $(VENV)/ready clients console ## run all other long tests, or continue an interrupted run; report in .soak
 	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf qemu-user-static
 	@$(MAKE) --no-print-directory libvirt-python
 	@$(BIN)/python -m tests.runners.soak
 
-apps: clients lab ## run real applications on the lab, and write docs/applications.md; needs micromamba and npm
+apps: $(FOR_TESTS) clients lab ## run real applications on the lab, and write docs/applications.md; needs micromamba and npm
 	@$(BIN)/python -m pytest tests/applications --verbose --timeout=1800 $(TEST_FLAGS); status=$$?; \
 		$(BIN)/python -m tests.applications.page && exit $$status
 
-conformance: $(VENV)/ready ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test
+conformance: $(FOR_TESTS) ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test
 	@[ -x "$(E2E_TEST)" ] || { echo "Set E2E_TEST to the path of Kubernetes' e2e.test" >&2; exit 1; }
 	@$(BIN)/python -m tests.runners.conformance $(E2E_TEST) $(E2E_FLAGS)
 
 # Only the plots need matplotlib, so it stays outside of the environment that is measured.
-bench: clients ## measure what this commit has no results for, or ONLY="etcd dns", and write docs/benchmarks.md; needs root
+bench: $(FOR_TESTS) $(call parts,browser) clients ## measure what this commit has no results for, or ONLY="etcd dns", and write docs/benchmarks.md; needs root
 	@[ -n "$(IS_ROOT)" ] || { echo "The benchmarks need root for their labs. Run: sudo make bench" >&2; exit 1; }
 	@tools/system-packages $(BENCH_PACKAGES)
-	@$(BIN)/uv pip install --quiet --python $(BIN)/python --target .cache/plots matplotlib==3.11.2
+	@$(INSTALL) --target .cache/plots matplotlib==3.11.2
 	@PYTHONPATH=$(CURDIR):$(CURDIR)/benchmarks $(BIN)/python -m reporting.run $(ONLY); status=$$?; \
 		PYTHONPATH=benchmarks:.cache/plots $(BIN)/python -m reporting.page && exit $$status
 
-release: $(VENV)/ready ## build, check and tag the next version, or VERSION=0.37.4; the files are in dist
+release: $(call parts,release) ## build, check and tag the next version, or VERSION=0.37.4; the files are in dist
 	@$(BIN)/python tools/release.py $(VERSION)

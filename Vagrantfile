@@ -17,12 +17,13 @@ unless ENV["KFS_PYTHON"]
   # Only one process creates the environment. The standard output belongs to Vagrant's command.
   File.open(File.expand_path("Makefile", __dir__)) do |lock|
     lock.flock(File::LOCK_EX)
-    File.exist?(python) || system("make", "--no-print-directory", "venv", chdir: __dir__, out: :err) ||
-      abort("`make venv` failed with the error above. The Vagrantfile needs this environment.")
+    part = ".venv/has-provisioner"
+    File.exist?(File.expand_path(part, __dir__)) || system("make", "--no-print-directory", part, chdir: __dir__, out: :err) ||
+      abort("`make #{part}` failed with the error above. The Vagrantfile needs these Python packages.")
   end
 end
 output = IO.popen([python, "-m", "k8sfromscratch.lab.providers.vagrant.settings"], chdir: __dir__, &:read)
-abort "Correct the error above. If a Python package is missing, run `make venv`." unless $?.success?
+abort "Correct the error above. If a Python package is missing, run `make tools LAB_PROVIDER=vagrant`." unless $?.success?
 spec = JSON.parse(output)
 
 unless defined?(VagrantPlugins::ProviderLibvirt) || Vagrant::Util::Which.which("VBoxManage")

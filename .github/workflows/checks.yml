@@ -32,6 +32,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: make docs
+      - run: make venv
       - run: .venv/bin/python -m pytest tests/docs
   test:
     runs-on: ubuntu-24.04

@@ -107,6 +107,6 @@ def test_make_installs_what_the_tests_need() -> None:
 
 
 def test_the_upgrade_of_an_unknown_package_is_an_error() -> None:
-    words = ["make", "--old-file=.venv/ready", "lock", "LOCK=true", "UPGRADE=PyYAML nginx"]
+    words = ["make", "--old-file=.venv/has-uv", "lock", "LOCK=true", "UPGRADE=PyYAML nginx"]
     done = subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode != 0 and "has no package nginx" in done.stderr

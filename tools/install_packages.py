@@ -1,0 +1,97 @@
+"""Installs Python packages with uv into the environment whose Python runs this program.
+
+    .venv/bin/python tools/install_packages.py --uv           installs uv itself, as development.lock pins it
+    .venv/bin/python tools/install_packages.py ARGUMENT…      runs `uv pip install ARGUMENT…`
+
+uv ignores the configuration of pip. But pip downloads uv and the packages of the machines, so users have configured their
+index, proxy and certificates for pip. This program passes them on. It needs only the standard library.
+"""
+
+import ast
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from urllib.parse import urlsplit
+from urllib.request import url2pathname
+
+LOCK = Path(__file__).resolve().parents[1] / "development.lock"
+PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check")
+SECTIONS = ("global", "install", ":env:")
+"""The sections that `pip install` reads. Later ones override earlier ones."""
+VARIABLES = {
+    "index-url": "UV_INDEX_URL",
+    "extra-index-url": "UV_EXTRA_INDEX_URL",
+    "trusted-host": "UV_INSECURE_HOST",
+    "timeout": "UV_HTTP_TIMEOUT",
+    "client-cert": "SSL_CLIENT_CERT",
+}
+"""The variable of uv for a setting of pip. Other users of the host could read a URL's password in a command line."""
+TRUE = ("1", "true", "yes", "on", "y", "t")
+
+
+def parse_settings(listing: str) -> dict[str, str]:
+    """Returns the settings that apply to `pip install`, from the output of `pip config list`."""
+    entries = re.findall(r"^([^.\n]+)\.([\w-]+)=(.*)$", listing, re.MULTILINE)
+    settings = {}
+    for wanted in SECTIONS:
+        for section, name, literal in entries:
+            if section == wanted and (value := ast.literal_eval(literal).strip()):
+                settings[name.removeprefix("default-")] = value
+    return settings
+
+
+def build_variables(settings: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
+    """Returns the environment of uv. The user's variables for uv override the settings of pip."""
+    # pip trusts the system's certificates, and searches all indexes for the best release.
+    defaults = {"UV_SYSTEM_CERTS": "true", "UV_INDEX_STRATEGY": "unsafe-best-match"}
+    for name, variable in VARIABLES.items():
+        if name in settings:
+            defaults[variable] = settings[name].replace("\n", " ")
+    if "timeout" in settings:
+        defaults["UV_HTTP_TIMEOUT"] = str(max(1, round(float(settings["timeout"]))))
+    # pip skips a folder that does not exist, but uv would fail.
+    if links := [link for link in map(os.path.expanduser, settings.get("find-links", "").split()) if is_present(link)]:
+        defaults["UV_FIND_LINKS"] = ",".join(links)
+    if "UV_DEFAULT_INDEX" in environment:
+        defaults.pop("UV_INDEX_URL", None)
+    variables = defaults | dict(environment)
+    if proxy := settings.get("proxy"):
+        variables |= dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"), proxy)
+    if bundle := settings.get("cert") or environment.get("REQUESTS_CA_BUNDLE") or environment.get("CURL_CA_BUNDLE"):
+        path = os.path.expanduser(bundle)
+        variables["SSL_CERT_DIR" if os.path.isdir(path) else "SSL_CERT_FILE"] = path
+    return variables
+
+
+def is_present(link: str) -> bool:
+    parts = urlsplit(link)
+    if parts.scheme == "file":
+        return os.path.exists(url2pathname(parts.path))
+    return bool(parts.scheme) or os.path.exists(link)
+
+
+def install_uv() -> int:
+    (pin,) = re.findall(r"^uv==.*\n(?: +--hash=.*\n)+", LOCK.read_text(), re.MULTILINE)
+    with tempfile.NamedTemporaryFile("w", suffix=".txt") as file:
+        file.write(pin)
+        file.flush()
+        return subprocess.call([*PIP, "install", "--quiet", "--no-deps", "--require-hashes", "-r", file.name])
+
+
+def install(arguments: Sequence[str]) -> int:
+    settings = parse_settings(subprocess.check_output([*PIP, "config", "list"], text=True))
+    command = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--python", sys.executable, *arguments]
+    if settings.get("no-index", "").lower() in TRUE:
+        command.append("--no-index")
+    # pip works without a home directory, but uv would fail to create its cache.
+    if not ({"UV_CACHE_DIR", "XDG_CACHE_HOME"} & os.environ.keys() or os.access(os.path.expanduser("~"), os.W_OK)):
+        command.append("--no-cache")
+    return subprocess.call(command, env=build_variables(settings, os.environ))
+
+
+if __name__ == "__main__":
+    sys.exit(install_uv() if sys.argv[1:] == ["--uv"] else install(sys.argv[1:]))
