@@ -7,6 +7,7 @@ The content is that of `node_image`, for the processor of the Docker daemon. The
 """
 
 import hashlib
+import logging
 from contextlib import suppress
 from pathlib import Path
 
@@ -17,7 +18,9 @@ from k8sfromscratch.lab import node_image
 from k8sfromscratch.lab.providers.docker import daemon
 from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.errors import MissingTool
+from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
+
+log = logging.getLogger(__name__)
 
 REPOSITORY = "k8sfromscratch/machine"
 OFFICIAL = "debian:stable-slim"
@@ -58,17 +61,21 @@ def ensure(client: DockerClient, debian: str, runtime: str) -> None:
 
 
 def read_sources(client: DockerClient) -> str:
-    """Returns the files of apt in Debian's official image, which Docker pulls. Raises CommandFailed."""
-    with daemon.explained(f"find Debian's mirror in the image {OFFICIAL}, and {mirror.VARIABLE} is not set"):
-        output = client.containers.run(
-            OFFICIAL,
-            [mirror.PRINT_SOURCES],
-            entrypoint=["/bin/sh", "-c"],
-            remove=True,
-            network_mode="none",
-            log_config={"type": "json-file"},  # with other drivers, the library returns no output
-        )
-        return str(output.decode())
+    """Returns the files of apt in Debian's official image, which Docker pulls. Warns and returns "" if that fails."""
+    try:
+        with daemon.explained(f"find Debian's mirror in the image {OFFICIAL}"):
+            output = client.containers.run(
+                OFFICIAL,
+                [mirror.PRINT_SOURCES],
+                entrypoint=["/bin/sh", "-c"],
+                remove=True,
+                network_mode="none",
+                log_config={"type": "json-file"},  # with other drivers, the library returns no output
+            )
+    except CommandFailed as error:
+        log.warning("%s. Using %s; %s selects another mirror.", error, mirror.PUBLIC.main, mirror.VARIABLE)
+        return ""
+    return str(output.decode())
 
 
 def _build(client: DockerClient, debian: str, runtime: str) -> None:
