@@ -1,11 +1,15 @@
-"""The provisioner uses only pyinfra's public API, so that a new release of pyinfra does not break it."""
+"""The provisioner imports only pyinfra's public modules, and allows only the minor release with which the tests run."""
 
 import ast
 import re
+import tomllib
 from collections.abc import Iterator
+from importlib.metadata import version
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
+from packaging.version import Version
 
 ROOT = Path(__file__).resolve().parents[2]
 PUBLIC = re.compile(
@@ -37,6 +41,15 @@ def test_the_provisioner_uses_only_the_public_api() -> None:
     files += [file for folder in folders for file in (ROOT / folder).rglob("*.py")]
     sources = {file.relative_to(ROOT): text for file in files if "pyinfra" in (text := file.read_text())}
     assert [f"{file}: {name}" for file, text in sources.items() for name in find_internals(text)] == []
+
+
+def test_only_the_tested_minor_release_is_allowed() -> None:
+    """The provisioner changes attributes of pyinfra's `State`, for which pyinfra promises nothing."""
+    extra = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]["provisioner"]
+    (allowed,) = (requirement.specifier for requirement in map(Requirement, extra) if requirement.name == "pyinfra")
+    tested = Version(version("pyinfra"))
+    minors = [minor for minor in range(tested.minor + 10) if f"{tested.major}.{minor}.9" in allowed]
+    assert minors == [tested.minor]
 
 
 @pytest.mark.parametrize(
