@@ -70,7 +70,7 @@ end
 has_hooks = ENV["KFS_VAGRANT_HOOKS"] != "off"
 deploys = has_hooks && (ARGV & %w[up provision --provision]).any? && !ARGV.include?("--no-provision")
 
-# The first machine checks the host for all.
+# The first machine checks the host for all, and builds the default box.
 checking, is_usable = Mutex.new, nil
 check = lambda do |vm|
   checking.synchronize do
@@ -82,8 +82,15 @@ check = lambda do |vm|
   end
 end
 
+# Vagrant has searched for the box before the check built it, and would now try to download it.
+find_box = lambda do |vm|
+  checking.synchronize do
+    current = vm.vagrantfile.machine(vm.name, vm.provider_name, vm.env.boxes, vm.data_dir, vm.env)
+    %w[box config provider_config].each { |part| vm.public_send("#{part}=", current.public_send(part)) }
+  end
+end
+
 Vagrant.configure("2") do |config|
-  config.vm.box = spec["box"]
   config.vm.box_check_update = false
   config.vm.boot_timeout = 600
   config.vm.graceful_halt_timeout = 300
@@ -97,7 +104,6 @@ Vagrant.configure("2") do |config|
     libvirt.cpu_mode = "maximum" if spec["driver"] == "qemu"
     # The plugin refuses `cpu_feature` in this mode.
     ["-cpu", spec["emulated_cpu"]].each { |word| libvirt.qemuargs value: word } if spec["driver"] == "qemu"
-    libvirt.cmd_line = spec["kernel_options"] if spec["kernel_options"]
     libvirt.uri = spec["libvirt_uri"]
     libvirt.disk_driver cache: "writeback"
     libvirt.default_prefix = "#{spec["name"]}-"
@@ -113,6 +119,13 @@ Vagrant.configure("2") do |config|
     name, ip = definition.values_at("name", "address")
     config.vm.define name, autostart: definition["is_wanted"] do |machine|
       machine.vm.hostname = name
+      box = definition["earlier_box"] || spec
+      machine.vm.box = box["box"]
+      machine.vm.provider :libvirt do |libvirt|
+        libvirt.cmd_line = box["kernel_options"] if box["kernel_options"]
+        libvirt.kernel = box["kernel"] if box["kernel"]
+        libvirt.initrd = box["initrd"] if box["initrd"]
+      end
       %i[libvirt virtualbox].each do |hypervisor|
         machine.vm.provider(hypervisor) { |vm| vm.memory, vm.cpus = definition.values_at("memory_mb", "cpus") }
       end
@@ -130,6 +143,7 @@ Vagrant.configure("2") do |config|
       machine.trigger.before :up, :reload, :resume do |trigger|
         trigger.ruby do |_env, vm|
           check.call(vm)
+          find_box.call(vm) unless vm.box
           Turn.take
           hook.call("starting", name) if deploys
         end

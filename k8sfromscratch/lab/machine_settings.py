@@ -102,7 +102,7 @@ class MachineSettings(ClusterSettings):
     libvirt_images: str = Field(
         "/var/lib/libvirt/images", pattern=r"^/", description="directory for disks, readable for the host's QEMU"
     )
-    box: str = Field("debian/bookworm64", description="Vagrant's box; `make box` builds another one")
+    box: str = Field("", description="Vagrant's box for new machines; by default `vagrant up` builds one for libvirt")
     management_cidr: IPv4Network = Field(
         IPv4Network("192.168.121.0/24"), description="network between Vagrant and its machines"
     )

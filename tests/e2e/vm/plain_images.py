@@ -1,4 +1,4 @@
-"""Builds cloud images and the disk of a box from Debian's packages, because published ones are not available everywhere.
+"""Builds cloud images from Debian's packages, because published ones are not available everywhere.
 
 Each has partitions, GRUB and the cloud kernel, but no containerd. Those for amd64 boot with BIOS and UEFI. Unlike published
 ones, their kernels have the options that make an emulated processor faster.
@@ -31,15 +31,6 @@ CLOUD_SETUP = """
 chroot . systemctl --quiet enable systemd-networkd.service
 rm -f etc/ssh/ssh_host_*
 """
-BOX_FILES = {"/etc/sudoers.d/vagrant": "vagrant ALL=(ALL) NOPASSWD: ALL\n"}
-BOX_SETUP = r"""
-printf 'auto lo eth0\niface lo inet loopback\niface eth0 inet dhcp\n' >etc/network/interfaces
-echo bookworm >etc/hostname
-echo '127.0.0.1 localhost bookworm' >etc/hosts
-chroot . useradd --create-home --shell /bin/bash vagrant
-install -D -m 600 "$(dpkg -L vagrant | grep 'keys/vagrant.pub$')" home/vagrant/.ssh/authorized_keys
-chroot . chown -R vagrant: home/vagrant
-"""
 SETUP = r"""
 set -e
 {initrd}
@@ -61,10 +52,6 @@ BINFMT = Path("/proc/sys/fs/binfmt_misc")
 
 def ensure_cloud_image(architecture: str) -> Path:
     return _ensure(architecture, ("cloud-init", "cloud-guest-utils"), CLOUD_FILES, CLOUD_SETUP)
-
-
-def ensure_box_disk() -> Path:
-    return _ensure("amd64", ("sudo", "ifupdown", "isc-dhcp-client", "procps"), BOX_FILES, BOX_SETUP)
 
 
 def _ensure(architecture: str, more_packages: Sequence[str], files: Mapping[str, str], more_setup: str) -> Path:

@@ -1,20 +1,16 @@
-"""README's line for Vagrant, on a new Debian 12 machine with systemd. Only the source of the box differs."""
+"""README's line for Vagrant, on a new Debian 12 machine with systemd. It builds the box."""
 
-import json
 import re
 import shlex
-import shutil
 import tempfile
 from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.shell import run
 from tests.e2e.clusters.conftest import Clusters
 from tests.e2e.clusters.conftest import clusters as clusters
-from tests.e2e.vm import plain_images
 from tests.support.clean_root import copy_download_settings
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
@@ -30,23 +26,10 @@ mount -t sysfs sysfs /run/host-sysfs --mkdir && mount --bind /run/host-sysfs/dev
 """
 
 
-def publish_box(folder: Path) -> None:
-    """Writes the default box with its entry in the catalog."""
-    name = ClusterSpec().box
-    shutil.copy(plain_images.ensure_box_disk(), folder / "box.img")
-    metadata = {"provider": "libvirt", "format": "qcow2", "virtual_size": plain_images.DISK_MB >> 10}
-    (folder / "metadata.json").write_text(json.dumps(metadata))
-    run(["tar", "--remove-files", "-cf", "plain.box", "metadata.json", "box.img"], cwd=folder)
-    version = {"version": "12.0.0", "providers": [{"name": "libvirt", "url": f"file://{SHARED}/plain.box"}]}
-    (folder / name).parent.mkdir()
-    (folder / name).write_text(json.dumps({"name": name, "versions": [version]}))
-
-
 def test_readme_leads_to_a_healthy_cluster(clusters: Clusters) -> None:
     shared = Path(clusters.cleanup.enter_context(tempfile.TemporaryDirectory(prefix="kfs-box-", dir="/var/tmp")))
-    publish_box(shared)
     run(["git", "archive", "--output", shared / "checkout.tar", "HEAD"], cwd=ROOT)
-    variables = copy_download_settings(shared) | {"VAGRANT_SERVER_URL": f"file://{SHARED}"}
+    variables = copy_download_settings(shared)
     host = clusters.boot(release="bookworm", LAB_MEMORY_MB="12000", LAB_DISK_GB="50", LAB_SHARED_DIRECTORY=str(shared))
     host.ssh("master-1", PREPARE)
 

@@ -5,7 +5,10 @@ The bindings are imported at the first use, because pyinfra always loads this pa
 `domain` and `storage` have the operations for machines and disks.
 """
 
+import logging
 import os
+import shutil
+import socket
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -20,10 +23,15 @@ from k8sfromscratch.provisioning.errors import CommandFailed, LabError, MissingT
 from k8sfromscratch.provisioning.paths import PACKAGE
 from k8sfromscratch.provisioning.shell import attempt
 
+log = logging.getLogger(__name__)
+
 NAMESPACE = "https://k8sfromscratch.dev/lab"
 """XML namespace of the metadata element that names the lab which created a domain or network."""
 
 SYSTEM_URI = "qemu:///system"
+SOCKETS = Path("/run/libvirt")
+SYSTEMD = Path("/run/systemd/system")
+"""This directory exists if systemd runs the host."""
 
 LOOKUP_METHODS = {"domain": "lookupByName", "network": "networkLookupByName"}
 ABSENT_CODES = ("VIR_ERR_NO_DOMAIN", "VIR_ERR_NO_NETWORK", "VIR_ERR_NO_STORAGE_POOL", "VIR_ERR_NO_STORAGE_VOL")
@@ -157,15 +165,33 @@ class Host:
 
 
 def start_daemon(uri: str) -> None:
-    """Starts this host's libvirtd if it has no socket, and this user can. `make tools` installs it without starting it."""
-    has_socket = any(Path(f"/run/libvirt/{daemon}-sock").exists() for daemon in ("libvirt", "virtqemud"))
-    if uri == SYSTEM_URI and not has_socket and os.geteuid() == 0 and Path("/run/systemd/system").exists():
-        attempt(["systemctl", "start", "libvirtd.service"])  # the connection reports a failure
+    """Starts this host's libvirtd if it does not run, and this user can. `make tools` installs it without starting it."""
+    if uri != SYSTEM_URI or os.geteuid() != 0 or _is_listening("libvirt") or _is_listening("virtqemud"):
+        return
+    for command in _list_start_commands():
+        if shutil.which(command[0]) and (result := attempt(command)).returncode != 0:
+            log.warning("`%s` failed: %s", " ".join(command), result.stderr.strip())
+
+
+def _list_start_commands() -> list[list[str]]:
+    if SYSTEMD.exists():
+        return [["systemctl", "start", "libvirtd"]]
+    # libvirtd starts no machine without virtlogd.
+    daemons = ["libvirtd"] if _is_listening("virtlogd") else ["virtlogd", "libvirtd"]
+    return [[daemon, "--daemon"] for daemon in daemons]
+
+
+def _is_listening(daemon: str) -> bool:
+    """A daemon that was killed leaves its socket."""
+    with socket.socket(socket.AF_UNIX) as connection:
+        return connection.connect_ex(str(SOCKETS / f"{daemon}-sock")) == 0
 
 
 def describe_unreachable(uri: str, error: str) -> str:
+    commands = _list_start_commands() if uri == SYSTEM_URI else [["systemctl", "start", "libvirtd"]]
+    start = "; ".join(" ".join(("sudo", *command)) for command in commands)
     return (
-        f"libvirt does not respond at {uri}: {error}. On its host, start it (`sudo systemctl start libvirtd`), and check"
+        f"libvirt does not respond at {uri}: {error}. On its host, start it (`{start}`), and check"
         " that you may use it (`sudo adduser $USER libvirt`, then log in again)"
     )
 

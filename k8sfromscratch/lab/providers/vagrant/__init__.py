@@ -1,3 +1,3 @@
-"""Virtual machines that Vagrant creates: the `provider`, Vagrant's list of `machines`, and the Vagrantfile's
-`settings` and `hooks`.
+"""Virtual machines that Vagrant creates: the `provider`, Vagrant's list of `machines`, their `boxes`, and the
+Vagrantfile's `settings` and `hooks`.
 """

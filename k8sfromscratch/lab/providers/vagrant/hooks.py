@@ -1,7 +1,7 @@
 """Hooks that the Vagrantfile runs when machines start and stop. They deploy the cluster, so that `vagrant up` is
 sufficient.
 
-    before up, reload or resume       check      checks the host and the configuration
+    before up, reload or resume       check      checks the host and the configuration, and builds the box
                                       starting   marks the machine as not running
     after them                        booted     grows its disks, and notes its sizes
     after them, and after provision   started    marks it as running; deploys the cluster if all machines are running
@@ -25,7 +25,7 @@ from k8sfromscratch.lab import created
 from k8sfromscratch.lab.command import run_command
 from k8sfromscratch.lab.pools import Machine
 from k8sfromscratch.lab.providers.base import answers_ssh
-from k8sfromscratch.lab.providers.vagrant import hypervisor
+from k8sfromscratch.lab.providers.vagrant import boxes, hypervisor
 from k8sfromscratch.lab.providers.vagrant import machines as vagrant
 from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
 from k8sfromscratch.lab.spec import ClusterSpec
@@ -42,12 +42,14 @@ def _deploy(home: ClusterHome) -> Outcome:
 
 
 def check(provider: VagrantProvider, hypervisor_name: str, vagrant_home: Path) -> None:
-    """Raises LabError before Vagrant creates or changes anything."""
+    """Raises LabError before Vagrant creates or changes anything. Builds the default box if a machine needs it."""
     provider.check_changes()
     if hypervisor_name == "libvirt":
         hypervisor.check_libvirt(provider.spec)
         hypervisor.check_own_box(provider.spec.box, vagrant_home)
+        boxes.ensure_default(provider, vagrant_home)
     elif hypervisor_name == "virtualbox":
+        boxes.require_named_box(provider)
         hypervisor.check_virtualbox(provider.spec)
     else:
         raise SpecError(f"Vagrant's provider {hypervisor_name} is not supported: use libvirt or virtualbox")
