@@ -48,6 +48,8 @@ class LibvirtRecord(BaseModel, extra="forbid"):
     pool: str
     more_uris: list[str] = Field(default_factory=list)
     """Further daemons with the same objects."""
+    owner: str = ""
+    """The identifier in the objects (`lab.providers.libvirt.owner`). Empty for a lab of an earlier release."""
 
 
 class LabRecord(BaseModel, extra="forbid"):
@@ -79,8 +81,8 @@ class LabRecord(BaseModel, extra="forbid"):
     def save(self, home: ClusterHome) -> None:
         home.path.mkdir(parents=True, exist_ok=True)
         fresh = home.path / "record.json.new"
-        # Earlier releases reject unknown fields, but can manage a lab on one host.
-        unused = {"libvirt": {"more_uris"}} if self.libvirt and not self.libvirt.more_uris else None
+        # Earlier releases reject unknown fields, but can manage a lab that does not use them.
+        unused = {"libvirt": {field for field in ("more_uris", "owner") if not getattr(self.libvirt, field, None)}}
         fresh.write_text(json.dumps(self.model_dump(exclude=unused), indent=2) + "\n")
         fresh.replace(home.path / "record.json")
 

@@ -22,7 +22,7 @@ class Domain:
 
     host: Host
     name: str
-    lab: str
+    owner: str
 
     def read_state(self) -> State:
         libvirt = import_bindings()
@@ -42,7 +42,7 @@ class Domain:
         """Keeps what the user has changed with virsh, as long as `xml` is the same as in the last call."""
         digest = hash_definition(xml)
         marked = xml.replace("</metadata>", f'<digest xmlns="{NAMESPACE}/definition">{digest}</digest></metadata>', 1)
-        self.host.refuse_foreign("domain", self.name, self.lab)
+        self.host.refuse_foreign("domain", self.name, self.owner)
         if domain := self._find():
             if digest == self.read_digest() and domain.isPersistent():
                 return
@@ -111,7 +111,8 @@ class Domain:
                     raise
 
     def _get(self) -> Handle:
+        self.host.refuse_foreign("domain", self.name, self.owner)
         return self.host.connection.get(f"domain {self.name}", "lookupByName", self.name)
 
     def _find(self) -> Handle | None:
-        return self.host.find_own("domain", self.name, self.lab)
+        return self.host.find_own("domain", self.name, self.owner)

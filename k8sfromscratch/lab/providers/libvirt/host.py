@@ -26,7 +26,7 @@ from k8sfromscratch.provisioning.shell import attempt
 log = logging.getLogger(__name__)
 
 NAMESPACE = "https://k8sfromscratch.dev/lab"
-"""XML namespace of the metadata element that names the lab which created a domain or network."""
+"""XML namespace of the metadata element with the identifier (`owner`) of the lab that created a domain or network."""
 
 SYSTEM_URI = "qemu:///system"
 SOCKETS = Path("/run/libvirt")
@@ -87,7 +87,7 @@ class Handle:
 class Host:
     """The libvirt daemon at a URI. Methods raise CommandFailed with libvirt's error message.
 
-    `kind` is `domain` or `network`. Both store which lab has created them.
+    `kind` is `domain` or `network`. Both store the `owner`, the identifier of the lab that has created them.
     """
 
     uri: str
@@ -122,29 +122,27 @@ class Host:
         capabilities = self.connection.getDomainCapabilities(None, architecture, machine_type, "qemu")
         return ElementTree.fromstring(capabilities).find("os/enum[@name='firmware'][value='efi']") is not None
 
-    def read_memory_mb(self, lab: str) -> int:
+    def read_memory_mb(self, owner: str) -> int:
         """Returns the host's memory without that of the running domains of other owners."""
         memory_mb = int(self.connection.getInfo()[1])
         for native in self.connection.listAllDomains(import_bindings().VIR_CONNECT_LIST_DOMAINS_ACTIVE):
             domain = Handle(self.connection.description, native)
             with suppress(_Absent):
-                memory_mb -= 0 if _is_from_lab(domain.XMLDesc(), lab) else domain.maxMemory() >> 10
+                memory_mb -= 0 if _is_from_lab(domain.XMLDesc(), owner) else domain.maxMemory() >> 10
         return memory_mb
 
-    def find_own(self, kind: Kind, name: str, lab: str) -> Handle | None:
+    def find_own(self, kind: Kind, name: str, owner: str) -> Handle | None:
         found = self.connection.find(kind, LOOKUP_METHODS[kind], name)
-        return found if found and _is_from_lab(found.XMLDesc(), lab) else None
+        return found if found and _is_from_lab(found.XMLDesc(), owner) else None
 
-    def refuse_foreign(self, kind: Kind, name: str, lab: str) -> None:
+    def refuse_foreign(self, kind: Kind, name: str, owner: str) -> None:
         """Raises LabError if an object with this name exists that this lab did not create."""
-        if self.connection.find(kind, LOOKUP_METHODS[kind], name) and not self.find_own(kind, name, lab):
-            raise LabError(
-                f"libvirt at {self.uri} has a {kind} {name!r} that this lab did not create: remove it, or set another `name`"
-            )
+        if self.connection.find(kind, LOOKUP_METHODS[kind], name) and not self.find_own(kind, name, owner):
+            raise LabError(describe_foreign(self.uri, kind, name))
 
-    def ensure_network(self, name: str, lab: str, xml: str) -> Handle:
-        self.refuse_foreign("network", name, lab)
-        found = self.find_own("network", name, lab) or self.connection.get(f"network {name}", "networkDefineXML", xml)
+    def ensure_network(self, name: str, owner: str, xml: str) -> Handle:
+        self.refuse_foreign("network", name, owner)
+        found = self.find_own("network", name, owner) or self.connection.get(f"network {name}", "networkDefineXML", xml)
         try:
             if not found.isActive():
                 found.create()
@@ -157,8 +155,8 @@ class Host:
             ) from error
         return found
 
-    def remove_network(self, name: str, lab: str) -> None:
-        if found := self.find_own("network", name, lab):
+    def remove_network(self, name: str, owner: str) -> None:
+        if found := self.find_own("network", name, owner):
             if found.isActive():
                 found.destroy()
             found.undefine()
@@ -187,6 +185,13 @@ def _is_listening(daemon: str) -> bool:
         return connection.connect_ex(str(SOCKETS / f"{daemon}-sock")) == 0
 
 
+def describe_foreign(uri: str, kind: str, name: str) -> str:
+    return (
+        f"libvirt at {uri} has a {kind} {name!r} that this lab did not create. If it belongs to another lab or program,"
+        " set another `name`. Otherwise, remove it with virsh"
+    )
+
+
 def describe_unreachable(uri: str, error: str) -> str:
     commands = _list_start_commands() if uri == SYSTEM_URI else [["systemctl", "start", "libvirtd"]]
     start = "; ".join(" ".join(("sudo", *command)) for command in commands)
@@ -196,8 +201,8 @@ def describe_unreachable(uri: str, error: str) -> str:
     )
 
 
-def _is_from_lab(xml: str, lab: str) -> bool:
-    return f'xmlns="{NAMESPACE}">{lab}<' in xml
+def _is_from_lab(xml: str, owner: str) -> bool:
+    return f'xmlns="{NAMESPACE}">{owner}<' in xml
 
 
 def _run_in_thread(work: Callable[[], T]) -> T:

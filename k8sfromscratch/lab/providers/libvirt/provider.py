@@ -12,6 +12,7 @@ import math
 import os
 import time
 from collections.abc import Mapping
+from functools import cached_property
 from urllib.parse import urlsplit
 
 from k8sfromscratch.lab import created, fixed_fields, network, seed
@@ -20,6 +21,7 @@ from k8sfromscratch.lab.providers.base import Provider, answers_ssh
 from k8sfromscratch.lab.providers.libvirt import guests
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.domain import Domain
+from k8sfromscratch.lab.providers.libvirt.owner import find_owner
 from k8sfromscratch.lab.providers.libvirt.site import MACHINE_VOLUME, Site, build_mac_address
 from k8sfromscratch.lab.providers.libvirt.store import LibvirtStore
 from k8sfromscratch.lab.record import LabRecord, LibvirtRecord, MachineRecord
@@ -52,8 +54,13 @@ class LibvirtProvider(Provider):
         self._forgotten: list[str] = []
         self._checked: set[str] = set()
 
+    @cached_property
+    def _owner(self) -> str:
+        """Outlasts `tear_down`, so that the machines of a restored snapshot have the same definitions."""
+        return find_owner(self.spec.name, self.home)
+
     def _get_site(self, uri: str) -> Site:
-        return self._sites.setdefault(uri, Site(self.spec, uri))
+        return self._sites.setdefault(uri, Site(self.spec, uri, self._owner))
 
     def _get_domain(self, name: str) -> Domain:
         return self._get_site(self.find_machine(name).libvirt_uri).get_domain(name)
@@ -120,7 +127,9 @@ class LibvirtProvider(Provider):
         self._require_sites()
         own_addresses = {self.find_machine(name).address for name in self.list_existing()}
         for machine in self._list_new():
-            if (domain := self._get_site(machine.libvirt_uri).get_domain(machine.name)).read_state() != "absent":
+            site = self._get_site(machine.libvirt_uri)
+            site.check(machine)
+            if (domain := site.get_domain(machine.name)).read_state() != "absent":
                 raise SpecError(f"{domain.name} at {domain.host.uri} belongs to another lab: destroy that one first")
         for address in (each.address for each in self.spec.machines if self.spec.libvirt_bridge):
             if address not in own_addresses and answers_ssh(str(address)):
@@ -259,7 +268,9 @@ class LibvirtProvider(Provider):
             record.libvirt = None
 
     def recover(self) -> None:
-        """A running machine cannot show whether another directory has its keys, so this removes only stopped ones."""
+        """Finds the objects that a lab in this directory has created. That lab may have moved, so this refuses running
+        machines.
+        """
         sites = [self._get_site(uri) for uri in self.spec.hosts if uri not in self._forgotten]
         machines = {each.name: each for each in self.spec.machines if each.libvirt_uri not in self._forgotten}
         for site in sites:
@@ -341,6 +352,7 @@ class LibvirtProvider(Provider):
 
 
 def _add_site(record: LabRecord, site: Site) -> None:
-    record.libvirt = record.libvirt or LibvirtRecord(uri=site.host.uri, network=site.network, pool=site.pool.name)
+    if record.libvirt is None:
+        record.libvirt = LibvirtRecord(uri=site.host.uri, network=site.network, pool=site.pool.name, owner=site.owner)
     if site.host.uri not in (record.libvirt.uri, *record.libvirt.more_uris):
         record.libvirt.more_uris.append(site.host.uri)

@@ -8,6 +8,8 @@
                              MACHINE.memory                        only while `store` copies it
     domain LAB-MACHINE
 
+Objects with these names that another lab has created (`owner`) count as absent, and are never changed.
+
 A machine keeps the image with which it was created, because its layer contains the cluster's data.
 """
 
@@ -25,7 +27,7 @@ from k8sfromscratch.lab.providers.libvirt.domain import Domain
 from k8sfromscratch.lab.providers.libvirt.host import SYSTEM_URI, Host, render
 from k8sfromscratch.lab.providers.libvirt.image import VmImage
 from k8sfromscratch.lab.providers.libvirt.kvm import is_kvm_working
-from k8sfromscratch.lab.providers.libvirt.storage import Pool
+from k8sfromscratch.lab.providers.libvirt.storage import Pool, derive_uuid
 from k8sfromscratch.lab.spec import ClusterSpec
 from k8sfromscratch.provisioning.errors import MissingTool, NotReady, SpecError
 
@@ -53,23 +55,26 @@ def build_mac_address(lab: str, machine: str) -> str:
 class Site:
     """Methods raise LabError, and can be repeated after an interruption."""
 
-    def __init__(self, spec: ClusterSpec, uri: str) -> None:
+    def __init__(self, spec: ClusterSpec, uri: str, owner: str) -> None:
+        """The site changes only objects with the identifier `owner`."""
         self.spec, self.host = spec, Host(uri)
-        self.pool = Pool(self.host, f"{spec.name}-machines")
+        self.owner = owner
+        is_of_earlier_release = owner == spec.name
+        self.pool = Pool(self.host, f"{spec.name}-machines", None if is_of_earlier_release else derive_uuid(owner))
         self.network = "" if spec.libvirt_bridge else self.pool.name
         self.lock = threading.RLock()
         """Callers hold it while they change volumes, because libvirt cannot refresh a pool at the same time."""
         self._directory = f"{spec.libvirt_images}/{self.pool.name}"
 
     def get_domain(self, machine: str) -> Domain:
-        return Domain(self.host, f"{self.spec.name}-{machine}", self.spec.name)
+        return Domain(self.host, f"{self.spec.name}-{machine}", self.owner)
 
     def check(self, machine: Machine) -> None:
         """Raises LabError if the machine cannot be created here. Changes nothing."""
         self.pool.check(self._directory)
-        self.host.refuse_foreign("domain", self.get_domain(machine.name).name, self.spec.name)
+        self.host.refuse_foreign("domain", self.get_domain(machine.name).name, self.owner)
         if self.network:
-            self.host.refuse_foreign("network", self.network, self.spec.name)
+            self.host.refuse_foreign("network", self.network, self.owner)
         elif self.host.uri == SYSTEM_URI and not Path("/sys/class/net", self.spec.libvirt_bridge).exists():
             raise SpecError(
                 f"libvirt_bridge: this host has no bridge {self.spec.libvirt_bridge}: create it, or remove the setting"
@@ -87,13 +92,14 @@ class Site:
             )
 
     def list_warnings(self, machines: Sequence[Machine]) -> Iterator[str]:
-        memory_mb = self.host.read_memory_mb(self.spec.name)
+        memory_mb = self.host.read_memory_mb(self.owner)
         return guests.list_shortages(self.host.uri, machines, memory_mb, self.pool.read_room_bytes(self._directory))
 
     def ensure_shared(self) -> None:
         if self.network:
-            xml = render("network", spec=self.spec, network=self.network, bridge=network.bridge_name(self.spec))
-            self.host.ensure_network(self.network, self.spec.name, xml).setAutostart(int(self.spec.autostart))
+            bridge = network.bridge_name(self.spec)
+            xml = render("network", spec=self.spec, owner=self.owner, network=self.network, bridge=bridge)
+            self.host.ensure_network(self.network, self.owner, xml).setAutostart(int(self.spec.autostart))
         self.pool.ensure(self._directory).setAutostart(int(self.spec.autostart))
 
     def locate(self, volume: str) -> str:
@@ -151,6 +157,7 @@ class Site:
         return render(
             "domain",
             spec=self.spec,
+            owner=self.owner,
             machine=machine,
             domain=domain.name,
             driver=driver,
@@ -186,4 +193,4 @@ class Site:
         for volume in filter(IMAGE_VOLUME.fullmatch, self.pool.list_volumes()):
             self.pool.remove_volume(volume)
         self.pool.remove_if_empty()
-        self.host.remove_network(self.pool.name, self.spec.name)
+        self.host.remove_network(self.pool.name, self.owner)

@@ -8,14 +8,22 @@ from os.path import exists, normpath
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
+from uuid import NAMESPACE_URL, UUID, uuid5
 from xml.etree import ElementTree
 
-from k8sfromscratch.lab.providers.libvirt.host import Handle, Host, render
+from k8sfromscratch.lab.providers.libvirt.host import NAMESPACE, Handle, Host, describe_foreign, render
 from k8sfromscratch.provisioning.errors import LabError
 
 log = logging.getLogger(__name__)
 
 SENT_AT_ONCE_BYTES = 1 << 18
+DERIVED_VERSION = 5
+"""The version of the UUIDs of `derive_uuid`. libvirt generates random ones, with the version 4."""
+
+
+def derive_uuid(owner: str) -> UUID:
+    """Returns the UUID of the pool of the lab with this identifier."""
+    return uuid5(NAMESPACE_URL, f"{NAMESPACE}/{owner}")
 
 
 @dataclass(frozen=True)
@@ -24,10 +32,14 @@ class Pool:
 
     host: Host
     name: str
+    uuid: UUID | None = None
+    """A pool of this name with another UUID counts as absent. With None, only one of `derive_uuid` does."""
 
     def check(self, path: str) -> None:
-        """Raises LabError if the pool exists in another directory. A pool does not store which lab created it."""
+        """Raises LabError if the pool has another owner, or exists in another directory."""
         pool = self._find()
+        if pool is None and self._find_by_name():
+            raise LabError(describe_foreign(self.host.uri, "storage pool", self.name))
         existing = ElementTree.fromstring(pool.XMLDesc(0)).findtext("target/path", "") if pool else path
         if normpath(existing) != normpath(path):
             raise LabError(
@@ -37,7 +49,8 @@ class Pool:
 
     def ensure(self, path: str) -> Handle:
         if self._find() is None:
-            self.host.connection.storagePoolDefineXML(render("pool", pool=self.name, path=path), 0)
+            self.check(path)
+            self.host.connection.storagePoolDefineXML(render("pool", pool=self.name, uuid=self.uuid, path=path), 0)
         self.start()
         return self._get()
 
@@ -71,7 +84,7 @@ class Pool:
             return self.read_free_bytes() + sum(int(self._get_volume(name).info()[2]) for name in own.listVolumes())
         if urlsplit(self.host.uri).hostname is None:
             return read_local_free_bytes(Path(path))
-        for pool in (Pool(self.host, name)._get() for name in self.host.connection.listStoragePools()):
+        for pool in filter(None, (Pool(self.host, name)._find() for name in self.host.connection.listStoragePools())):
             if ElementTree.fromstring(pool.XMLDesc(0)).findtext("target/path") == str(Path(path).parent):
                 return int(pool.info()[3])
         return None
@@ -139,12 +152,23 @@ class Pool:
             volume.delete(0)
 
     def _get(self) -> Handle:
-        return self.host.connection.get(f"storage pool {self.name}", "storagePoolLookupByName", self.name)
+        pool = self.host.connection.get(f"storage pool {self.name}", "storagePoolLookupByName", self.name)
+        if not self._is_own(pool):
+            raise LabError(describe_foreign(self.host.uri, "storage pool", self.name))
+        return pool
 
     def _get_volume(self, name: str) -> Handle:
         return self._get().get(f"volume {name}", "storageVolLookupByName", name)
 
     def _find(self) -> Handle | None:
+        pool = self._find_by_name()
+        return pool if pool and self._is_own(pool) else None
+
+    def _is_own(self, pool: Handle) -> bool:
+        found = UUID(pool.UUIDString())
+        return found == self.uuid if self.uuid else found.version != DERIVED_VERSION
+
+    def _find_by_name(self) -> Handle | None:
         return self.host.connection.find("storage pool", "storagePoolLookupByName", self.name)
 
     def _find_volume(self, name: str) -> Handle | None:

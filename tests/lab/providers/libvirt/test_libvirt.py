@@ -4,6 +4,7 @@ libvirt checks each definition against its schema.
 """
 
 import json
+import shutil
 from argparse import Namespace
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -17,7 +18,7 @@ from k8sfromscratch.cli.cluster import power
 from k8sfromscratch.lab import created
 from k8sfromscratch.lab.providers.libvirt import image as vm_image
 from k8sfromscratch.lab.providers.libvirt.provider import LibvirtProvider
-from k8sfromscratch.lab.record import LabRecord
+from k8sfromscratch.lab.record import LabRecord, LibvirtRecord
 from k8sfromscratch.lab.snapshots import operations, quiet
 from k8sfromscratch.lab.snapshots.catalog import Catalog
 from k8sfromscratch.lab.spec import ClusterSpec
@@ -253,6 +254,58 @@ def test_a_snapshot_does_not_replace_another_lab_of_the_same_name(lab: Lab, tmp_
     define(lab()).check_restore()
     with pytest.raises(LabError, match="belongs to another lab"):
         LibvirtProvider(lab().spec, ClusterHome(tmp_path / "elsewhere")).check_restore()
+
+
+def define_as_earlier_release(provider: LibvirtProvider) -> None:
+    """Release 0.37.1 marked objects with the lab's name, and its record had no identifier."""
+    with LabRecord.locked(provider.home) as record:
+        record.libvirt = LibvirtRecord(uri=provider.spec.libvirt_uri, network=POOL, pool=POOL)
+    define(provider)
+
+
+@pytest.mark.parametrize("create", [define, define_as_earlier_release])
+def test_another_lab_of_the_same_name_changes_nothing(
+    lab: Lab, host: LibvirtHost, tmp_path: Path, create: Callable[[LibvirtProvider], object]
+) -> None:
+    create(lab())
+    use_disk(host, "write", "master-1.qcow2")
+    before = (host.list_objects(), host.virsh("dumpxml", MASTER))
+    other = Guestless(lab().spec, ClusterHome(tmp_path / "elsewhere"))
+    for command in (other.check_changes, other.recover, lambda: start(other)):
+        with pytest.raises(LabError, match="belongs to another lab"):
+            command()
+    other.tear_down()
+    assert (host.list_objects(), host.virsh("dumpxml", MASTER)) == before
+    use_disk(host, "read", "master-1.qcow2")
+    assert start(lab()).names() == {"master-1": True}
+
+
+@pytest.mark.parametrize("create", [define, define_as_earlier_release])
+def test_an_outdated_record_does_not_lead_to_the_machines_of_a_later_lab(
+    lab: Lab, host: LibvirtHost, tmp_path: Path, create: Callable[[LibvirtProvider], object]
+) -> None:
+    other = Guestless(lab().spec, ClusterHome(tmp_path / "elsewhere"))
+    create(other)
+    record = LabRecord.load(other.home)
+    other.tear_down()
+    record.save(other.home)
+    start(lab())
+    before = host.list_objects()
+    with pytest.raises(LabError, match="belongs to another lab"):
+        start(other)
+    other.stop(other.spec.machines[0], power_off=True)
+    other.tear_down()
+    assert host.list_objects() == before
+    assert lab().names() == {"master-1": True}
+
+
+def test_a_lab_keeps_its_machines_if_its_directory_moves_or_is_lost(lab: Lab, tmp_path: Path) -> None:
+    home = define(lab()).home
+    moved = Guestless(lab().spec, ClusterHome(home.path.rename(tmp_path / "moved")))
+    start(moved).stop(moved.spec.machines[0], power_off=True)
+    shutil.rmtree(moved.home.path)
+    lab().recover()
+    assert lab().list_existing() == ["master-1"]
 
 
 def test_existing_machines_start_without_the_image_of_new_ones(lab: Lab) -> None:
