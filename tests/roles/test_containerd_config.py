@@ -66,6 +66,20 @@ def test_crun_is_used_where_it_works(tmp_path: Path, facts: Any, settings: Any, 
     assert plugin["containerd"]["runtimes"]["runc"]["options"].get("BinaryName") == program
 
 
+@pytest.mark.parametrize("setting", ["registries", "registry"])
+def test_containerd_2_reads_all_directories_of_registries(tmp_path: Path, setting: str) -> None:
+    """Its transfer service would read the list as the name of one directory."""
+    mirror = tmp_path / "registries" / "docker.io"
+    mirror.mkdir(parents=True)
+    (mirror / "hosts.toml").write_text('[host."https://mirror.example.com"]')
+    values = {"registries": str(mirror.parent), "registry": True}
+    (master,) = build_hosts(cluster_data(tmp_path, **{setting: values[setting]}), workers=0)
+    run_role(runtime, master)
+    plugins = tomllib.loads(master.contents["/etc/containerd/config.toml"].decode())["plugins"]
+    assert plugins[CRI]["registry"]["config_path"].endswith(":/etc/containerd/certs.d")
+    assert plugins["io.containerd.cri.v1.images"] == {"use_local_image_pull": True}
+
+
 @pytest.mark.parametrize("text", ["[", "version = 3", "plugins = 1", '[plugins."io.containerd.cri.v1.runtime"]'])
 def test_settings_that_would_have_no_effect_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="containerd_config"):
