@@ -53,6 +53,7 @@ def test_the_users_network_plugin_may_route_the_pods_range_but_no_chain_may_drop
     settings = Mock(cni="none", pod_ranges=WANTED.ranges["pod_cidr"], service_ranges=WANTED.ranges["service_cidr"])
     machine = Mock(facts=facts, settings=settings, address=WANTED.addresses[0], ips=(), sysctls=SYSCTLS)
     machine.read_user_flags.return_value = {}
+    machine.deployment.machines = []
     machine.deployment.clock.now().timestamp.return_value = NOW_S
     (problem,) = _check_machine(machine)
     assert "add the rules `ip saddr 10.244.0.0/16 accept`" in problem
@@ -168,6 +169,20 @@ def test_a_route_that_overlaps_a_range_is_reported_once() -> None:
     assert judged(taken) == [
         "pod_cidr 10.244.0.0/16 overlaps 10.244.0.0/16, which the machine routes to eth1: choose another range"
     ]
+
+
+@pytest.mark.parametrize(
+    ("change", "remedy"),
+    [
+        ({"routes": (("10.244.1.0/24", "tun0"),)}, "remove this route"),
+        ({"addresses": (*GOOD.addresses, ("10.244.9.9", "tun0"))}, "change this address"),
+        ({"name_servers": ("10.96.0.53",)}, "use another one"),
+    ],
+)
+def test_an_existing_cluster_gets_no_advice_to_change_its_ranges(change: dict[str, Any], remedy: str) -> None:
+    facts = replace(GOOD, **{"routes": (("10.0.0.0/8", "tun0"),), **change})
+    (problem,) = judged(facts, replace(WANTED, has_fixed_ranges=True))
+    assert problem.endswith(remedy)
 
 
 def test_a_dual_stack_machine_needs_an_address_and_a_route_of_each_family() -> None:

@@ -19,7 +19,11 @@ from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.procedures.lock import hold_lock
-from k8sfromscratch.provisioning.procedures.preflight.requirements import Requirements, find_unmet_requirements
+from k8sfromscratch.provisioning.procedures.preflight.requirements import (
+    Requirements,
+    find_unmet_requirements,
+    list_warnings,
+)
 from k8sfromscratch.provisioning.procedures.preflight.survey import Survey, get_survey, refuse
 
 CONNECT_S = 8
@@ -111,9 +115,21 @@ def _check_machine(machine: Machine) -> list[str]:
         is_compact=settings.control_plane == "compact",
         has_resolv_conf="resolv_conf" in machine.read_user_flags("kubelet_flags"),
         has_users_plugin=facts.deployed and settings.cni != "flannel",
+        has_fixed_ranges=_has_fixed_ranges(machine.deployment),
     )
+    for warning in list_warnings(facts, wanted):
+        machine.deployment.report.notify(f"{machine.name}: {warning}")
     problems = find_unmet_requirements(facts, wanted, (before_s, after_s))
     return problems if problems or facts.deployed else _check_firewall(machine)
+
+
+def _has_fixed_ranges(deployment: Deployment) -> bool:
+    """Returns whether the cluster exists, on a machine or in the backup of a restore."""
+    installations = [machine.installation for machine in deployment.machines]
+    return deployment.is_before_restore or any(
+        installation.has_etcd_data or installation.has_control_plane or installation.has_joined
+        for installation in installations
+    )
 
 
 def _check_firewall(machine: Machine) -> list[str]:

@@ -10,6 +10,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from k8sfromscratch.core.diagnosis.machines import FREE_MIN_MB, measure_clock_offset_s
 from k8sfromscratch.core.lifecycle.reserves import MASTER_MIN_MIB
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
+from k8sfromscratch.provisioning.cluster.ip_families import NODE_MASK_SIZES
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.system import PYTHONS, describe_supported_releases
 
@@ -64,6 +65,18 @@ class Requirements:
     """True if the kubelet reads the name servers for pods from another file than /etc/resolv.conf."""
     has_users_plugin: bool = False
     """True if the user's network plugin may have devices and routes in `pod_cidr`, with any names."""
+    has_fixed_ranges: bool = False
+    """True if the cluster exists, so that the user cannot choose other ranges."""
+
+
+@dataclass(frozen=True)
+class _Overlap:
+    """A route of the machine that overlaps a range of the cluster."""
+
+    network: Network
+    text: str
+    diverts_pods: bool
+    """True if it can override the route to a node's pods. Wider routes lose, and Services depend on no route."""
 
 
 def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, asked_s: tuple[float, float]) -> list[str]:
@@ -81,7 +94,18 @@ def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, ask
         *_check_clock(facts, asked_s),
         *_check_kernel(facts, requirements),
         *_check_network(facts, requirements),
+        *_check_ranges(facts, requirements),
         *_check_pod_traffic(facts, requirements),
+    ]
+
+
+def list_warnings(facts: MachineFacts, requirements: Requirements) -> list[str]:
+    """Returns the overlapping routes with which an existing cluster still works."""
+    return [
+        f"{overlap.text}. The cluster works, but hides the hosts of that network whose addresses it uses"
+        for setting, range_ in _list_ranges(requirements)
+        for overlap in _list_overlaps(facts, setting, range_)
+        if requirements.has_fixed_ranges and not overlap.diverts_pods
     ]
 
 
@@ -155,29 +179,45 @@ def _check_network(facts: MachineFacts, requirements: Requirements) -> Iterable[
     for port, component in sorted(ports.items()):
         if port in facts.ports:
             yield f"port {port} for {component} is in use by {facts.ports[port]}: stop that program"
-    for setting, range_ in [(setting, range_) for setting, ranges in requirements.ranges.items() for range_ in ranges]:
-        if setting == "pod_cidr" and requirements.has_users_plugin:
-            continue
-        # Addresses within an overlapping route are not reported again.
-        routed = [
-            (_network_of(destination), destination, device)
-            for destination, device in facts.routes
-            if not device.startswith(OWN_DEVICES)
+
+
+def _list_ranges(requirements: Requirements) -> Iterable[tuple[str, Network]]:
+    """Yields the ranges that only the cluster may use, with the name of their setting."""
+    for setting, ranges in requirements.ranges.items():
+        if setting != "pod_cidr" or not requirements.has_users_plugin:
+            yield from ((setting, range_) for range_ in ranges)
+
+
+def _list_overlaps(facts: MachineFacts, setting: str, range_: Network) -> Iterable[_Overlap]:
+    for destination, device in facts.routes:
+        network = _network_of(destination)
+        if network is not None and network.overlaps(range_) and not device.startswith(OWN_DEVICES):
+            text = f"{setting} {range_} overlaps {destination}, which the machine routes to {device}"
+            diverts_pods = setting == "pod_cidr" and network.prefixlen >= NODE_MASK_SIZES[network.version]
+            yield _Overlap(network, text, diverts_pods)
+
+
+def _check_ranges(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    def advise(remedy: str) -> str:
+        return remedy if requirements.has_fixed_ranges else "choose another range"
+
+    for setting, range_ in _list_ranges(requirements):
+        refused = [
+            overlap
+            for overlap in _list_overlaps(facts, setting, range_)
+            if overlap.diverts_pods or not requirements.has_fixed_ranges
         ]
-        taken = [
-            (network, destination, device)
-            for network, destination, device in routed
-            if network is not None and network.overlaps(range_)
-        ]
-        for _, destination, device in taken:
-            yield f"{setting} {range_} overlaps {destination}, which the machine routes to {device}: choose another range"
+        for overlap in refused:
+            yield f"{overlap.text}: {advise('remove this route')}"
         for address, device in facts.addresses:
-            inside = ip_address(address) in range_ and not device.startswith(OWN_DEVICES)
-            if inside and not any(ip_address(address) in network for network, _, _ in taken):
-                yield f"{setting} {range_} contains {address}, the machine's address on {device}: choose another range"
+            is_inside = ip_address(address) in range_ and not device.startswith(OWN_DEVICES)
+            is_reported = any(ip_address(address) in overlap.network for overlap in refused)
+            if is_inside and not is_reported:
+                problem = f"{setting} {range_} contains {address}, the machine's address on {device}"
+                yield f"{problem}: {advise('change this address')}"
         for server in facts.name_servers:
             if ip_address(server.partition("%")[0]) in range_:
-                yield f"{setting} {range_} contains {server}, the machine's name server: choose another range"
+                yield f"{setting} {range_} contains {server}, the machine's name server: {advise('use another one')}"
 
 
 def _check_pod_traffic(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:

@@ -69,7 +69,16 @@ def test_an_external_etcd_on_a_master_may_use_only_the_ports_of_etcd(site: Site)
 
 def test_a_new_route_into_the_range_of_flannel_is_refused(site: Site) -> None:
     site["worker-1"].facts["routes"] = (("10.244.1.0/24", "tun0"),)
-    reject(site, "pod_cidr .* overlaps 10.244.1.0/24")
+    reject(site, "pod_cidr .* overlaps 10.244.1.0/24.*remove this route")
+
+
+@pytest.mark.parametrize("route", ["10.0.0.0/8", "10.244.0.0/16", "10.244.0.0/20", "10.96.5.0/24"])
+@pytest.mark.parametrize("name", ["worker-1", "worker-9"], ids=["installed", "new"])
+def test_a_route_that_diverts_no_pods_is_a_warning_in_an_existing_cluster(site: Site, name: str, route: str) -> None:
+    site.list_machines(*dict.fromkeys((*site.listed, name)))
+    site[name].facts["routes"] = ((route, "tun0"),)
+    check(site)
+    assert f"{name}: " in site.notes and f"overlaps {route}" in site.notes
 
 
 def test_a_worker_becomes_a_master_only_with_its_release(site: Site) -> None:
