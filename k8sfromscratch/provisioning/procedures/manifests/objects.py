@@ -15,6 +15,7 @@ from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import CommandFailed
+from k8sfromscratch.provisioning.procedures.manifests import secret_keys
 from k8sfromscratch.provisioning.shell import attempt
 
 MANAGER = "k8sfromscratch"
@@ -77,6 +78,7 @@ def read_source(source: Source) -> list[Object]:
         objects = parse_objects(_render("kustomize", source.location), source.namespace)
     else:
         objects = _decode(_render(*_CONVERT, "--recursive", f"--filename={source.path}"), source.namespace)
+    objects = [secret_keys.convert_string_data(manifest) for manifest in objects]
     return sorted(objects, key=lambda each: (*_FIRST, each["kind"]).index(each["kind"]))
 
 
@@ -135,11 +137,33 @@ def apply_object(api: Api, manifest: Object, *, is_dry: bool = False, manager: s
     return written
 
 
+def write_object(api: Api, manifest: Object) -> Object | None:
+    """Calls `apply_object`. Of a Secret, it also removes the keys that an earlier release has applied as `stringData`.
+
+    A first request makes the manager their owner in `data`, so that the apiserver removes them in the second.
+    """
+    live = api.get(manifest) if secret_keys.is_secret(manifest) else None
+    if live:
+        leaving = secret_keys.list_leaving_keys(manifest, live, MANAGER)
+        unowned = {key: live["data"][key] for key in leaving if not secret_keys.list_owners(live, key, ["data"])}
+        if unowned:
+            apply_object(api, manifest | {"data": manifest["data"] | unowned})
+    return apply_object(api, manifest)
+
+
+def find_leaving_keys(api: Api, manifest: Object) -> list[str]:
+    """Returns the keys that `write_object` would remove from a Secret."""
+    live = api.get(manifest) if secret_keys.is_secret(manifest) else None
+    return secret_keys.list_leaving_keys(manifest, live, MANAGER) if live else []
+
+
 def find_action(api: Api, manifest: Object, manager: str = MANAGER) -> str | None:
     """Returns `create` or `update`, or None if applying the manifest would change nothing. The apiserver decides."""
     live = api.get(manifest)
     if live is None or "deletionTimestamp" in live["metadata"]:
         return "create"
+    if secret_keys.is_secret(manifest) and secret_keys.list_leaving_keys(manifest, live, manager):
+        return "update"
     try:
         result = apply_object(api, manifest, is_dry=True, manager=manager)
     except ApiFailure:

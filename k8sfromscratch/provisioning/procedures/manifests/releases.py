@@ -13,6 +13,7 @@ import base64
 import gzip
 import hashlib
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,22 +23,29 @@ import yaml
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source, is_url
 from k8sfromscratch.provisioning.errors import CommandFailed
+from k8sfromscratch.provisioning.procedures.manifests import secret_keys
 from k8sfromscratch.provisioning.procedures.manifests.objects import (
     RELEASE,
     Reference,
     find_action,
     parse_objects,
+    refer_to,
     run_program,
 )
 
 KEEP = {"helm.sh/resource-policy": "keep"}
+HELM_MANAGER = "helm"
+_SERVER_SIDE = ("--server-side=true", "--force-conflicts")
+_CLIENT_SIDE = ("--server-side=false",)
+_DOWNLOAD_REPORT = re.compile(r"^(Pulled|Digest): .*\n", re.MULTILINE)
+"""What helm prints before its result for a chart from a registry."""
 _START_S = 60
 """Time for helm in addition to its own limit, in which it downloads the chart."""
 
 
 @dataclass(frozen=True)
 class Revision:
-    """The newest revision of a release. `content` is Helm's record of it."""
+    """A revision of a release. `content` is Helm's record of it."""
 
     secret: Object
     content: Object
@@ -62,13 +70,16 @@ def refer_to_release(source: Source) -> Reference:
 
 def read_revision(api: Api, release: Reference) -> Revision | None:
     """Returns None if the release is not installed."""
+    return next(_read_history(api, release), None)
+
+
+def _read_history(api: Api, release: Reference) -> Iterator[Revision]:
+    """Yields the revisions that Helm still stores, the newest first."""
     path = f"/api/v1/namespaces/{release.namespace}/secrets?labelSelector=owner%3Dhelm,name%3D{release.name}"
-    secrets = api.request("GET", path)["items"]
-    if not secrets:
-        return None
-    secret = max(secrets, key=lambda each: int(each["metadata"]["labels"]["version"]))
-    content = json.loads(gzip.decompress(base64.b64decode(base64.b64decode(secret["data"]["release"]))))
-    return Revision(secret, content)
+    secrets = api.request("GET", path)["items"] or []
+    for secret in sorted(secrets, key=lambda secret: int(secret["metadata"]["labels"]["version"]), reverse=True):
+        content = json.loads(gzip.decompress(base64.b64decode(base64.b64decode(secret["data"]["release"]))))
+        yield Revision(secret, content)
 
 
 def describe_inputs(source: Source) -> str:
@@ -122,22 +133,71 @@ def _has_same_rendering(kubeconfig: Path, source: Source, revision: Revision) ->
         hooks = [hook["manifest"] for hook in release.get("hooks") or ()]
         return [release.get("manifest"), hooks, release.get("config"), release["chart"]["metadata"]]
 
+    rendered = _render_upgrade(kubeconfig, source, revision)
+    return rendered is not None and select(rendered) == select(revision.content)
+
+
+def _render_upgrade(kubeconfig: Path, source: Source, revision: Revision) -> Object | None:
+    """Returns Helm's record of the revision that an upgrade would create, or None if it would fail now."""
     try:
-        output = _upgrade(kubeconfig, source, "--dry-run=server", "--output=json")
+        output = _upgrade(kubeconfig, source, revision, "--dry-run=server", "--output=json")
     except CommandFailed:
-        return False  # an earlier entry may remove the cause; otherwise the upgrade reports it
+        return None  # an earlier entry may remove the cause; otherwise the upgrade reports it
     # The lines before the last one report the download of a chart.
-    return select(json.loads(output.rstrip().rpartition("\n")[2])) == select(revision.content)
+    return dict(json.loads(output.rstrip().rpartition("\n")[2]))
+
+
+def find_old_keys(api: Api, kubeconfig: Path, source: Source, *, after_upgrade: bool) -> dict[Reference, list[str]]:
+    """Returns the keys that the release's Secrets had in a revision, and that have left the chart but not the cluster.
+
+    Helm does not remove those of `stringData`. A key that another client has written stays.
+    """
+    release = refer_to_release(source)
+    revision = read_revision(api, release)
+    if revision is None:
+        return {}
+    objects = revision.list_objects()
+    if after_upgrade and any(map(secret_keys.is_secret, objects)):
+        rendered = _render_upgrade(kubeconfig, source, revision) or {}
+        objects = parse_objects(rendered.get("manifest", ""), source.namespace)
+    found = {}
+    for manifest in filter(secret_keys.is_secret, objects):
+        reference = refer_to(api, manifest)
+        live = api.get(manifest) or manifest
+        absent = secret_keys.list_keys(live) - secret_keys.list_keys(manifest)
+        candidates = {key for key in absent if secret_keys.list_owners(live, key) <= {HELM_MANAGER}}
+        if candidates and (keys := candidates & _list_earlier_keys(api, release, reference)):
+            found[reference] = sorted(keys)
+    return found
+
+
+def _list_earlier_keys(api: Api, release: Reference, secret: Reference) -> set[str]:
+    return {
+        key
+        for revision in _read_history(api, release)
+        for manifest in filter(secret_keys.is_secret, revision.list_objects())
+        if refer_to(api, manifest) == secret
+        for key in secret_keys.list_keys(manifest)
+    }
+
+
+def remove_old_keys(api: Api, kubeconfig: Path, source: Source) -> None:
+    """Removes the result of `find_old_keys` from the installed release. Raises ApiFailure."""
+    for reference, keys in find_old_keys(api, kubeconfig, source, after_upgrade=False).items():
+        api.request("PATCH", str(api.locate(reference.build_stub())), {"data": dict.fromkeys(keys)})
 
 
 def install(api: Api, kubeconfig: Path, source: Source) -> None:
     """Installs or upgrades the release. Raises LabError."""
     revision = read_revision(api, refer_to_release(source))
-    if revision and revision.status.startswith(("pending", "uninstalling")):
+    if revision is None or revision.status == "uninstalled":
+        _deploy(kubeconfig, source, "install", "--replace", *_select_install_flags(api, source))
+        return
+    if revision.status.startswith(("pending", "uninstalling")):
         # A killed helm has left this status, and helm refuses to continue from it.
         revision.content["info"]["status"] = "failed"
         revision.save(api)
-    _upgrade(kubeconfig, source)
+    _upgrade(kubeconfig, source, revision)
 
 
 def build_origin_flags(source: Source) -> list[str]:
@@ -149,16 +209,40 @@ def build_values_flags(source: Source) -> list[str]:
     return [*(f"--values={file}" for file in source.values_files), "--values=-"]
 
 
-def _upgrade(kubeconfig: Path, source: Source, *flags: str) -> str:
-    is_helm_3 = run_program("helm", "version", "--short").startswith("v3.")
+def _is_helm_3() -> bool:
+    return run_program("helm", "version", "--short").startswith("v3.")
+
+
+def _select_install_flags(api: Api, source: Source) -> list[str]:
+    """Helm 4 would apply the directory crds/ over existing definitions, and their objects could lose fields.
+
+    Only Helm knows which subcharts are turned on, so it must create the missing definitions. Without server-side apply,
+    it leaves the others alone, as Helm 3 does. An upgrade never reads crds/.
+    """
+    if _is_helm_3():
+        return []
+    text = run_program("helm", "show", "crds", source.chart, *build_origin_flags(source))
+    definitions = parse_objects(_DOWNLOAD_REPORT.sub("", text), source.namespace)
+    existing = [definition for definition in definitions if api.get(definition)]
+    if not existing:
+        return [*_SERVER_SIDE]
+    return [*_SERVER_SIDE, "--skip-crds"] if existing == definitions else [*_CLIENT_SIDE]
+
+
+def _upgrade(kubeconfig: Path, source: Source, revision: Revision, *flags: str) -> str:
+    """A release keeps its method, because a change to server-side apply can remove fields that are immutable."""
+    method = _SERVER_SIDE if revision.content.get("apply_method") == "ssa" else _CLIENT_SIDE
+    return _deploy(kubeconfig, source, "upgrade", "--reset-values", *(() if _is_helm_3() else method), *flags)
+
+
+def _deploy(kubeconfig: Path, source: Source, command: str, *flags: str) -> str:
     options = [
         f"--description={describe_inputs(source)}",
         *build_origin_flags(source),
         *(["--wait", "--wait-for-jobs"] if source.wait else []),
-        *([] if is_helm_3 else ["--force-conflicts"]),
         *build_values_flags(source),
     ]
-    words = ("upgrade", "--install", "--reset-values", source.release, source.chart, *options, *flags)
+    words = (command, source.release, source.chart, *options, *flags)
     return _run_helm(kubeconfig, source.namespace, source.timeout_s, *words, stdin=json.dumps(source.values))
 
 

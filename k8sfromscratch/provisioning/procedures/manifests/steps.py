@@ -24,11 +24,14 @@ from k8sfromscratch.provisioning.procedures.manifests.objects import (
     Reference,
     apply_object,
     find_action,
+    find_leaving_keys,
     read_source,
     refer_to,
     run_program,
+    write_object,
 )
 from k8sfromscratch.provisioning.procedures.manifests.removal import VOLUMES, Removal
+from k8sfromscratch.provisioning.procedures.manifests.secret_keys import describe_removal
 
 RECORD = Reference("", "ConfigMap", "kube-system", "k8sfromscratch-manifests")
 POLL_S = 0.25
@@ -104,10 +107,14 @@ class Manifests:
         if source.chart:
             if action := releases.find_release_action(self._api, self._kubeconfig, source):
                 yield Change(action, releases.refer_to_release(source))
+            old_keys = releases.find_old_keys(self._api, self._kubeconfig, source, after_upgrade=action is not None)
+            for secret, keys in old_keys.items():
+                yield Change("update", secret, describe_removal(keys))
             return
         for manifest in read_source(source):
             if action := find_action(self._api, manifest):
-                yield Change(action, refer_to(self._api, manifest))
+                reason = describe_removal(find_leaving_keys(self._api, manifest))
+                yield Change(action, refer_to(self._api, manifest), reason)
 
     def _apply_entry(self, source: Source) -> None:
         objects = [] if source.chart else read_source(source)
@@ -119,6 +126,8 @@ class Manifests:
             releases.install(self._api, self._kubeconfig, source)
             if revision := releases.read_revision(self._api, releases.refer_to_release(source)):
                 self._wait_for_definitions(revision.list_objects(), source)
+        if source.chart:
+            releases.remove_old_keys(self._api, self._kubeconfig, source)
         for manifest in objects:
             if find_action(self._api, manifest):
                 self._write(manifest, source)
@@ -136,7 +145,7 @@ class Manifests:
         while True:
             limit_s = source.timeout_s
             try:
-                written = apply_object(self._api, manifest)
+                written = write_object(self._api, manifest)
                 if written is None:
                     limit_s = min(limit_s, UNKNOWN_KIND_S)
                     is_known = self._api.collection(manifest) is not None
