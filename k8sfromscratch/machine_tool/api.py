@@ -34,10 +34,11 @@ Object = dict[str, Any]
 class Api:
     """A client for the first cluster of a kubeconfig with a client certificate or a token."""
 
-    def __init__(self, kubeconfig: Path, timeout_s: float = ANSWER_S, *, host: str = "") -> None:
+    def __init__(self, kubeconfig: Path, timeout_s: float = ANSWER_S, *, host: str = "", url: str = "") -> None:
+        """`url` replaces the kubeconfig's server, and `host` only its address."""
         (config,) = read_manifests(kubeconfig.read_text())
         cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
-        server = urllib.parse.urlsplit(cluster["server"])
+        server = urllib.parse.urlsplit(url or cluster["server"])
         tls = ssl.create_default_context(cadata=_decode(cluster["certificate-authority-data"]))
         self._headers = {"Authorization": f"Bearer {user['token']}"} if "token" in user else {}
         if not self._headers:

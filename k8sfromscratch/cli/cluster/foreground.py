@@ -8,6 +8,7 @@ from typing import NoReturn
 
 from k8sfromscratch.cli.cluster import selection
 from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.managed import failover
 
 
 def run_ssh(arguments: argparse.Namespace) -> NoReturn:
@@ -19,9 +20,11 @@ def run_ssh(arguments: argparse.Namespace) -> NoReturn:
 
 
 def run_kubectl(arguments: argparse.Namespace) -> NoReturn:
-    """Runs kubectl as the cluster's administrator."""
-    kubeconfig = selection.select_any(arguments).require_kubeconfig()
-    _execute([str(kubectl.find()), *selection.drop_separator(arguments.words)], KUBECONFIG=str(kubeconfig))
+    """Runs kubectl as the cluster's administrator, with a master that is ready."""
+    cluster = selection.select_any(arguments)
+    kubeconfigs = failover.list_kubeconfigs(cluster.require_kubeconfig(), cluster.home)
+    command = [str(kubectl.find()), *selection.drop_separator(arguments.words)]
+    _execute(command, KUBECONFIG=os.pathsep.join(map(str, kubeconfigs)))
 
 
 def _execute(command: list[str], **variables: str) -> NoReturn:
