@@ -51,8 +51,22 @@ def addons(machine: Machine) -> None:
     manifests = [File(f"{MANIFESTS}/{name}.yaml", text, has_secrets=False) for name, text in texts.items()]
     files("Manifests", [machine.kubeconfig("admin"), machine.kubeconfig("super-admin"), *manifests])
     if machine is machine.deployment.leading_master:
+        _report_waiting_taints(machine)
         _applied("Objects", manifests)
         control_host_file("The administrator's kubeconfig", machine.pki.administrators_kubeconfig())
+
+
+def _report_waiting_taints(machine: Machine) -> None:
+    """Names the masters that keep running pods although the cluster gets its first worker."""
+    api = machine.installation.api
+    if api is None or not all(node.is_master for node in api.nodes):
+        return
+    for master in machine.deployment.masters:
+        if master.taint_waits_for_volumes and api.volumes.get(master.name):
+            machine.deployment.report.notify(
+                f"{master.name} gets no taint as long as it has local volumes, because their pods can run only there:"
+                f" {', '.join(api.volumes[master.name])}. To decide this yourself, set `masters_run_pods`"
+            )
 
 
 def render_addons(machine: Machine) -> dict[str, str]:
@@ -70,9 +84,7 @@ def render_addons(machine: Machine) -> dict[str, str]:
     ingress = _render_workload(machine, "ingress", on_demand=has_starter, has_upstream_apiserver=has_upstream_apiserver)
     texts = {
         "administrators": render("manifests/administrators.yaml.j2"),
-        "masters": render(
-            "manifests/masters.yaml.j2", nodes=[(each.name, each.labels, each.taints) for each in machines]
-        ),
+        "masters": render("manifests/masters.yaml.j2", nodes=machines),
         "dns": _render_workload(
             machine,
             "dns",

@@ -57,6 +57,12 @@ def describe(timeout_s: float) -> dict[str, Any]:
     """Returns the `nodes`, the `volumes` that are bound to each name, the `revoked` names, and unfinished `moves`."""
     api = connect(timeout_s)
     nodes = api.list_items("/api/v1/nodes")
+    found = {"nodes": list(map(_describe_node, nodes)), "volumes": list_bound_volumes(api, nodes)}
+    return found | {"revoked": _read_revocations(api), "moves": read_moves(api)}
+
+
+def list_bound_volumes(api: Api, nodes: Sequence[Object]) -> dict[str, list[str]]:
+    """Returns the PersistentVolumes with their claims, by the name of the node to which they are bound."""
     volumes: dict[str, list[str]] = {}
     for volume in api.list_items("/api/v1/persistentvolumes"):
         spec, phase = volume["spec"], status_of(volume).get("phase")
@@ -66,8 +72,7 @@ def describe(timeout_s: float) -> dict[str, Any]:
         for term in spec.get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", ()):
             for name in select_nodes(term, nodes):
                 volumes.setdefault(name, []).append(volume["metadata"]["name"] + claim)
-    found = {"nodes": list(map(_describe_node, nodes)), "volumes": volumes}
-    return found | {"revoked": _read_revocations(api), "moves": read_moves(api)}
+    return volumes
 
 
 def _describe_node(node: Object) -> dict[str, Any]:

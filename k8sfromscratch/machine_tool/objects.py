@@ -27,10 +27,11 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.api import on_demand
-from k8sfromscratch.api.objects import spec_of
+from k8sfromscratch.api.objects import annotations_of, labels_of, spec_of
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect, read_manifests
 from k8sfromscratch.machine_tool.errors import ApiFailure
+from k8sfromscratch.machine_tool.nodes import list_bound_volumes
 
 ANNOTATION = "k8sfromscratch.io/manifest-hash"
 REMOVED = "k8sfromscratch.io/removed"
@@ -41,6 +42,9 @@ LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 DECLARED = "k8sfromscratch.io/declared"
 """Annotation of a Node with the keys of the labels and taints that its last manifest had."""
 MASTER_ROLE = "node-role.kubernetes.io/control-plane"
+MASTER_TAINT = f"{MASTER_ROLE}:NoSchedule"
+TAINT_WAITS = "k8sfromscratch.io/taint-waits-for-volumes"
+"""Annotation in the manifest of a master. If it has run pods, it gets its taint only when it has no local volumes."""
 ACTIONS = {"POST": "create", "PATCH": "update", "DELETE": "delete"}
 POLICIES = {
     "ValidatingAdmissionPolicyBinding": "validatingadmissionpolicybindings",
@@ -68,19 +72,20 @@ def method_for(manifest: Mapping[str, Any], digest: str, live: Mapping[str, Any]
 def build_node_patch(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> Object | None:
     """Returns the merge patch that gives a Node the labels and taints of its manifest, or None if it has them.
 
-    Removes those that an earlier manifest had. Others' labels and taints stay. A master gets the taint of its role only
-    together with the role, because users remove this taint to run pods on masters.
+    Removes those that an earlier manifest had. Others' labels and taints stay. The masters' taint does not return
+    after a user has removed it.
     """
     metadata, present = live["metadata"], spec_of(live).get("taints", [])
-    labels, record = metadata.get("labels", {}), metadata.get("annotations", {}).get(DECLARED)
+    labels = metadata.get("labels", {})
     wanted_labels = manifest["metadata"].get("labels", {})
     wanted = {_identify(taint): taint for taint in spec_of(manifest).get("taints", [])}
     declared = {"labels": sorted(wanted_labels), "taints": sorted(wanted)}
-    before = json.loads(record) if record else {"labels": [], "taints": []}
+    before = _read_declared(manifest, live)
+    was_tainted_master = MASTER_ROLE in labels and MASTER_TAINT in before["taints"]
     taints = [taint for taint in present if _identify(taint) in wanted or _identify(taint) not in before["taints"]]
     for identity, taint in wanted.items():
         values = [each.get("value", "") for each in taints if _identify(each) == identity]
-        if values != [taint.get("value", "")] and not (taint["key"] == MASTER_ROLE and MASTER_ROLE in labels):
+        if values != [taint.get("value", "")] and not (identity == MASTER_TAINT and was_tainted_master):
             taints = [*(each for each in taints if _identify(each) != identity), taint]
     changes = {key: None for key in before["labels"] if key in labels and key not in wanted_labels}
     changes |= {key: value for key, value in wanted_labels.items() if labels.get(key) != value}
@@ -91,6 +96,24 @@ def build_node_patch(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> Ob
         "metadata": {"resourceVersion": metadata.get("resourceVersion"), "labels": changes, "annotations": annotations},
         "spec": {"taints": taints},
     }
+
+
+def _read_declared(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> dict[str, list[str]]:
+    """Returns the keys of the last manifest. A master without this record has its taint from its kubelet."""
+    if record := live["metadata"].get("annotations", {}).get(DECLARED):
+        return dict(json.loads(record))
+    is_master = MASTER_ROLE in manifest["metadata"].get("labels", {})
+    return {"labels": [], "taints": [MASTER_TAINT] if is_master else []}
+
+
+def _postpone_taint(api: Api, manifest: Object, live: Object) -> Object:
+    """Returns the manifest without the masters' taint, if this would keep the master's pods from their volumes."""
+    has_run_pods = MASTER_ROLE in labels_of(live) and MASTER_TAINT not in _read_declared(manifest, live)["taints"]
+    may_wait = has_run_pods and TAINT_WAITS in annotations_of(manifest)
+    if not may_wait or live["metadata"]["name"] not in list_bound_volumes(api, [live]):
+        return manifest
+    taints = [taint for taint in manifest["spec"]["taints"] if _identify(taint) != MASTER_TAINT]
+    return manifest | {"spec": {"taints": taints}}
 
 
 def _identify(taint: Mapping[str, str]) -> str:
@@ -196,7 +219,8 @@ def _converge_node(api: Api, manifest: Object, is_absent: bool, is_dry: bool) ->
     name, conflicts = manifest["metadata"]["name"], 0
     while True:
         live = api.get(manifest)
-        patch = build_node_patch(manifest, live or {"metadata": {}})
+        wanted = _postpone_taint(api, manifest, live) if live else manifest
+        patch = build_node_patch(wanted, live or {"metadata": {}})
         if patch is None or (live is None and is_absent):
             return None
         try:

@@ -109,6 +109,16 @@ def test_a_node_follows_its_manifest_and_keeps_the_labels_and_taints_of_others()
     assert summarize(follow(node({}), there)) == ({"team": "a"}, ["repair:NoExecute"])
 
 
+def test_a_master_loses_its_taint_and_gets_it_back_with_its_manifest() -> None:
+    tainted = node({MASTER_ROLE: ""}, f"{MASTER_ROLE}:NoSchedule")
+    untainted = node({MASTER_ROLE: ""})
+    registered = node({}, f"{MASTER_ROLE}:NoSchedule")
+    for before in (registered, follow(tainted, registered)):
+        there = follow(untainted, before)
+        assert summarize(there) == summarize(untainted)
+        assert summarize(follow(tainted, there)) == summarize(tainted)
+
+
 def test_the_taint_of_a_master_does_not_return_after_a_user_has_removed_it() -> None:
     master = node({MASTER_ROLE: ""}, f"{MASTER_ROLE}:NoSchedule")
     there = follow(master, node({}))

@@ -206,8 +206,20 @@ class Machine(Node):
         return ({MASTER_ROLE: ""} if self.is_master else {}) | self.settings.node_labels | self._own_settings.labels
 
     @property
+    def runs_pods(self) -> bool:
+        """Whether its role allows ordinary pods. Workers that this run leaves out count too."""
+        if self.is_master and self.settings.masters_run_pods is not None:
+            return self.settings.masters_run_pods
+        return not self.is_master or all(machine.is_master for machine in self.deployment.machines)
+
+    @property
+    def taint_waits_for_volumes(self) -> bool:
+        """Whether it has the masters' taint only by default, which must not keep pods from their local volumes."""
+        return not self.runs_pods and self.settings.masters_run_pods is None
+
+    @property
     def taints(self) -> list[dict[str, str]]:
-        role = [f"{MASTER_ROLE}:NoSchedule"] if self.is_master else []
+        role = [] if self.runs_pods else [f"{MASTER_ROLE}:NoSchedule"]
         return parse_taints([*role, *self.settings.node_taints, *self._own_settings.taints])
 
     @property

@@ -117,6 +117,9 @@ class ClusterSettings(ComponentFlags):
     )
     node_labels: Labels = Field({}, description="labels of all nodes; in an inventory also of a host or a group")
     node_taints: Taints = Field([], description="taints of all nodes, such as `gpu=true:NoSchedule`")
+    masters_run_pods: bool | None = Field(
+        None, description="whether masters run ordinary pods; by default only in a cluster without workers"
+    )
     nodes: Annotated[dict[str, NodeSettings], FROM_YAML] = Field(
         {}, description="`labels`, `taints`, `programs` and flags of single nodes, by the node's name"
     )

@@ -133,7 +133,6 @@ def shop(clusters: Clusters, needs: Callable[..., None], tmp_path_factory: pytes
     cluster = clusters.lab()
     if not cluster.kubeconfig.exists():
         cluster.apply()
-    cluster.kubectl("taint", "nodes", "--all", "node-role.kubernetes.io/control-plane-", status=None)
     cluster.kubectl("delete", "namespace", "shop", "--ignore-not-found")
     cluster.kubectl("create", "namespace", "shop")
     cluster.kubectl("label", "namespace", "shop", "pod-security.kubernetes.io/enforce=restricted")

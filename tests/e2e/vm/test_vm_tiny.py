@@ -28,7 +28,6 @@ def test_an_application_runs_without_an_eviction_or_a_restart(clusters: Clusters
     cluster = clusters.lab(provider="libvirt", cpus=1, memory_mb=512, control_plane="compact")
     cluster.apply(timeout_s=TIMEOUT_S)
     services = sorted(cluster.ssh("master-1", PROCESSES).split())
-    cluster.kubectl("taint", "node", "master-1", "node-role.kubernetes.io/control-plane-")
     cluster.kubectl("label", "node", "master-1", "disk=large")
     cluster.kubectl("create", "-f-", stdin=APPLICATION.partition("---")[0])
     cluster.kubectl("create", "service", "clusterip", "web", "--tcp=80")

@@ -61,7 +61,7 @@ def test_a_plan_uses_a_machine_that_the_lab_has_yet_to_create() -> None:
 
 @pytest.mark.parametrize(("disk", "targets"), [("ssd", ["worker-2"]), ("hdd", [])])
 def test_a_volume_follows_the_labels_that_the_user_has_set_on_a_node(disk: str, targets: list[str]) -> None:
-    machine = Mock(labels={}, is_absent=False)
+    machine = Mock(labels={}, taints=[], is_absent=False)
     machine.name, machine.remote.measure_volumes.return_value = "worker-2", Storage(2**34, {})
     spec = {"nodeSelector": {"disk": "ssd"}, "volumes": [{"persistentVolumeClaim": {"claimName": "db"}}]}
     objects: dict[str, Any] = {

@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from k8sfromscratch.api.objects import Object, key_of, labels_of, spec_of
 from k8sfromscratch.core.lifecycle.addon_pods import STARTING
 from k8sfromscratch.core.lifecycle.local_volumes import LocalVolume, Placement, list_local_volumes, place_volumes
+from k8sfromscratch.machine_tool.objects import build_node_patch
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.connections.remote import Remote
 
@@ -41,7 +42,7 @@ def _describe_node(machine: Machine, live: Object | None) -> Object:
     """Returns the Node as it is at the end of this deployment."""
     usual = {"kubernetes.io/hostname": machine.name, "kubernetes.io/os": "linux"}
     labels = {**usual, **labels_of(live or {"metadata": {}}), **machine.labels}
-    taints = (
-        [each for each in spec_of(live).get("taints", ()) if each["key"] not in STARTING] if live else machine.taints
-    )
+    manifest = {"metadata": {"labels": machine.labels}, "spec": {"taints": machine.taints}}
+    patched = (build_node_patch(manifest, live) or live) if live else manifest
+    taints = [taint for taint in spec_of(patched).get("taints", ()) if taint["key"] not in STARTING]
     return {"metadata": {"name": machine.name, "labels": labels}, "spec": {"taints": taints}}

@@ -12,7 +12,6 @@ import pytest
 
 from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
-from k8sfromscratch.provisioning.cluster.sections.nodes import MASTER_ROLE
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.e2e.clusters.conftest import Clusters, run
 from tests.e2e.clusters.waiting import wait_until
@@ -51,7 +50,6 @@ def target(
     if request.param == "lab":
         cluster = clusters.lab()
         cluster.apply()
-        cluster.kubectl("taint", "node", "master-1", f"{MASTER_ROLE}-")  # the only machine must run the pods
         yield [], str(cluster.kubeconfig)
     else:
         with run_native(tmp_path_factory.mktemp("native")) as running:

@@ -167,6 +167,7 @@ def test_the_preflight_waits_only_if_a_starting_member_could_explain_a_problem(t
         return (three.elapsed_s - start_s) / PAUSE_S
 
     three.store.volumes["db"], three["worker-1"].volumes["db"] = "worker-1", b"rows"
+    three.settings["masters_run_pods"] = False
     three.list_machines(*THREE[:3])
     assert count_pauses("would be lost", prune=True) == 0
     three.list_machines(*THREE)

@@ -54,7 +54,14 @@ def test_an_interrupted_move_continues(site: Site) -> None:
         require_rows(site, "worker-2")
 
 
+def test_the_volume_of_the_last_worker_moves_to_the_master(site: Site) -> None:
+    site.list_machines("master-1")
+    site.apply(prune=True)
+    require_rows(site, "master-1")
+
+
 def test_a_volume_without_a_place_keeps_its_node(site: Site) -> None:
+    site.settings["masters_run_pods"] = False
     site.list_machines("master-1")
     refuse(site, "(?s)would be lost.*no other node accepts its pods", prune=True)
     site.list_machines("master-1", "worker-2")
@@ -108,6 +115,7 @@ def test_a_restore_finds_a_new_node_or_refuses(site: Site) -> None:
     file = back_up(site, volumes=True)
     site["worker-1"].is_on = False
     refuse(site, "worker-1 is not reached, and has volumes", build_restore(site, file))
+    site.settings["masters_run_pods"] = False
     site.list_machines("master-1")
     refuse(site, "has no place", build_restore(site, file))
     site.list_machines("master-1", "worker-2")
