@@ -154,6 +154,19 @@ def test_a_key_that_leaves_a_chart_leaves_the_secret(site: Site) -> None:
     assert follow(site, site.write_chart(build_secret(data="b")), "bxy") == ["removes the key a"]
 
 
+@pytest.mark.usefixtures("helm")
+def test_a_password_that_a_chart_generates_only_once_stays(site: Site) -> None:
+    source = site.write_chart()
+    (site.directory / "chart" / "templates" / "secret.yaml").write_text(
+        "apiVersion: v1\nkind: Secret\nmetadata: {name: users}\nstringData:\n  user: '{{ .Values.user }}'\n"
+        "{{- if .Release.IsInstall }}\n  password: '{{ randAlpha 9 }}'\n{{- end }}\n"
+    )
+    site.deploy(source.model_copy(update={"values": {"user": "a"}}))
+    password = site.api.get(build("Secret", "users"))["data"]["password"]
+    site.deploy(source.model_copy(update={"values": {"user": "b"}}))
+    assert site.api.get(build("Secret", "users"))["data"] == {"user": "Yg==", "password": password}
+
+
 def test_an_error_about_a_secret_contains_no_value(site: Site) -> None:
     with pytest.raises(LabError, match=r"1.yaml: Secret/users: stringData.pin is not a text: put its value in quotes$"):
         list_contents(None, [site.write(build("Secret", "users", stringData={"pin": 4711}))])

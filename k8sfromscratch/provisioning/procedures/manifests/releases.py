@@ -20,6 +20,7 @@ from pathlib import Path
 
 import yaml
 
+from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source, is_url
 from k8sfromscratch.provisioning.errors import CommandFailed
@@ -150,7 +151,8 @@ def _render_upgrade(kubeconfig: Path, source: Source, revision: Revision) -> Obj
 def find_old_keys(api: Api, kubeconfig: Path, source: Source, *, after_upgrade: bool) -> dict[Reference, list[str]]:
     """Returns the keys that the release's Secrets had in a revision, and that have left the chart but not the cluster.
 
-    Helm does not remove those of `stringData`. A key that another client has written stays.
+    Helm does not remove those of `stringData`. A key stays if another client has written it, or if the chart renders it
+    only for an installation, because it may be the only copy of a generated password.
     """
     release = refer_to_release(source)
     revision = read_revision(api, release)
@@ -166,9 +168,25 @@ def find_old_keys(api: Api, kubeconfig: Path, source: Source, *, after_upgrade: 
         live = api.get(manifest) or manifest
         absent = secret_keys.list_keys(live) - secret_keys.list_keys(manifest)
         candidates = {key for key in absent if secret_keys.list_owners(live, key) <= {HELM_MANAGER}}
-        if candidates and (keys := candidates & _list_earlier_keys(api, release, reference)):
-            found[reference] = sorted(keys)
+        if candidates:
+            candidates &= _list_earlier_keys(api, release, reference)
+        if candidates:
+            candidates -= _list_installation_keys(api, source, reference)
+        if candidates:
+            found[reference] = sorted(candidates)
     return found
+
+
+def _list_installation_keys(api: Api, source: Source, secret: Reference) -> set[str]:
+    """Returns the keys that the chart gives the Secret in a new cluster, or no key if it renders only with a cluster."""
+    words = ("template", source.release, source.chart, *build_origin_flags(source), *build_values_flags(source))
+    flags = (f"--namespace={source.namespace}", f"--kube-version={KUBERNETES_VERSION}")
+    try:
+        text = run_program("helm", *words, *flags, stdin=json.dumps(source.values))
+    except CommandFailed:
+        return set()
+    secrets = filter(secret_keys.is_secret, parse_objects(_DOWNLOAD_REPORT.sub("", text), source.namespace))
+    return {key for manifest in secrets if refer_to(api, manifest) == secret for key in secret_keys.list_keys(manifest)}
 
 
 def _list_earlier_keys(api: Api, release: Reference, secret: Reference) -> set[str]:
