@@ -98,7 +98,8 @@ tools: ## install what the lab's provider needs, and pyinfra in .venv
 	$(if $(PACKAGES_$(PROVIDER)),@tools/system-packages $(PACKAGES_$(PROVIDER)))
 	@$(MAKE) --no-print-directory --silent $(FOR_LABS) $(TARGETS_$(PROVIDER))
 
-up: $(call parts,base) ## run a cluster in this process, with simulated nodes, until Ctrl-C
+# README continues with `kfs up --runtime native`, which needs the extra `node`.
+up: $(call parts,node) ## run a cluster in this process, with simulated nodes, until Ctrl-C
 	@$(BUILD_CONSOLE)
 	@exec $(BIN)/kfs up
 

@@ -47,6 +47,11 @@ def test_a_target_installs_only_what_it_needs(target: str, expected: set[str], t
     assert list_requested(target, tmp_path) & LARGE == expected
 
 
+def test_make_up_installs_the_packages_for_real_containers(tmp_path: Path) -> None:
+    """README continues with `kfs up --runtime native` in the same environment."""
+    assert "grpcio" in list_requested("up", tmp_path)
+
+
 def test_make_venv_installs_every_group(tmp_path: Path) -> None:
     wanted = {Requirement(text).name for group in FILE["dependency-groups"].values() for text in group}
     assert wanted - list_requested("venv", tmp_path) == {"uv"}, "add the group to GROUPS in the Makefile"
