@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
@@ -13,6 +14,7 @@ from urllib.parse import urlsplit
 from k8sfromscratch.api.records import record
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.messages import Handler
 from k8sfromscratch.component_base.http.server import HTTP2_STREAMS_MAX, Server, serve
 from k8sfromscratch.component_base.long_work import has_long_work
@@ -81,6 +83,10 @@ async def cluster(settings: Settings, env: Env) -> AsyncIterator[Running]:
     if this machine cannot run containers, or if `authentication_config` is invalid.
     """
     if settings.containers is not None:
+        if find_spec("grpc") is None:
+            raise StartError(
+                "containers need the Python package grpcio: install the extra `node`, or run `make venv` in a checkout"
+            )
         from k8sfromscratch.embedded.native_node import ADDRESS, pod_network
 
         async with pod_network(settings.containers), _cluster(replace(settings, host=ADDRESS, nodes=0), env) as running:
