@@ -10,6 +10,7 @@ import tarfile
 import zlib
 from io import BufferedIOBase
 from pathlib import Path
+from typing import cast
 
 from k8sfromscratch.components.backup.archive import Manifest, name_volume
 
@@ -55,8 +56,18 @@ def _find_long_path(stream: BufferedIOBase) -> str:
                 return (
                     f"a path in it has more than {PATH_BYTES_MAX} bytes: shorten the one that begins with {beginning}"
                 )
+            if entry.issparse():
+                tar.offset = _find_end_of_sparse_file(entry)
             tar.members.clear()  # type: ignore[attr-defined]  # a volume can have millions of files
     return ""
+
+
+def _find_end_of_sparse_file(entry: tarfile.TarInfo) -> int:
+    """Returns the offset of the next header. tarfile computes a wrong one if the file has 8 GiB of data or more."""
+    extents = cast("list[tuple[int, int]]", entry.sparse)
+    data_bytes = sum(size_bytes for _, size_bytes in extents)
+    padding_bytes = -data_bytes % tarfile.BLOCKSIZE
+    return entry.offset_data + data_bytes + padding_bytes
 
 
 def _find_unread_rest(stream: BufferedIOBase) -> str:

@@ -1,9 +1,11 @@
 """The check of a volume's archive accepts only what GNU tar unpacks without an error or a warning."""
 
 import gzip
+import io
 import os
 import re
 import subprocess
+import tarfile
 from pathlib import Path
 
 import pytest
@@ -50,6 +52,23 @@ def test_a_path_that_tar_cannot_unpack_is_found(tmp_path: Path) -> None:
     archive = pack_volume(tmp_path, 4096)
     assert "a path in it has more than 4075 bytes" in find_archive_problem(archive)
     assert unpack(archive).returncode != 0
+
+
+def test_a_sparse_file_whose_size_is_in_a_pax_record_is_no_damage(tmp_path: Path) -> None:
+    """GNU tar writes the record `size` if a sparse file has 8 GiB of data."""
+    stored = b"1\n1048576\n3\n".ljust(512, b"\0") + b"row"
+    sparse = tarfile.TarInfo("./GNUSparseFile.0/disk")
+    sparse.size = len(stored)
+    records = {"major": "1", "minor": "0", "name": "./disk", "realsize": str(2**20 + 3)}
+    sparse.pax_headers = {f"GNU.sparse.{name}": value for name, value in records.items()} | {"size": str(len(stored))}
+    following = tarfile.TarInfo("./following")
+    following.size = 5000
+    with tarfile.open(tmp_path / "archive", "w:gz") as tar:
+        tar.addfile(sparse, io.BytesIO(stored))
+        tar.addfile(following, io.BytesIO(b"other" * 1000))
+    assert unpack(tmp_path / "archive").returncode == 0
+    assert (tmp_path / "copy/disk").read_bytes() == bytes(2**20) + b"row"
+    assert find_archive_problem(tmp_path / "archive") == ""
 
 
 @pytest.mark.parametrize(
