@@ -50,12 +50,15 @@ class RestoredVolumes:
         waiting = {}
         for volume in volumes:
             holders = [name for name, storage in storages.items() if volume.name in storage.sizes_bytes]
+            last_node = self.last_nodes.get(volume.name, volume.node)
             if len(holders) > 1:
                 self.problems.append(
                     f"{' and '.join(holders)} have files of the {volume}: rename the outdated {DIRECTORY}/{volume.name}"
                 )
             elif holders and holders != [volume.node]:
-                self._follow(volume, holders[0], listed)
+                self._follow(volume, holders[0], last_node, listed)
+            elif not holders and last_node != volume.node and last_node in listed:
+                self.nodes[volume.name] = last_node  # it is down, or has lost the files
             node = self.nodes.get(volume.name, volume.node)
             if volume.name not in saved_bytes:
                 self.lost += [] if node in listed else [volume]
@@ -74,9 +77,8 @@ class RestoredVolumes:
                 self.problems.append(f"{node} needs {needed}: free some space on {node}, or use --keep-volumes")
         return waiting
 
-    def _follow(self, volume: LocalVolume, holder: str, listed: Collection[str]) -> None:
+    def _follow(self, volume: LocalVolume, holder: str, last_node: str, listed: Collection[str]) -> None:
         """`holder` reports files of a volume that was on another node at the time of the backup."""
-        last_node = self.last_nodes.get(volume.name, volume.node)
         if holder == last_node or last_node not in listed:
             self.nodes[volume.name] = holder
         else:

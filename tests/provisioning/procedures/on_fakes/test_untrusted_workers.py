@@ -97,13 +97,16 @@ def test_a_restore_gives_no_volume_to_a_worker_that_reports_its_files(site: Site
     refuse(site, "worker-2 has files of the volume db .* belongs to worker-1", build_restore(site, file))
 
 
-def test_a_restore_without_the_api_knows_that_a_volume_has_moved(site: Site) -> None:
+@pytest.mark.parametrize("is_on", [True, False])
+def test_a_restore_without_the_api_knows_that_a_volume_has_moved(site: Site, is_on: bool) -> None:
     file = back_up(site)
     for workers in (["worker-2"], ["worker-1", "worker-2"]):
         site.list_machines("master-1", *workers)
         site.apply(prune=True)
     site["master-1"].stop(APISERVER)
+    site["worker-2"].is_on = is_on
     build_restore(site, file)()
+    site["worker-2"].is_on = True
     site.apply()
     assert site.store.volumes == {"db": "worker-2"}
 
