@@ -24,7 +24,7 @@ export PATH := $(PATH):$(CURDIR)/.cache/bin
 # Tests start hundreds of Python processes. They start in half the time if Python keeps compiled modules.
 unexport PYTHONDONTWRITEBYTECODE
 # More workers than cores, because many tests wait for other processes.
-PYTEST := $(BIN)/python -m pytest tests --ignore=tests/applications --ignore=tests/e2e --ignore=tests/newcomers --ignore=tests/repo --dist=loadfile --no-loadscope-reorder
+PYTEST := $(BIN)/python -m pytest tests --ignore=tests/release/applications --ignore=tests/e2e --ignore=tests/search/provisioner/newcomers --ignore=tests/repo --dist=loadfile --no-loadscope-reorder
 LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --universal --python-version 3.11 \
 	--generate-hashes --no-annotate --quiet --custom-compile-command 'make lock'
 # Each target names the parts of the Python environment that it needs. A file in .venv marks an installed part.
@@ -104,10 +104,10 @@ up: $(call parts,node) ## run a cluster in this process, with simulated nodes, u
 	@exec $(BIN)/kfs up
 
 lab: tools ## create and start a local cluster, or apply a changed configuration
-	@$(BIN)/python -m k8sfromscratch.lab up $(if $(filter yes,$(DISCARD_VOLUMES)),--discard-volumes)
+	@$(BIN)/python -m k8sfromscratch.provisioning.providers up $(if $(filter yes,$(DISCARD_VOLUMES)),--discard-volumes)
 
 lab-down: $(FOR_LABS) ## remove the local cluster with its machines, bridge and firewall rules
-	@$(BIN)/python -m k8sfromscratch.lab down
+	@$(BIN)/python -m k8sfromscratch.provisioning.providers down
 
 test: $(FOR_TESTS) ## run the tests of all components; needs only Python
 	$(PYTEST) -m 'not e2e' --numprocesses=3 $(TEST_FLAGS)
@@ -128,7 +128,7 @@ e2e: $(VENV)/ready clients console ## run the tests with real programs, a browse
 	@cd console && npm test --silent
 	$(PYTEST) -m e2e --numprocesses=4 $(TEST_FLAGS)
 	@$(MAKE) --no-print-directory lab
-	$(BIN)/python -m pytest tests/e2e/lab $(TEST_FLAGS)
+	$(BIN)/python -m pytest tests/real/provisioner/lab $(TEST_FLAGS)
 
 # mypy reads the types of all packages that the tests import.
 check: $(FOR_TESTS) $(call parts,browser check format) ## check format, lint, types, layers, conventions and wording
@@ -147,7 +147,7 @@ docs: $(call parts,$(EXTRAS) docs) ## build the documentation in build/docs; war
 
 box: $(FOR_LABS) ## build a box for Vagrant, if none can be downloaded
 	@tools/system-packages $(VM_PACKAGES)
-	@$(BIN)/python -m k8sfromscratch.lab.providers.libvirt.box
+	@$(BIN)/python -m k8sfromscratch.provisioning.providers.libvirt.box
 
 nightly: $(FOR_TESTS) clients ## run the end-to-end tests on virtual machines, or continue an interrupted run; report in .nightly
 	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools
@@ -160,8 +160,8 @@ soak: $(VENV)/ready clients console ## run all other long tests, or continue an 
 	@$(BIN)/python -m tests.runners.soak
 
 apps: $(FOR_TESTS) clients lab ## run real applications on the lab, and write docs/applications.md; needs micromamba and npm
-	@$(BIN)/python -m pytest tests/applications --verbose --timeout=1800 $(TEST_FLAGS); status=$$?; \
-		$(BIN)/python -m tests.applications.page && exit $$status
+	@$(BIN)/python -m pytest tests/release/applications --verbose --timeout=1800 $(TEST_FLAGS); status=$$?; \
+		$(BIN)/python -m tests.release.applications.page && exit $$status
 
 conformance: $(FOR_TESTS) ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test
 	@[ -x "$(E2E_TEST)" ] || { echo "Set E2E_TEST to the path of Kubernetes' e2e.test" >&2; exit 1; }

@@ -3,7 +3,7 @@
 # See docs/howto/clusters/vagrant.md.
 #
 # inventories/lab.yaml and LAB_* configure the number and the addresses of the machines, as for `make lab`. The machines
-# start in parallel, and the hook of the last one (k8sfromscratch/lab/providers/vagrant/hooks.py) deploys the cluster.
+# start in parallel, and the hook of the last one (k8sfromscratch/provisioning/providers/vagrant/hooks.py) deploys the cluster.
 #
 # docs/reference/lab.md lists the settings, such as LAB_WORKERS, LAB_DRIVER and LAB_BOX. Python reads and checks them.
 # The configuration for the provider virtualbox is untested.
@@ -22,7 +22,7 @@ unless ENV["KFS_PYTHON"]
       abort("`make #{part}` failed with the error above. The Vagrantfile needs these Python packages.")
   end
 end
-output = IO.popen([python, "-m", "k8sfromscratch.lab.providers.vagrant.settings"], chdir: __dir__, &:read)
+output = IO.popen([python, "-m", "k8sfromscratch.provisioning.providers.vagrant.settings"], chdir: __dir__, &:read)
 abort "Correct the error above. If a Python package is missing, run `make tools LAB_PROVIDER=vagrant`." unless $?.success?
 spec = JSON.parse(output)
 
@@ -65,7 +65,7 @@ end
 # Identifies this process. The hooks deploy only once for each process, regardless of the number of machines.
 ENV["KFS_VAGRANT_RUN"] ||= "#{Process.pid} #{Time.now.to_f}"
 hook = lambda do |*words|
-  system(python, "-m", "k8sfromscratch.lab.providers.vagrant.hooks", *words, chdir: __dir__) || raise(ClusterError)
+  system(python, "-m", "k8sfromscratch.provisioning.providers.vagrant.hooks", *words, chdir: __dir__) || raise(ClusterError)
 end
 has_hooks = ENV["KFS_VAGRANT_HOOKS"] != "off"
 deploys = has_hooks && (ARGV & %w[up provision --provision]).any? && !ARGV.include?("--no-provision")

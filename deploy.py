@@ -4,18 +4,18 @@ pyinfra runs this file once for each machine. All machines finish a step before 
 one machine, and starts the services that do not run. A *procedure* runs once, and handles all machines in a safe order.
 """
 
+from k8sfromscratch.provisioning.manifests.synchronize import apply_manifests
+from k8sfromscratch.provisioning.members.changes import join_members, make_way, remove_dead, remove_departed
+from k8sfromscratch.provisioning.members.external_etcd import use_external_etcd
+from k8sfromscratch.provisioning.members.full_etcd import repair_etcd
+from k8sfromscratch.provisioning.members.reset import remember_state
 from k8sfromscratch.provisioning.operations.decorators import procedure
 from k8sfromscratch.provisioning.operations.session import get_machine, name_kubeconfig_at_end
-from k8sfromscratch.provisioning.procedures.addon_pods import settle_addons
-from k8sfromscratch.provisioning.procedures.external_etcd import use_external_etcd
-from k8sfromscratch.provisioning.procedures.manifests.synchronize import apply_manifests
-from k8sfromscratch.provisioning.procedures.members.changes import join_members, make_way, remove_dead, remove_departed
-from k8sfromscratch.provisioning.procedures.members.full_etcd import repair_etcd
-from k8sfromscratch.provisioning.procedures.preflight.checks import preflight
-from k8sfromscratch.provisioning.procedures.reboot import resize_machines
-from k8sfromscratch.provisioning.procedures.reset import remember_state
-from k8sfromscratch.provisioning.procedures.rollout import confirm_rollout, report_health, roll_out
-from k8sfromscratch.provisioning.procedures.volumes.moves import move_volumes
+from k8sfromscratch.provisioning.preflight.checks import preflight
+from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
+from k8sfromscratch.provisioning.rollout.reboot import resize_machines
+from k8sfromscratch.provisioning.rollout.rollout import confirm_rollout, report_health, roll_out
+from k8sfromscratch.provisioning.volumes.moves import move_volumes
 from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.backup import backup

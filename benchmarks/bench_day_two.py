@@ -20,8 +20,8 @@ import time
 from pathlib import Path
 
 import k8sfromscratch
-from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.providers.libvirt import box
 
 TARGETS = {"upgrade": 2.0, "restore": 1.5, "snapshot": 0.3}
 """Largest ratio to the time of creating the cluster."""

@@ -31,11 +31,11 @@ from bench_lab import OWN, ROOT, Lab
 from measuring import Figures, cpu_s, medians_of
 from reporting.table import Row, drop_goals, fill, format_number, report
 
-from k8sfromscratch.lab.providers.base import Access
-from k8sfromscratch.lab.providers.nspawn import cgroups
-from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.machine_tool.layout import VENV
 from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
+from k8sfromscratch.provisioning.providers.base import Access
+from k8sfromscratch.provisioning.providers.nspawn import cgroups
+from k8sfromscratch.provisioning.providers.spec import load_spec
 from k8sfromscratch.provisioning.shell import run
 from tests.support.programs import clients
 from tests.support.programs.upstream_kubelet import PREPARE_CONTAINER

@@ -76,7 +76,7 @@ class Lab:
             "KFS_STATE_DIR": str(directory.parents[1]),
         }
 
-    def command(self, *words: str, module: str = "k8sfromscratch.lab") -> None:
+    def command(self, *words: str, module: str = "k8sfromscratch.provisioning.providers") -> None:
         subprocess.run(
             [self.python, "-m", module, *words],
             cwd=self.checkout,

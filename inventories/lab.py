@@ -3,7 +3,7 @@
 `lab.yaml` in this folder and LAB_* configure the machines and the cluster.
 """
 
-from k8sfromscratch.lab.providers.table import open_lab
 from k8sfromscratch.provisioning.cluster.inventory import load_groups
+from k8sfromscratch.provisioning.providers.table import open_lab
 
 masters, workers = load_groups(open_lab)

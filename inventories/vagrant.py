@@ -4,7 +4,7 @@ the cluster again.
 The Vagrantfile defines the machines (from `lab.yaml` and LAB_*), and Vagrant reports how to reach them.
 """
 
-from k8sfromscratch.lab.providers.vagrant.provider import VagrantProvider
 from k8sfromscratch.provisioning.cluster.inventory import load_groups
+from k8sfromscratch.provisioning.providers.vagrant.provider import VagrantProvider
 
 masters, workers = load_groups(VagrantProvider.load)

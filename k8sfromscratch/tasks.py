@@ -11,16 +11,17 @@ from pathlib import Path
 from pyinfra.context import inventory
 
 from k8sfromscratch.deploy import cluster
+from k8sfromscratch.provisioning.backups import backups
+from k8sfromscratch.provisioning.backups.restore import restore_backup
+from k8sfromscratch.provisioning.backups.take_over import take_keys
+from k8sfromscratch.provisioning.check.check import check_cluster
+from k8sfromscratch.provisioning.check.support import collect_support
+from k8sfromscratch.provisioning.keys import rotation
+from k8sfromscratch.provisioning.members.reset import reset_machines
 from k8sfromscratch.provisioning.operations.decorators import procedure, rehearsal
-from k8sfromscratch.provisioning.procedures import backups, rotation
-from k8sfromscratch.provisioning.procedures.addon_pods import settle_addons
-from k8sfromscratch.provisioning.procedures.check import check_cluster
-from k8sfromscratch.provisioning.procedures.reboot import reboot_machines
-from k8sfromscratch.provisioning.procedures.reset import reset_machines
-from k8sfromscratch.provisioning.procedures.restore import restore_backup
-from k8sfromscratch.provisioning.procedures.rollback import go_back
-from k8sfromscratch.provisioning.procedures.support import collect_support
-from k8sfromscratch.provisioning.procedures.take_over import take_keys
+from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
+from k8sfromscratch.provisioning.rollout.reboot import reboot_machines
+from k8sfromscratch.provisioning.rollout.rollback import go_back
 from k8sfromscratch.roles.checks import checks, node_ready
 
 

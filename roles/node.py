@@ -15,12 +15,16 @@ from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from k8sfromscratch.core.lifecycle.reserves import TINY_THRESHOLD_MIB, select_memory_reserve_mib, select_protected_mib
 from k8sfromscratch.machine_tool.layout import (
     API_PORT,
     BALANCER_PORT,
     KUBERNETES,
     PKI,
+)
+from k8sfromscratch.provisioning.cluster.decisions.reserves import (
+    TINY_THRESHOLD_MIB,
+    select_memory_reserve_mib,
+    select_protected_mib,
 )
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import select_checks

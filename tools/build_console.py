@@ -13,7 +13,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 SOURCES = ROOT / "console"
-PAGE = ROOT / "k8sfromscratch/cli/console/assets/index.html"
+PAGE = ROOT / "k8sfromscratch/tools/console/assets/index.html"
 INSTALLED = SOURCES / "node_modules/.package-lock.json"
 """npm writes this file after all packages."""
 OWN_NODE = ROOT / ".cache/node"

@@ -2,7 +2,7 @@
 
     KFS_UPSTREAM_APISERVER=DIRECTORY/bin/kube-apiserver python tools/record_defaults.py
 
-`record_answers.py` describes the binary. `tests/recorded/defaults.json` gets a line for each object.
+`record_answers.py` describes the binary. `tests/support/recorded/data/defaults.json` gets a line for each object.
 """
 
 import re

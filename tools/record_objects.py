@@ -2,8 +2,8 @@
 
     KFS_UPSTREAM_APISERVER=DIRECTORY/bin/kube-apiserver python tools/record_objects.py
 
-`record_answers.py` describes the binary. `tests/recorded/objects.yaml` contains the seeds. The program adds each field
-of the schema to a seed, and each field with its zero value. `tests/recorded/objects.json` gets a line for each object.
+`record_answers.py` describes the binary. `tests/support/recorded/data/objects.yaml` contains the seeds. The program adds each field
+of the schema to a seed, and each field with its zero value. `tests/support/recorded/data/objects.json` gets a line for each object.
 At the end, the program prints the fields that no object has.
 """
 

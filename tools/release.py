@@ -90,11 +90,11 @@ def list_missing_files(wheel: Path, clone: Path) -> list[str]:
 
 
 def _try_wheel(wheel: Path, folder: Path) -> None:
-    """Installs the wheel in a new environment, and runs tests/install/as_a_user there."""
+    """Installs the wheel in a new environment, and runs tests/release/install/as_a_user there."""
     python = folder / "venv/bin/python"
     _run(sys.executable, "-m", "venv", folder / "venv")
     _run(python, "-m", "pip", "install", wheel, "pytest", folder=folder)
-    suite = shutil.copytree(ROOT / "tests/install/as_a_user", folder / "suite")
+    suite = shutil.copytree(ROOT / "tests/release/install/as_a_user", folder / "suite")
     _run(python, "-m", "pytest", "checks.py", folder=suite)
 
 

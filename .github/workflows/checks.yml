@@ -33,7 +33,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: make docs
       - run: make venv
-      - run: .venv/bin/python -m pytest tests/docs
+      - run: .venv/bin/python -m pytest tests/real/docs
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

@@ -4,7 +4,7 @@ A module that most clusters never use, or not at once, is imported by the functi
 
     kfs up ─► ready ─► WORKERS, with pauses ─► controllers, scheduler and nodes run ─► AFTER_S ─► MODULES, in a thread
 
-The first request that needs such a module is therefore as fast as later ones. `tests/embedded/test_start.py` fails if the start
+The first request that needs such a module is therefore as fast as later ones. `tests/fast/cluster/embedded/test_start.py` fails if the start
 imports one of WORKERS, MODULES or PACKAGES.
 """
 

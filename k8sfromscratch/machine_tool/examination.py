@@ -35,7 +35,7 @@ def read(
     records: Sequence[str],
     patience: float,
 ) -> dict[str, Any]:
-    """Returns the fields of `core.diagnosis.observations.Examination`. `records` are names of files among the keys."""
+    """Returns the fields of `provisioning.check.decisions.observations.Examination`. `records` are names of files among the keys."""
     began_s = time.time()
     with ThreadPoolExecutor(len(checks) + len(ports) + 1) as pool:
         installed = pool.submit(facts.read, patience, with_nodes=False, with_release=True)

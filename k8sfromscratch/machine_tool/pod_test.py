@@ -3,7 +3,7 @@
     namespace, Service, claim, Ingress ─► a pod on each node ─► exec: send and connect ─► logs: what has arrived ─► delete
 
 It also deletes the namespace if the connection breaks, and those of runs whose master has lost its power.
-`core.diagnosis.pod_tests` interprets the result.
+`provisioning.check.decisions.pod_tests` interprets the result.
 """
 
 import json

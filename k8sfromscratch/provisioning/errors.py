@@ -1,6 +1,6 @@
 """Exceptions of deployments and of the lab. Each message states what is wrong and how to correct it.
 
-LabError
+ProvisioningError
 ├── SpecError       the configuration is invalid; the message names the field
 │   └── RangeInUse      another network of this host overlaps an address range of the lab
 ├── MissingTool     this host lacks a program or a privilege; the message states what to install or do
@@ -17,11 +17,11 @@ FULL = (errno.ENOSPC, errno.EDQUOT)
 FORBIDDEN = (errno.EACCES, errno.EPERM)
 
 
-class LabError(Exception):
+class ProvisioningError(Exception):
     """Base class. `str()` of each exception is the complete message for the user."""
 
 
-class SpecError(LabError):
+class SpecError(ProvisioningError):
     pass
 
 
@@ -31,19 +31,19 @@ class RangeInUse(SpecError):
         self.overlap = overlap
 
 
-class MissingTool(LabError):
+class MissingTool(ProvisioningError):
     pass
 
 
-class CommandFailed(LabError):
+class CommandFailed(ProvisioningError):
     pass
 
 
-class NotReady(LabError):
+class NotReady(ProvisioningError):
     pass
 
 
-class StepFailed(LabError):
+class StepFailed(ProvisioningError):
     pass
 
 

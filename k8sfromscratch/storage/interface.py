@@ -1,7 +1,7 @@
 """The storage interface of the apiserver: the operations of the etcd v3 API, and their errors.
 
 There are three implementations: a client for our etcd or upstream's over gRPC (`storage.remote`), and the MVCC store in
-this process, in memory (`storage.local`) or on disk (`storage.durable`). The tests in `tests/storage` run against all
+this process, in memory (`storage.local`) or on disk (`storage.durable`). The tests in `tests/fast/cluster/storage` run against all
 of them.
 
     StorageError

@@ -9,7 +9,7 @@ VAGUE = {"said", "told", "made", "shown", "there", "here", "having", "thing", "m
 
 
 def test_the_provisioner_has_no_vague_names() -> None:
-    folders = ("k8sfromscratch/lab", "k8sfromscratch/provisioning", "roles")
+    folders = ("k8sfromscratch/provisioning/providers", "k8sfromscratch/provisioning", "roles")
     found = [
         f"{file.relative_to(ROOT)}:{node.lineno}: {name}"
         for file in (file for folder in folders for file in (ROOT / folder).rglob("*.py"))

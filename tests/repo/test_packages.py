@@ -60,7 +60,7 @@ PACKAGES = {
 PRESENT = {"apt-get", "bash", "dpkg", "flock", "losetup", "make", "mount", "nsenter", "unshare"}
 """These programs exist on all machines: `make` runs the tests, and the others are in Debian's essential packages."""
 DOWNLOADED = {"kubectl", "helm"}
-"""If the machine does not have these programs, `k8sfromscratch.lab` downloads them."""
+"""If the machine does not have these programs, `k8sfromscratch.provisioning.providers` downloads them."""
 
 
 def needed(source: str) -> Iterator[str]:

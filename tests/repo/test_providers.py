@@ -3,18 +3,24 @@
 import ast
 from pathlib import Path
 
-from k8sfromscratch.lab.traits import PROVIDERS
+from k8sfromscratch.provisioning.providers.traits import PROVIDERS
 
 ROOT = Path(__file__).resolve().parents[2]
 
 
 def test_only_providers_contain_the_names_of_providers() -> None:
-    folders = ("k8sfromscratch/lab", "k8sfromscratch/provisioning", "k8sfromscratch/cli", "roles", "inventories")
+    folders = (
+        "k8sfromscratch/provisioning/providers",
+        "k8sfromscratch/provisioning",
+        "k8sfromscratch/cli",
+        "roles",
+        "inventories",
+    )
     files = [ROOT / "deploy.py", *(file for folder in folders for file in (ROOT / folder).rglob("*.py"))]
     found = [
         f"{file.relative_to(ROOT)}:{node.lineno}"
         for file in files
-        if not file.is_relative_to(ROOT / "k8sfromscratch/lab/providers") and file.name != "traits.py"
+        if not file.is_relative_to(ROOT / "k8sfromscratch/provisioning/providers") and file.name != "traits.py"
         for node in ast.walk(ast.parse(file.read_text()))
         if isinstance(node, ast.Constant)
         and node.value in PROVIDERS
@@ -24,4 +30,4 @@ def test_only_providers_contain_the_names_of_providers() -> None:
             or "provider" in file.read_text().splitlines()[node.lineno - 1].lower()
         )
     ]
-    assert found == [], "add a trait to `Provider` or to `lab.traits`, and read that"
+    assert found == [], "add a trait to `Provider` or to `provisioning.providers.traits`, and read that"

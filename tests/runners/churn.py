@@ -6,7 +6,7 @@ The apiserver has the audit log and the encryption of the roles, and the garbage
 The cluster grows in the first 70 minutes, because Events
 exist for an hour. In the last half hour, the resident memory must grow by less than 2 %, and the number of metric series
 must stay the same. The check compares the highest memory with that of the half hour before, because full caches drop all
-their entries at once. If it fails, `tests/embedded/test_churn.py` names the attribute that grows.
+their entries at once. If it fails, `tests/search/cluster/embedded/test_churn.py` names the attribute that grows.
 """
 
 import argparse

@@ -17,10 +17,10 @@ from k8sfromscratch.provisioning.paths import ROOT
 from tests.support.programs.clients import ensure_helm
 
 TESTS = {
-    "kubernetes": "tests/real_clients/libraries/test_python_client.py",
-    "kubernetes-asyncio": "tests/real_clients/libraries/test_asyncio_client.py",
-    "kopf": "tests/real_clients/libraries/test_kopf_operator.py",
-    "helm": "tests/real_clients/libraries/test_helm.py",
+    "kubernetes": "tests/real/cluster/client_libraries/test_python_client.py",
+    "kubernetes-asyncio": "tests/real/cluster/client_libraries/test_asyncio_client.py",
+    "kopf": "tests/real/cluster/client_libraries/test_kopf_operator.py",
+    "helm": "tests/real/cluster/client_libraries/test_helm.py",
 }
 RELEASES = (
     "kubernetes==33.*",

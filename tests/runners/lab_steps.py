@@ -6,16 +6,16 @@ from pathlib import Path
 
 from tests.runners.steps import Step
 
-KILLED = "tests/e2e/lab/test_lab_killed.py"
+KILLED = "tests/real/provisioner/lab/test_lab_killed.py"
 SLOW_CLUSTERS = {
-    key: f"tests/e2e/vm/test_vm_{key.replace('-', '_')}.py" for key in ("fresh-host", "arm64", "day-two", "tiny")
+    key: f"tests/vm/test_vm_{key.replace('-', '_')}.py" for key in ("fresh-host", "arm64", "day-two", "tiny")
 }
 """Each takes half an hour or more on emulated machines, which is too long for `make nightly`."""
 EMULATED = "machine and not workers"
 """Selects the tests whose result depends on the machine's kernel, disk or network, and that need only one worker. An
 emulated machine would need hours for the others, which have the same result on nspawn machines.
 """
-_LAB = (sys.executable, "-m", "k8sfromscratch.lab")
+_LAB = (sys.executable, "-m", "k8sfromscratch.provisioning.providers")
 
 
 def build_lab_variables(provider: str, name: str, cidr: str, directory: Path) -> Mapping[str, str]:
@@ -38,7 +38,7 @@ def run_pytest(name: str, timeout_s: float, *words: str) -> Step:
 
 def run_lab_tests(timeout_s: float, *words: str) -> Step:
     # The ignored test creates its own machines. It has a group of its own.
-    return run_pytest("the lab's tests", timeout_s, "tests/e2e/lab", f"--ignore={KILLED}", *words)
+    return run_pytest("the lab's tests", timeout_s, "tests/real/provisioner/lab", f"--ignore={KILLED}", *words)
 
 
 def run_vm_lab_tests(driver: str, *emulated_words: str) -> Step:

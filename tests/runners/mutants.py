@@ -28,10 +28,10 @@ import pytest
 from _pytest.runner import runtestprotocol
 
 from k8sfromscratch import deploy, tasks
-from k8sfromscratch.provisioning import procedures
+from k8sfromscratch import provisioning as procedures
 from k8sfromscratch.provisioning.paths import ROOT
 
-SOURCES, TESTS = Path(procedures.__file__).parent, ROOT / "tests/provisioning/procedures"
+SOURCES, TESTS = Path(procedures.__file__).parent, ROOT / "tests/fast/provisioner"
 FILES = {
     **{
         str(each.relative_to(SOURCES)): each

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from k8sfromscratch.lab.providers.libvirt import box
 from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.providers.libvirt import box
 from tests.runners import long_run
 from tests.runners.lab_steps import SLOW_CLUSTERS, build_vm_sizes, run_pytest, run_vm_lab_tests
 from tests.runners.steps import Group, Step
@@ -27,13 +27,13 @@ MAX_JOBS = 2
 So a cluster of two machines runs alone.
 """
 
-_NFS = "tests/e2e/lab/storage/test_lab_nfs.py"
+_NFS = "tests/real/provisioner/lab/storage/test_lab_nfs.py"
 """It installs packages, for which emulated machines need over ten minutes. `make soak` runs it on libvirt."""
-_OWN = "tests/e2e/vm/test_vm_own_machines.py"
-_VAGRANT = "tests/e2e/vm/test_vm_vagrant.py"
-_POOLS = "tests/e2e/vm/test_vm_pools.py"
-_SMALL = "tests/e2e/vm/test_vm_small.py"
-_BOX = (sys.executable, "-m", "k8sfromscratch.lab.providers.libvirt.box")
+_OWN = "tests/vm/test_vm_own_machines.py"
+_VAGRANT = "tests/vm/test_vm_vagrant.py"
+_POOLS = "tests/vm/test_vm_pools.py"
+_SMALL = "tests/vm/test_vm_small.py"
+_BOX = (sys.executable, "-m", "k8sfromscratch.provisioning.providers.libvirt.box")
 
 
 def plan(driver: str) -> tuple[Group, ...]:
@@ -55,7 +55,7 @@ def plan(driver: str) -> tuple[Group, ...]:
     small = (run_pytest("bare machines", 2400, _VAGRANT), run_pytest("a small cluster from the wheel", 3600, _SMALL))
     return (
         Group("vagrant-small", "Single machines on Vagrant", small, vagrant),
-        Group("machines", "Single machines", (run_pytest("roles and images", 3600, "tests/e2e/vm", *elsewhere),)),
+        Group("machines", "Single machines", (run_pytest("roles and images", 3600, "tests/vm", *elsewhere),)),
         Group("own-machines", "A cluster on Debian 13 over SSH", (run_pytest("the guide", 2400, _OWN),)),
         Group(
             "pools",

@@ -34,7 +34,7 @@ _COMBINATIONS = ("--match=^combination", "--rounds=3")
 _UNUSED_RIGHTS = Step("unused rights of add-ons", (sys.executable, "-m", "tests.runners.unused_rights"), 300)
 _SLOW = (sys.executable, "-m", "tests.runners.slow_clients")
 _NODE = (sys.executable, "-m", "tests.runners.hostile_node")
-_WITHOUT_ROOT = "tests/newcomers/test_without_root.py"
+_WITHOUT_ROOT = "tests/search/provisioner/newcomers/test_without_root.py"
 _CLUSTER_TESTS = {
     "releases": "test_releases.py test_life.py",
     "upgrades": "test_upgrade.py",
@@ -48,7 +48,7 @@ _CLUSTER_TESTS = {
     "settings": "settings daily_work",
     "upstream": "upstream",
 }
-"""Groups with parts of tests/e2e/clusters, because the whole folder takes hours. The group `clusters` has the rest."""
+"""Groups with parts of tests/search/provisioner/clusters, because the whole folder takes hours. The group `clusters` has the rest."""
 
 
 def plan(driver: str = "qemu") -> tuple[Group, ...]:
@@ -64,10 +64,10 @@ def _labs() -> tuple[Group, ...]:
     containers = run_pytest(
         "the tests with containers",
         3600,
-        "tests/node_interfaces/cri",
-        "tests/components/kubelet",
-        "tests/components/apiserver/nodes",
-        "tests/real_clients/kubectl/containers",
+        "tests/fast/cluster/node_interfaces/cri",
+        "tests/fast/cluster/components/kubelet",
+        "tests/fast/cluster/components/apiserver/nodes",
+        "tests/real/cluster/kubectl/containers",
     )
     return (
         Group(
@@ -130,7 +130,10 @@ def _labs() -> tuple[Group, ...]:
 
 
 def _lab_with_applications() -> Group:
-    directory, tests = DIRECTORY / "apps", run_pytest("their tasks", 7200, "tests/applications", "--timeout=1800")
+    directory, tests = (
+        DIRECTORY / "apps",
+        run_pytest("their tasks", 7200, "tests/release/applications", "--timeout=1800"),
+    )
     variables = {**build_lab_variables("nspawn", "kfsap", "10.70.0.0/24", directory), "LAB_MASTERS": "3"}
     return Group("apps", "Real applications", run_in_lab(tests, directory), variables)
 
@@ -159,7 +162,7 @@ def _lab_with_families(name: str, title: str, families: str, lab: str, cidr: str
 
 
 def _divide_cluster_tests() -> Iterator[Group]:
-    folder = "tests/e2e/clusters"
+    folder = "tests/search/provisioner/clusters"
     parts = {key: [f"{folder}/{name}" for name in names.split()] for key, names in _CLUSTER_TESTS.items()}
     for key, paths in parts.items():
         yield Group(key, f"kfs cluster: {key.replace('-', ' ')}", (run_pytest("tests", 7200, *paths),))
@@ -178,7 +181,7 @@ _SLOW_TESTS = (
         "procedures",
         "The provisioner's procedures on fake machines",
         (
-            run_pytest("interruptions of all shapes", 1800, "tests/provisioning/procedures", "--timeout=900"),
+            run_pytest("interruptions of all shapes", 1800, "tests/fast/provisioner", "--timeout=900"),
             Step("5,000 sequences of damage", (sys.executable, "-m", "tests.runners.damage"), 7200),
         ),
         {"KFS_INTERRUPTIONS": "all"},
@@ -192,7 +195,15 @@ _SLOW_TESTS = (
     Group(
         "newcomers",
         "README, a tutorial and guides on new machines",
-        (run_pytest("first steps", 10800, "tests/newcomers", f"--ignore={_WITHOUT_ROOT}", "--timeout=3600"),),
+        (
+            run_pytest(
+                "first steps",
+                10800,
+                "tests/search/provisioner/newcomers",
+                f"--ignore={_WITHOUT_ROOT}",
+                "--timeout=3600",
+            ),
+        ),
     ),
     Group(
         "without-root",
@@ -207,12 +218,20 @@ _SLOW_TESTS = (
         "simulation",
         "Simulation",
         (
-            run_pytest("10,000 seeds of Raft", 7200, "tests/sim/test_raft_seeds.py", "--timeout=7000"),
-            run_pytest("every planted bug", 3600, "tests/sim/test_raft_mutants.py"),
             run_pytest(
-                "growth and outages", 7200, "tests/sim/test_growth.py", "tests/sim/test_outages.py", "--timeout=3600"
+                "10,000 seeds of Raft", 7200, "tests/search/cluster/simulation/test_raft_seeds.py", "--timeout=7000"
             ),
-            run_pytest("300 seeds of watches", 3600, "tests/components/apiserver/store/test_random_watches.py"),
+            run_pytest("every planted bug", 3600, "tests/search/cluster/simulation/test_raft_mutants.py"),
+            run_pytest(
+                "growth and outages",
+                7200,
+                "tests/search/cluster/simulation/test_growth.py",
+                "tests/search/cluster/simulation/test_outages.py",
+                "--timeout=3600",
+            ),
+            run_pytest(
+                "300 seeds of watches", 3600, "tests/fast/cluster/components/apiserver/store/test_random_watches.py"
+            ),
         ),
         {
             "KFS_WATCH_SEEDS": "300",
@@ -225,7 +244,7 @@ _SLOW_TESTS = (
     Group(
         "differential",
         "etcd beside upstream's",
-        (run_pytest("10,000 histories", 7200, "tests/differential", "--timeout=7000"),),
+        (run_pytest("10,000 histories", 7200, "tests/search/cluster/etcd_beside_upstream", "--timeout=7000"),),
         {"KFS_HISTORIES": "10000"},
     ),
     Group(
@@ -249,13 +268,13 @@ _SLOW_TESTS = (
     Group(
         "checker",
         "etcd's members under faults",
-        (run_pytest("3 rounds of 5 seeds", 7200, "tests/checker", "--timeout=7000"),),
+        (run_pytest("3 rounds of 5 seeds", 7200, "tests/search/cluster/etcd_under_faults", "--timeout=7000"),),
         {"KFS_CHECKER_ROUNDS": "3", "KFS_CHECKER_SEEDS": "5"},
     ),
     Group(
         "kubectl",
         "kubectl 1.34 to 1.37",
-        (run_pytest("the tests of kubectl", 3600, "tests/real_clients/kubectl"),),
+        (run_pytest("the tests of kubectl", 3600, "tests/real/cluster/kubectl"),),
         {"KFS_KUBECTL": "1.34,1.35,1.36,1.37"},
     ),
     Group(
@@ -270,7 +289,7 @@ _SLOW_TESTS = (
             run_pytest(
                 "20, 65 and 300 s",
                 1800,
-                "tests/components/controller_manager/test_paused_leader_process.py",
+                "tests/fast/cluster/components/controller_manager/test_paused_leader_process.py",
                 "--timeout=900",
             ),
         ),
@@ -309,7 +328,9 @@ _SLOW_TESTS = (
         "Tenants that come and go",
         (
             Step("memory in two hours", (sys.executable, "-m", "tests.runners.churn"), 7200),
-            run_pytest("entries after 30 rounds", 3600, "tests/embedded/test_churn.py", "--timeout=3500"),
+            run_pytest(
+                "entries after 30 rounds", 3600, "tests/search/cluster/embedded/test_churn.py", "--timeout=3500"
+            ),
         ),
         {"KFS_CHURN_ROUNDS": "30"},
     ),
@@ -317,11 +338,11 @@ _SLOW_TESTS = (
         "fuzz",
         "Fuzzing",
         (
-            run_pytest("every operation and patch", 3600, "tests/fuzz"),
+            run_pytest("every operation and patch", 3600, "tests/search/cluster/fuzz"),
             run_pytest(
                 "odd values at every place",
                 3600,
-                "tests/components/apiserver/test_odd_objects.py",
+                "tests/search/cluster/components/apiserver/test_odd_objects.py",
                 "--timeout=1800",
             ),
         ),

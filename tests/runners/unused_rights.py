@@ -15,11 +15,11 @@ from itertools import product
 from typing import NamedTuple
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.lab.providers.table import provider_for
-from k8sfromscratch.lab.spec import load_spec
 from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.machine_tool.layout import MANIFESTS
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.providers.spec import load_spec
+from k8sfromscratch.provisioning.providers.table import provider_for
 from k8sfromscratch.provisioning.shell import run
 
 REASONS = {

@@ -1,7 +1,7 @@
 """Sets the default values of fields that a manifest does not contain.
 
 `set_defaults(resource, obj)` changes a decoded object, before admission and validation. The published schemas contain
-no defaults, so a table of inputs and outputs compares these functions with upstream (tests/api/defaults.yaml).
+no defaults, so a table of inputs and outputs compares these functions with upstream (tests/fast/cluster/api/defaults.yaml).
 
 Other code sets the values that depend on the cluster. Admission plugins set service accounts and tolerations,
 allocators set IP addresses and node ports, and the apiserver sets most initial statuses.

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from k8sfromscratch.core.lifecycle.rollout import parse_version
+from k8sfromscratch.provisioning.rollout.decisions.rollout import parse_version
 
 STEPS = ("stage data", "block deployments", "stop", "install keys", "set aside", "use data", "allow deployments")
 SUFFIX = ".tar.gz.age"

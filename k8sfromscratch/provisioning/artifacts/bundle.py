@@ -23,7 +23,7 @@ from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_dir
 from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, compare_versions
 from k8sfromscratch.provisioning.artifacts.oci import add_file
 from k8sfromscratch.provisioning.artifacts.project import read_project
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 
 MANIFEST = "bundle.json"
@@ -69,11 +69,11 @@ class BundledSystem:
 
     def select_packages(self, names: Iterable[str], installed: Mapping[str, Collection[str]]) -> tuple[list[Path], str]:
         """Returns the files and the text of `Packages` for the packages and their dependencies, without those that are
-        installed in the same or a later version. `installed` has the versions by name. Raises LabError.
+        installed in the same or a later version. `installed` has the versions by name. Raises ProvisioningError.
         """
         index = Index(_format_fields(fields) for fields, _ in self.packages)
         if absent := [name for name in names if index.find(name) is None]:
-            raise LabError(f"the bundle does not contain {', '.join(absent)}: write it with --package")
+            raise ProvisioningError(f"the bundle does not contain {', '.join(absent)}: write it with --package")
         needed = [
             each
             for each in index.resolve(names)
@@ -136,9 +136,9 @@ class Bundle:
     systems: Mapping[str, BundledSystem]
 
     def select(self, release: str, architecture: str) -> BundledSystem:
-        """Returns the part for a release such as `debian 13`. Raises LabError."""
+        """Returns the part for a release such as `debian 13`. Raises ProvisioningError."""
         if (name := f"{release} {architecture}") not in self.systems:
-            raise LabError(
+            raise ProvisioningError(
                 f"{self.file} is for {', '.join(self.systems)}, but the machine has {name}:"
                 " see --debian and --architecture of `kfs cluster bundle`"
             )
@@ -146,7 +146,7 @@ class Bundle:
 
 
 def open_bundle(file: Path) -> Bundle:
-    """Checks a bundle and unpacks it into the cache, which keeps only the last one. Raises LabError and OSError."""
+    """Checks a bundle and unpacks it into the cache, which keeps only the last one. Raises ProvisioningError and OSError."""
     try:
         with tarfile.open(file, "r:") as tar, cache_lock("bundle", CACHE_DIR):
             first = tar.next()
@@ -154,7 +154,7 @@ def open_bundle(file: Path) -> Bundle:
             text = stream.read(MANIFEST_BYTES_MAX) if stream else b""
             manifest = _Manifest.model_validate_json(text)
             if manifest.project_hash != (own_hash := read_project().hash):
-                raise LabError(
+                raise ProvisioningError(
                     f"{file} contains k8sfromscratch {manifest.version} ({manifest.project_hash}), but this host has"
                     f" {__version__} ({own_hash}): install the same wheel on both hosts, or write the bundle again"
                 )
@@ -165,9 +165,11 @@ def open_bundle(file: Path) -> Bundle:
                     fresh.chmod(0o700)
                     _unpack(tar, manifest.members, fresh)
     except ValidationError as error:
-        raise LabError(f"{file} is not a bundle of this release: write one with `kfs cluster bundle`") from error
+        raise ProvisioningError(
+            f"{file} is not a bundle of this release: write one with `kfs cluster bundle`"
+        ) from error
     except tarfile.TarError as error:
-        raise LabError(f"{file} is damaged or is not a bundle ({error}): copy it again") from error
+        raise ProvisioningError(f"{file} is damaged or is not a bundle ({error}): copy it again") from error
     return Bundle(file, {system.name: system.relocate(directory) for system in manifest.systems})
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from k8sfromscratch.provisioning.artifacts import debian
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run
 
@@ -44,7 +44,7 @@ def _has_version(python: Compiler, version: str) -> bool:
     """Runs the program, because one on PATH may start another version, and the cache may forbid programs."""
     try:
         return run([*python, "-IS", "-c", "import sys; print('%d.%d' % sys.version_info[:2])"]).strip() == version
-    except (LabError, OSError):
+    except (ProvisioningError, OSError):
         return False
 
 

@@ -24,7 +24,7 @@ from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, 
 from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
 from k8sfromscratch.provisioning.artifacts.mirror import find_mirror
 from k8sfromscratch.provisioning.artifacts.tree import Tree
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import attempt
 
@@ -38,7 +38,7 @@ FILE_BYTES_MAX = 1 << 30
 
 
 class Archive:
-    """The packages of a release (`bookworm`) for an architecture (`arm64`). Methods raise LabError."""
+    """The packages of a release (`bookworm`) for an architecture (`arm64`). Methods raise ProvisioningError."""
 
     def __init__(self, suite: str, architecture: str) -> None:
         self.suite, self.architecture = suite, architecture
@@ -81,7 +81,7 @@ class Archive:
         name = f"main/binary-{self.architecture}/Packages.xz"
         digests = {words[2]: words[0] for words in map(str.split, release["SHA256"].splitlines()) if words}
         if name not in digests:
-            raise LabError(f"{url} has no packages for the architecture {self.architecture}")
+            raise ProvisioningError(f"{url} has no packages for the architecture {self.architecture}")
         text = lzma.decompress(_fetch_checked(f"{url}/{name}", digests[name]).read_bytes()).decode()
         return text.replace("\nFilename: ", f"\nFilename: {mirror}/")
 
@@ -91,16 +91,18 @@ def verify_release(signed: bytes, suite: str, url: str) -> Fields:
     program = [sys.executable, "-m", signatures.__name__, *map(str, sorted(KEYS.glob("*.asc")))]
     done = attempt(program, stdin=signed.decode("ascii", "ignore"))
     if done.returncode == signatures.INVALID:
-        raise LabError(
+        raise ProvisioningError(
             f"{url}/InRelease has no valid signature of Debian: check {MIRROR_VARIABLE}, the proxy and this host's clock"
         )
     if done.returncode != 0:
-        raise LabError(f"cannot check Debian's signature: {done.stderr.strip().rpartition(chr(10))[2]}")
+        raise ProvisioningError(f"cannot check Debian's signature: {done.stderr.strip().rpartition(chr(10))[2]}")
     fields = parse_fields(done.stdout)
     if fields.get("Codename") != suite:
-        raise LabError(f"{url}/InRelease describes {fields.get('Codename')}, not {suite}: use another mirror")
+        raise ProvisioningError(f"{url}/InRelease describes {fields.get('Codename')}, not {suite}: use another mirror")
     if "Valid-Until" in fields and parsedate_to_datetime(fields["Valid-Until"]).timestamp() < time.time():
-        raise LabError(f"{url}/InRelease expired on {fields['Valid-Until']}: check this host's clock and the mirror")
+        raise ProvisioningError(
+            f"{url}/InRelease expired on {fields['Valid-Until']}: check this host's clock and the mirror"
+        )
     return fields
 
 
@@ -111,7 +113,7 @@ def _fetch_checked(url: str, sha256: str) -> Path:
         return file
     content = _fetch(url)
     if hashlib.sha256(content).hexdigest() != sha256:
-        raise LabError(
+        raise ProvisioningError(
             f"{url} differs from the file that Debian signed: the mirror may be updating, so try again later"
         )
     with cache_lock("debian", CACHE_DIR), new_file(file) as fresh:
@@ -127,7 +129,7 @@ def _fetch(url: str) -> bytes:
                 return bytes(response.read(FILE_BYTES_MAX))
         except (OSError, ValueError, http.client.HTTPException) as error:
             problem = error
-    raise LabError(
+    raise ProvisioningError(
         f"cannot download {url}: {problem}: check this host's network, set http_proxy or {MIRROR_VARIABLE}, or use a"
         " bundle (`kfs cluster bundle`)"
     ) from problem

@@ -14,7 +14,7 @@ from itertools import zip_longest
 
 from k8sfromscratch.machine_tool.packages import DebianPackage
 from k8sfromscratch.provisioning.artifacts.tree import Entry, Tree, make_link
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 
 Fields = dict[str, str]
 
@@ -89,7 +89,7 @@ class Index:
         return providers
 
     def resolve(self, names: Iterable[str]) -> list[Fields]:
-        """Returns the packages and all that they depend on, sorted by name. Raises LabError if one does not exist.
+        """Returns the packages and all that they depend on, sorted by name. Raises ProvisioningError if one does not exist.
 
         Choices between alternatives are made last, so that a package that is needed anyway is preferred.
         """
@@ -98,7 +98,7 @@ class Index:
         while waiting:
             user, candidates, wanted = waiting.popleft()
             if not candidates:
-                raise LabError(f"Debian has no package {wanted}, which {user} needs")
+                raise ProvisioningError(f"Debian has no package {wanted}, which {user} needs")
             if any(each["Package"] in chosen for each in candidates):
                 continue
             package = chosen[candidates[0]["Package"]] = candidates[0]
@@ -162,4 +162,4 @@ def _find_data(deb: bytes) -> bytes:
         if header.startswith(b"data.tar"):
             return deb[start : start + size]
         offset = start + size + size % 2
-    raise LabError("a Debian package contains no data.tar")
+    raise ProvisioningError("a Debian package contains no data.tar")

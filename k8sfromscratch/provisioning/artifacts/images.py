@@ -35,7 +35,7 @@ from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.layers import prune_files
 from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Tree, make_file, make_link
-from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE, SHIPPED
 from k8sfromscratch.provisioning.system import SUITES
 
@@ -153,7 +153,7 @@ def _build(
 def _ensure_base(
     recipe: Recipe, debian: Archive, compiler: Compiler | None, lowest: Mapping[str, str]
 ) -> tuple[oci.Layer, list[str]]:
-    """Returns the layer with Debian's files, and the URLs of its packages. Raises LabError if one is too old."""
+    """Returns the layer with Debian's files, and the URLs of its packages. Raises ProvisioningError if one is too old."""
     files = recipe.model_dump_json(exclude={"reference", "entrypoint", "cmd", "env", "user", "wheels", "without"})
     file = _name_layer(files, json.dumps(lowest), debian.architecture, str(compiler and OPTIONS))
     listing = file.with_suffix(".packages")
@@ -162,7 +162,7 @@ def _ensure_base(
         tree, packages = build_base(recipe, debian, compiler)
         for each in packages:
             if each.source in lowest and compare_versions(each.source_version, lowest[each.source]) < 0:
-                raise LabError(
+                raise ProvisioningError(
                     f"the mirror has {each.source} {each.source_version}, but {LOCK} requires {lowest[each.source]}:"
                     f" try again later, or set {MIRROR_VARIABLE} to a mirror that is up to date"
                 )

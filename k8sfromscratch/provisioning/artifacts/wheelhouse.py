@@ -17,7 +17,7 @@ from packaging.requirements import Requirement
 from packaging.utils import parse_wheel_filename
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import new_directory
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import run
 
@@ -60,7 +60,7 @@ class Wheelhouse:
     def pins(self) -> list[Pin]:
         """The entries of the lock whose conditions are true on the nodes. pip would evaluate them for this host.
 
-        Raises LabError for an entry without a release or a hash.
+        Raises ProvisioningError for an entry without a release or a hash.
         """
         nodes = {
             "python_version": self.python,
@@ -79,7 +79,9 @@ class Wheelhouse:
                 requirement = Requirement(text)
                 (release,) = (each.version for each in requirement.specifier if each.operator == "==" and hashes)
             except ValueError:
-                raise LabError(f"{LOCK}: `{text}` is not one release with its hashes: run `make lock`") from None
+                raise ProvisioningError(
+                    f"{LOCK}: `{text}` is not one release with its hashes: run `make lock`"
+                ) from None
             if requirement.marker is None or requirement.marker.evaluate(nodes):
                 selected.append(Pin(requirement.name, release, tuple(hashes)))
         return selected
@@ -106,14 +108,14 @@ class Wheelhouse:
     def ensure(self) -> dict[str, Path]:
         """Returns the wheel file of each package. Downloads the files if the cache does not have them.
 
-        Raises LabError if a file has another hash than the lock.
+        Raises ProvisioningError if a file has another hash than the lock.
         """
         if not self.directory.exists():
             self._download()
         files = {str(parse_wheel_filename(file.name)[0]): file for file in self.directory.glob("*.whl")}
         for pin in self.pins:
             if pin.name not in files or hashlib.sha256(files[pin.name].read_bytes()).hexdigest() not in pin.hashes:
-                raise LabError(f"{self.directory} lacks the locked file of {pin.name}: delete this folder")
+                raise ProvisioningError(f"{self.directory} lacks the locked file of {pin.name}: delete this folder")
         return {pin.name: files[pin.name] for pin in self.pins}
 
     def _download(self) -> None:

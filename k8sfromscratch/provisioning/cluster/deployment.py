@@ -17,15 +17,13 @@ from gevent.lock import Semaphore
 
 from k8sfromscratch import DATA_FORMAT
 from k8sfromscratch.component_base.flags import Flags
-from k8sfromscratch.core.lifecycle.reserves import MASTER_MIN_MIB
-from k8sfromscratch.core.lifecycle.rollout import ETCD, KUBELET, Release
-from k8sfromscratch.core.lifecycle.topology import QUOTA_BYTES
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES, NODE_PYTHON
 from k8sfromscratch.provisioning.cluster.clock import Clock
+from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB
 from k8sfromscratch.provisioning.cluster.host_data import HostData, Node
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
@@ -40,9 +38,11 @@ from k8sfromscratch.provisioning.connections.installation import Installation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
-from k8sfromscratch.provisioning.errors import LabError, StepFailed
+from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.files import File
+from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
 from k8sfromscratch.provisioning.plan import Change
+from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET, Release
 
 T = TypeVar("T")
 K = TypeVar("K", bound=Hashable)
@@ -141,7 +141,7 @@ class Machine(Node):
         try:
             bundle = self.deployment.remember(name, lambda: open_bundle(Path(name).expanduser()))
             return bundle.select(self.facts.release, self._get_architecture())
-        except (LabError, OSError) as error:
+        except (ProvisioningError, OSError) as error:
             raise StepFailed(f"the bundle cannot be used: {error}") from error
 
     def _get_architecture(self) -> str:
@@ -158,7 +158,7 @@ class Machine(Node):
         mirror.offer_sources(self.remote.read_apt_sources)
         try:
             return build.ensure(python, architecture, monitoring=self.settings.monitoring, is_lab=self.data.is_lab)
-        except (LabError, OSError) as error:
+        except (ProvisioningError, OSError) as error:
             raise StepFailed(f"this host cannot build the files for the machines: {error}") from error
 
     @property
@@ -364,7 +364,7 @@ class Deployment:
 
 @dataclass(frozen=True)
 class Procedure:
-    """A step for several machines. `operations.procedure` places it in a deploy. All parts raise LabError or OSError."""
+    """A step for several machines. `operations.procedure` places it in a deploy. All parts raise ProvisioningError or OSError."""
 
     title: str
     """The phase and the step, as the progress shows them: `Rollout | Restart one machine at a time`."""

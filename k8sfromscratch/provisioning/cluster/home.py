@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 
 FILE_NAME = "cluster.yaml"
 LAB_VARIABLE = "KFS_LAB_DIR"
@@ -89,12 +89,12 @@ class ClusterHome:
         return f"kfs cluster destroy --name {self.path.name}" if self.is_in_state_directory else "make lab-down"
 
     def register(self, name: str) -> None:
-        """Lets `kfs cluster` find this home. Raises LabError if another cluster has the name, and OSError."""
+        """Lets `kfs cluster` find this home. Raises ProvisioningError if another cluster has the name, and OSError."""
         found = self.find(name)
         if found.path.resolve() == self.path.resolve():
             return
         if found.path.exists():
-            raise LabError(f"the name {name} belongs to the cluster in {found.path}")
+            raise ProvisioningError(f"the name {name} belongs to the cluster in {found.path}")
         found.path.parent.mkdir(parents=True, exist_ok=True)
         found.path.symlink_to(self.path)
 
@@ -113,7 +113,7 @@ class ClusterHome:
         self.path.mkdir(parents=True, exist_ok=True)
         with (self.path / "up.lock").open("w") as handle:
             if not lock_descriptor(handle.fileno(), blocking=False):
-                raise LabError("another command is running for this lab: wait until it has ended")
+                raise ProvisioningError("another command is running for this lab: wait until it has ended")
             yield
 
 

@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable
 from typing import Any, Literal, Protocol
 
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 
 Group = list[tuple[str, dict[str, Any]]]
 """The names of hosts, each with all data that the roles read."""
@@ -19,6 +19,6 @@ def load_groups(open_machines: Callable[[], Machines]) -> tuple[Group, Group]:
     try:
         machines = open_machines()
         return machines.list_hosts("master"), machines.list_hosts("worker")
-    except LabError as error:
+    except ProvisioningError as error:
         logging.getLogger("pyinfra").info("The inventory is invalid", extra={"notice": ("fatal", str(error))})
         raise SystemExit(str(error)) from None

@@ -16,9 +16,14 @@ from typing import Literal
 
 from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
 from k8sfromscratch.provisioning.cluster.report import Report
-from k8sfromscratch.provisioning.errors import LabError, StepFailed
-from k8sfromscratch.provisioning.fingerprints import read_fingerprints
-from k8sfromscratch.provisioning.keys import ensure_certificates, install_key_set, read_key_set, record_changes
+from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
+from k8sfromscratch.provisioning.keys.directory import (
+    ensure_certificates,
+    install_key_set,
+    read_key_set,
+    record_changes,
+)
+from k8sfromscratch.provisioning.keys.fingerprints import read_fingerprints
 from k8sfromscratch.provisioning.permissions import make_private, write_private
 from k8sfromscratch.provisioning.plan import THIS_HOST, Change
 
@@ -43,7 +48,7 @@ class KeyStore:
     def _explaining(self) -> Iterator[None]:
         try:
             yield
-        except LabError as error:
+        except ProvisioningError as error:
             raise StepFailed(str(error).replace(str(self.place), str(self.directory))) from error
         except OSError as error:
             raise StepFailed(f"the cluster's keys cannot be read or written: {error}: deploy as their owner") from error

@@ -24,7 +24,7 @@ from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.connections.own_connector import UNSUPPORTED, OwnConnector
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.provisioning.permissions import write_private
 
@@ -47,7 +47,7 @@ def record_cluster(hosts: Sequence[Host]) -> None:
             _record_lab(first)
         else:
             _record_machines(hosts, first)
-    except (LabError, OSError) as error:
+    except (ProvisioningError, OSError) as error:
         notify(f"`kfs cluster` cannot manage the cluster with the settings of this deployment: {error}")
 
 
@@ -65,11 +65,11 @@ def _record_machines(hosts: Sequence[Host], first: Host) -> None:
     home = ClusterHome.find(name)
     other = _find_keys(home)
     if other is not None and other.resolve() != directory.resolve():
-        raise LabError(f"the name {name} belongs to the cluster in {other}")
+        raise ProvisioningError(f"the name {name} belongs to the cluster in {other}")
     if _has_users_file(home):
         return
     if home.is_lab:
-        raise LabError(f"the cluster {name} is a lab, and keeps the lab's settings")
+        raise ProvisioningError(f"the cluster {name} is a lab, and keeps the lab's settings")
     values = _describe_cluster(hosts, first) | ({} if directory == home.path else {"directory": str(directory)})
     file = ClusterFile(home.applied_file, values=values)
     _compare(parse_machines(file), hosts)
@@ -144,9 +144,11 @@ def _describe_machine(host: Host) -> dict[str, Any]:
     """Returns the entry of a host. It never has the password for sudo, which KFS_SUDO_PASSWORD provides."""
     data = host.data
     if type(host.connector) not in (SSHConnector, OwnConnector):
-        raise LabError(f"{host.name} is not reached by SSH")
+        raise ProvisioningError(f"{host.name} is not reached by SSH")
     if login := next(filter(data.get, OTHER_LOGINS), None):
-        raise LabError(f"{host.name} has the data {login}, but a cluster file supports only keys of SSH, and sudo")
+        raise ProvisioningError(
+            f"{host.name} has the data {login}, but a cluster file supports only keys of SSH, and sudo"
+        )
     ssh = {"host": host.name.rpartition("/")[2], "sudo": bool(data.get("_sudo", host.state.config.SUDO))}
     ssh |= {field: data.get(name) for field, name in SSH_FIELDS.items() if data.get(name)}
     ssh |= {
@@ -159,11 +161,11 @@ def _describe_machine(host: Host) -> dict[str, Any]:
 
 
 def _compare(machines: OwnMachines, hosts: Sequence[Host]) -> None:
-    """Raises LabError if the file would result in other data for the roles."""
+    """Raises ProvisioningError if the file would result in other data for the roles."""
     recorded = {data["node_name"]: data for _, data in machines.hosts([*machines.masters, *machines.workers], {})}
     for host in hosts:
         data, actual = recorded[host.data.node_name], _read_data(host)
         wanted, found = (each | load_settings(each).model_dump() for each in (actual, data))
         names = [name for name in found if not name.startswith(("ssh_", "_"))]
         if different := [name for name in names if (wanted.get(name) or None) != (found[name] or None)]:
-            raise LabError(f"a cluster file cannot describe the data {', '.join(different)} of {host.name}")
+            raise ProvisioningError(f"a cluster file cannot describe the data {', '.join(different)} of {host.name}")

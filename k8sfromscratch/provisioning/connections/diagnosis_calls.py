@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from k8sfromscratch.api.backup_status import parse_status
-from k8sfromscratch.core.diagnosis.observations import Disk, Examination, Service
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
+from k8sfromscratch.provisioning.check.decisions.observations import Disk, Examination, Service
 from k8sfromscratch.provisioning.connections.installation import parse_etcd, parse_release
 from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call
 

@@ -9,10 +9,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from k8sfromscratch.core.lifecycle.rollout import Release
-from k8sfromscratch.core.lifecycle.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
 from k8sfromscratch.provisioning.connections.machine_facts import group_lines
-from k8sfromscratch.provisioning.fingerprints import fingerprint_certificates
+from k8sfromscratch.provisioning.keys.fingerprints import fingerprint_certificates
+from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
+from k8sfromscratch.provisioning.rollout.decisions.rollout import Release
 
 SETTINGS = {
     "pod_cidr": ("kube-proxy", "cluster-cidr", "10.244.0.0/16"),
@@ -86,7 +86,7 @@ class Installation:
     """User ID that commands run with. Only root can read all files."""
     addresses: tuple[str, ...] = ()
     keys: Mapping[str, str] = field(default_factory=dict)
-    """Fingerprints, by the name of the file on the control host (`provisioning.fingerprints`)."""
+    """Fingerprints, by the name of the file on the control host (`provisioning.keys.fingerprints`)."""
     settings: Mapping[str, str] = field(default_factory=dict)
     """`cni`, and those of `SETTINGS` that the machine's components use."""
     node_name: str = ""

@@ -18,7 +18,7 @@ from typing import Any
 import gevent
 from gevent import subprocess
 
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.shell import attempt
 
 DEFAULTS = {
@@ -61,7 +61,7 @@ rm -rf "$0"
 """Runs its arguments until the standard input ends. Then it removes the directory $0."""
 
 
-class SshError(LabError):
+class SshError(ProvisioningError):
     """ssh has failed. The message contains its own words."""
 
 

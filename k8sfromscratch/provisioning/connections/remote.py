@@ -18,9 +18,8 @@ from typing import IO, Any, NamedTuple
 
 from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
-from k8sfromscratch.core.lifecycle.topology import Etcd
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning import fingerprints, system
+from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts.mirror import PRINT_SOURCES
 from k8sfromscratch.provisioning.connections import installation
 from k8sfromscratch.provisioning.connections.api_calls import ApiCalls
@@ -31,6 +30,8 @@ from k8sfromscratch.provisioning.connections.shell import Presence, Result, Shel
 from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB, VolumeCalls
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.files import File, archive, build_write_commands
+from k8sfromscratch.provisioning.keys import fingerprints
+from k8sfromscratch.provisioning.members.decisions.topology import Etcd
 
 LOCK_FILE, LOCK_WAIT_S = "/run/k8sfromscratch.lock", 2
 """The SSH server needs a moment to notice that the previous deployment has ended."""

@@ -8,10 +8,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
-from k8sfromscratch.core.lifecycle.local_volumes import Storage
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.connections.shell import Shell, build_script
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
 
 CHUNK_MIB = 4
 """Large files travel as base64 through root's commands. With sudo, pyinfra's transfer leaves a readable copy."""

@@ -14,7 +14,7 @@ from rich.console import Console
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import IS_MANAGED, KEEPS_STOPPED, ClusterHome
-from k8sfromscratch.provisioning.errors import LabError, SpecError
+from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra, build_call
@@ -23,7 +23,7 @@ DEPLOY = "k8sfromscratch.deploy.cluster"
 
 
 class ManagedCluster(ABC):
-    """Methods raise LabError."""
+    """Methods raise ProvisioningError."""
 
     spec: Any
     """The validated file: a `ClusterSpec` or `OwnMachines`."""
@@ -59,10 +59,12 @@ class ManagedCluster(ABC):
 
     def require_kubeconfig(self) -> Path:
         """Returns the kubeconfig. Renews its certificate if it expires soon."""
-        from k8sfromscratch.provisioning.keys import renew_kubeconfig  # loads slowly
+        from k8sfromscratch.provisioning.keys.directory import renew_kubeconfig  # loads slowly
 
         if not self.kubeconfig.exists():
-            raise LabError(f"the cluster {self.name} has no kubeconfig in {self.directory}: run `kfs cluster apply`")
+            raise ProvisioningError(
+                f"the cluster {self.name} has no kubeconfig in {self.directory}: run `kfs cluster apply`"
+            )
         renew_kubeconfig(self.kubeconfig, self.directory / "pki")
         return self.kubeconfig
 
@@ -153,11 +155,11 @@ class ManagedCluster(ABC):
         return self.run_task(function, host_data={KEEPS_STOPPED: True}, **arguments)
 
     def check_deployment(self) -> None:
-        """Raises the LabError with which `apply` would end before it connects to a machine."""
+        """Raises the ProvisioningError with which `apply` would end before it connects to a machine."""
         self.check_host()
 
     def require_machines(self) -> None:
-        """Raises LabError if the cluster's machines do not exist. Connecting to those of a lab would create them."""
+        """Raises ProvisioningError if the cluster's machines do not exist. Connecting to those of a lab would create them."""
         self.check_host()
 
     @abstractmethod

@@ -17,7 +17,7 @@ from k8sfromscratch.api.encoding import yaml_body
 from k8sfromscratch.api.encoding.yaml_text import to_yaml
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 LISTS = ("clusters", "users", "contexts")
@@ -66,13 +66,13 @@ def list_merged_files(cluster: AnyCluster) -> list[Path]:
 def merge_context(cluster: AnyCluster) -> Path:
     """Adds the context to the user's first kubeconfig and makes it the current one. Returns the file.
 
-    Raises LabError if this would replace or hide the entries of another cluster.
+    Raises ProvisioningError if this would replace or hide the entries of another cluster.
     """
     cluster.require_kubeconfig()
     files, name = list_user_files(cluster), cluster.context
     for each in filter(Path.is_file, files):
         if _list_entries(config := _read(each), name) and not _has_own_entries(config, cluster):
-            raise LabError(
+            raise ProvisioningError(
                 f"{each} already has entries named {name}, which belong to another cluster: rename or delete its"
                 f" context, cluster and user, or use this cluster with: export KUBECONFIG={cluster.kubeconfig}"
             )
@@ -110,7 +110,7 @@ def find_files_with_context(cluster: AnyCluster) -> list[Path]:
         try:
             if _has_own_entries(_read(file), cluster):
                 found.append(file)
-        except (LabError, OSError):
+        except (ProvisioningError, OSError):
             if file in merged:
                 raise
     return found
@@ -149,7 +149,7 @@ def _has_own_entries(config: Mapping[str, Any], cluster: AnyCluster) -> bool:
     if "cluster" not in entries or entries.get("context", {}).get("cluster", cluster.context) != cluster.context:
         return False
     own = {"server": cluster.api_url} if cluster.api_url else {}
-    with suppress(LabError, LookupError):  # the administrator's kubeconfig is lost or damaged
+    with suppress(ProvisioningError, LookupError):  # the administrator's kubeconfig is lost or damaged
         own = _read(cluster.kubeconfig)["clusters"][0]["cluster"]
     return any(key in own and own[key] == entries["cluster"].get(key) for key in IDENTIFYING)
 
@@ -171,15 +171,15 @@ def _replace_entries(config: Mapping[str, Any], name: str, entries: Mapping[str,
 def _read(file: Path) -> dict[str, Any]:
     """Uses kubectl's rules for YAML, so that names such as `"1e3"` and `"n"` stay texts when the file is written again."""
     if file.exists() and not file.is_file():
-        raise LabError(f"{file} is not a regular file: name another one in KUBECONFIG")
+        raise ProvisioningError(f"{file} is not a regular file: name another one in KUBECONFIG")
     try:
         config = (yaml_body.parse(file.read_bytes())[0] if file.exists() else None) or {}
     except BadRequest as error:
         # The parser's message would quote a line, which may contain a key.
-        raise LabError(f"{file} is not valid YAML: correct it, or name another file in KUBECONFIG") from error
+        raise ProvisioningError(f"{file} is not valid YAML: correct it, or name another file in KUBECONFIG") from error
     lists = [config.get(listed) or [] for listed in LISTS] if isinstance(config, dict) else [None]
     if not all(isinstance(each, list) and all(isinstance(entry, dict) for entry in each) for each in lists):
-        raise LabError(f"{file} is not a kubeconfig: correct it, or name another file in KUBECONFIG")
+        raise ProvisioningError(f"{file} is not a kubeconfig: correct it, or name another file in KUBECONFIG")
     return {"apiVersion": "v1", "kind": "Config", **config}
 
 

@@ -24,7 +24,7 @@ from pyinfra.api.command import PyinfraCommand
 from pyinfra.context import ctx_host, state
 
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
 from k8sfromscratch.provisioning.operations.read_ahead import Reads
 from k8sfromscratch.provisioning.operations.session import get_machine, get_session
@@ -67,7 +67,7 @@ def machine_operation(
 ) -> Callable[[Callable[Concatenate[Machine, P], Commands]], Callable[Concatenate[str, P], None]]:
     """Turns a generator of commands into an operation, whose first argument is its name in place of the machine.
 
-    It must announce its changes before its first command, because pyinfra stops there in a dry run. It can raise LabError.
+    It must announce its changes before its first command, because pyinfra stops there in a dry run. It can raise ProvisioningError.
     `reads` gets the other arguments, and returns the facts that it will read (`read_ahead`).
     """
 
@@ -138,7 +138,7 @@ def _operation(commands: Callable[[], Commands]) -> Any:
         for command in commands():
             deployment.has_changed |= deployment.is_executing
             yield command
-    except (LabError, OSError) as error:
+    except (ProvisioningError, OSError) as error:
         if not deployment.is_executing:
             raise
         yield _build_failure(f"this host: {error}" if isinstance(error, OSError) else str(error))
@@ -165,7 +165,7 @@ def _take_part(step: Procedure, machine: Machine) -> Commands:
     else:
         outcome = deployment.remember(op_hash, lambda: _execute(step, deployment, machine, op_hash))
         changed = machine in outcome.changed
-        error = outcome.error if machine is outcome.leader or not outcome.error else LabError(FAILED_ELSEWHERE)
+        error = outcome.error if machine is outcome.leader or not outcome.error else ProvisioningError(FAILED_ELSEWHERE)
     if changed:
         yield FunctionCommand(lambda state, host: None, (), {})
     if error:
@@ -189,7 +189,7 @@ def _execute(step: Procedure, deployment: Deployment, leader: Machine, op_hash: 
         if any(has_changes) or not step.needs_changes:
             deployment.has_changed |= any(has_changes)
             step.run(deployment)
-    except (LabError, OSError) as failure:
+    except (ProvisioningError, OSError) as failure:
         error = failure
     changed = frozenset(each for each in machines if len(deployment.report.changes[each.name]) > before[each])
     return _Outcome(changed, leader, error)

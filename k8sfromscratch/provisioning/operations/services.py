@@ -11,17 +11,17 @@ from collections.abc import Mapping, Sequence
 
 from pyinfra.api import FileUploadCommand
 
-from k8sfromscratch.core.lifecycle.rollout import KUBELET, STOPPED, needs_drain
 from k8sfromscratch.machine_tool.layout import DROP_INS, UNITS
+from k8sfromscratch.provisioning.check.diagnosis import wait_or_explain
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.connections.remote import Check
-from k8sfromscratch.provisioning.diagnosis import wait_or_explain
 from k8sfromscratch.provisioning.files import FRESH, render
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.facts import Files, FileState, Units, UnitState, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps, select_changed
 from k8sfromscratch.provisioning.operations.session import get_session
 from k8sfromscratch.provisioning.operations.units import Service, build_unit_file, hash_file
+from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET, STOPPED, needs_drain
 
 
 def _list_paths(wanted: Sequence[Service]) -> list[str]:

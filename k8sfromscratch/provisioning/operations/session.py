@@ -19,7 +19,7 @@ from k8sfromscratch.provisioning.cluster.recording import record_cluster
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Presence, Shell
 from k8sfromscratch.provisioning.dry_run import CREATED, is_dry_run
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.notices import report_fatal
 from k8sfromscratch.provisioning.operations.connection import HostConnection, build_former_host, describe_login
 from k8sfromscratch.provisioning.operations.inventory import load_inventory
@@ -74,7 +74,7 @@ class Session(BaseStateCallback):
             yield
         except Exception as error:
             self.has_failed = True
-            if not isinstance(error, LabError | OSError | PyinfraError):
+            if not isinstance(error, ProvisioningError | OSError | PyinfraError):
                 raise
             text = f"this host: {error}" if isinstance(error, OSError) else str(error)
             if text not in self._reported:  # each host gets the error of a procedure
@@ -95,7 +95,7 @@ class Session(BaseStateCallback):
         waiting = [each.name for each in self.deployment.active if each.pending.has_work]
         if waiting and op_hash == state.get_op_order()[-1]:
             with self.ending_on_errors():
-                raise LabError(
+                raise ProvisioningError(
                     f"services on {', '.join(waiting)} have not restarted with their changes: end the deploy with"
                     " `procedure(roll_out)` and `procedure(confirm_rollout)`, as deploy.py does"
                 )

@@ -23,7 +23,7 @@ from rich.console import Console
 
 from k8sfromscratch import __version__
 from k8sfromscratch.component_base.temporary_folder import delete_left_folders
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.kubectl import GUIDES
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
@@ -37,7 +37,7 @@ TAIL_LINES = 25
 """Lines of the log that are shown if no event explains a failure."""
 
 
-class NoMachine(LabError):
+class NoMachine(ProvisioningError):
     def __init__(self, reasons: Mapping[str, str]) -> None:
         super().__init__("\n".join(("no machine can be read:", *(f"  {name}: {why}" for name, why in reasons.items()))))
         self.reasons = reasons
@@ -130,7 +130,7 @@ class Pyinfra:
         )
 
     def plan(self, words: Sequence[str], data: Mapping[str, Any]) -> Plan:
-        """Returns the plan of a dry run, which leaves no file on this host. Raises LabError if there is no plan."""
+        """Returns the plan of a dry run, which leaves no file on this host. Raises ProvisioningError if there is no plan."""
 
         def is_usable(text: str, progress: Progress) -> bool:
             is_skipped = all(event.phase == "Machine" for event in progress.failures) and data.get("skip_unreachable")
@@ -146,7 +146,7 @@ class Pyinfra:
     ) -> str:
         """Returns the text of a temporary file that a run writes. `build_input` returns the words and the data for it.
 
-        `is_usable` judges the file of a run that has failed. Raises LabError.
+        `is_usable` judges the file of a run that has failed. Raises ProvisioningError.
         """
         with tempfile.TemporaryDirectory(prefix="kfs-plan-") as directory:
             report = Path(directory, "report.json")
@@ -156,10 +156,10 @@ class Pyinfra:
             if report.exists() and (status == 0 or is_usable(report.read_text(), progress)):
                 return report.read_text()
             if fatal := [event.cause for event in progress.failures if event.host == THIS_HOST]:
-                raise LabError("\n".join(fatal))
+                raise ProvisioningError("\n".join(fatal))
             if progress.failures and not progress.has_reached_hosts:
                 raise NoMachine({event.host: event.cause for event in progress.failures})
-            raise LabError(f"pyinfra ended without a result:\n{_read_tail(progress.log)}")
+            raise ProvisioningError(f"pyinfra ended without a result:\n{_read_tail(progress.log)}")
 
     def follow(
         self,

@@ -1,4 +1,4 @@
-"""Generates docs/conformance.md from the results of one commit and from tests/conformance/behaviors.yaml:
+"""Generates docs/conformance.md from the results of one commit and from tests/runners/conformance/behaviors.yaml:
 
 python -m tests.runners.conformance.page .conformance/COMMIT
 """
@@ -45,7 +45,7 @@ rebuilt from the same source and from Debian's packages. The runner creates the 
 | specs | number | passed | of these, after a failure | failed | skipped |
 |---|---|---|---|---|---|
 {sums}
-The further specs are not part of the conformance suite, but apply to a lab. `tests/conformance/more_specs.txt` lists them.
+The further specs are not part of the conformance suite, but apply to a lab. `tests/runners/conformance/more_specs.txt` lists them.
 """
 _NOT_PASSED = """
 ## Specs that do not pass

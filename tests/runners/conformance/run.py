@@ -3,7 +3,7 @@
     specs without [Serial] ─► N at a time ─┐
     specs with [Serial]    ─► one by one  ─┴─► failures once more, one by one
 
-The specs are those with the tag [Conformance], and those of `tests/conformance/more_specs.txt`. The folder
+The specs are those with the tag [Conformance], and those of `tests/runners/conformance/more_specs.txt`. The folder
 `.conformance/COMMIT` contains `results.jsonl` and the logs. An interrupted run of the same commit continues with the specs
 that have not passed yet.
 """

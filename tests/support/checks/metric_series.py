@@ -1,6 +1,6 @@
 """Checks that a component serves the series that published alerts and dashboards use.
 
-`tests/metrics/mixin_series.yaml` lists them.
+`tests/support/checks/mixin_series.yaml` lists them.
 """
 
 from collections.abc import Mapping, Sequence

@@ -44,7 +44,7 @@ from k8sfromscratch.provisioning.connections.shell import Presence, Shell
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.operations import session
 from k8sfromscratch.provisioning.operations.decorators import procedure
-from k8sfromscratch.provisioning.procedures.rollout import roll_out
+from k8sfromscratch.provisioning.rollout.rollout import roll_out
 from tests.support.deploys.simulated_host import SimulatedHost
 
 

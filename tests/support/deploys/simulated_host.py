@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch import DATA_FORMAT, __version__
-from k8sfromscratch.core.lifecycle.rollout import Release
 from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, NEXT_VENV, VENV
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.connections.installation import Installed
@@ -21,6 +20,7 @@ from k8sfromscratch.provisioning.operations.files import Steps
 from k8sfromscratch.provisioning.operations.identity import Login
 from k8sfromscratch.provisioning.operations.packages import FINISH_DPKG, UPDATE
 from k8sfromscratch.provisioning.operations.units import Service
+from k8sfromscratch.provisioning.rollout.decisions.rollout import Release
 
 SYSTEMD = "/etc/systemd/system/"
 

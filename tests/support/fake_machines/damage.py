@@ -12,9 +12,9 @@ from functools import cache, partial
 from pathlib import Path
 
 from k8sfromscratch import tasks
-from k8sfromscratch.core.lifecycle.rollout import KUBELET
-from k8sfromscratch.core.lifecycle.topology import QUOTA_BYTES
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
+from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
 from tests.support.fake_machines.host import Host, Unit
 from tests.support.fake_machines.operator import COMMANDS, RECIPIENT, Operator
 from tests.support.fake_machines.site import Saved, Site
@@ -83,7 +83,7 @@ def _interrupt(operator: Operator, rng: random.Random, *, command: str, changes_
             raise _Killed
 
     operator.options = {"after": {"*": kill}}
-    with suppress(LabError, _Killed):
+    with suppress(ProvisioningError, _Killed):
         COMMANDS[command](operator)
     operator.options = {}
     for state in states[:1]:

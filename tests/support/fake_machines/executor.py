@@ -17,12 +17,12 @@ from unittest.mock import patch
 import gevent
 
 from k8sfromscratch import deploy, tasks
-from k8sfromscratch.core.diagnosis.machines import judge_machines
-from k8sfromscratch.core.diagnosis.observations import Observed
+from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
+from k8sfromscratch.provisioning.check.decisions.observations import Observed
+from k8sfromscratch.provisioning.check.diagnosis import fail_with
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.connections.shell import Presence
-from k8sfromscratch.provisioning.diagnosis import fail_with
-from k8sfromscratch.provisioning.errors import LabError, StepFailed
+from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.runner.callbacks import OWN_REMEDY
 from tests.support.fake_machines.roles import Roles
 
@@ -40,7 +40,7 @@ class Executor:
         """The names of the roles and the titles of the procedures, in the order in which they have run."""
 
     def run(self, task: Callable[[], None]) -> None:
-        """Raises LabError."""
+        """Raises ProvisioningError."""
         deployment = self._deployment
         if not deployment.active:  # pyinfra runs no deploy, and `kfs cluster` prints this
             down = [Observed(each.name, "", each.is_master, None, is_reached=False) for each in deployment.machines]
@@ -100,7 +100,7 @@ class Executor:
             for machine in steps:
                 try:
                     self._roles[machine].run(step)
-                except LabError as error:
+                except ProvisioningError as error:
                     failures.append(str(error))
                     vars(machine.remote)["_presence"] = Presence.FAILED
 

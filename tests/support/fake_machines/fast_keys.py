@@ -21,9 +21,9 @@ from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.lifecycle import keys as key_sets
 from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
 from k8sfromscratch.core.lifecycle.renewal import find_certificate
-from k8sfromscratch.provisioning import fingerprints, keys
 from k8sfromscratch.provisioning.cluster import pki as certificates
-from k8sfromscratch.provisioning.procedures import rotation
+from k8sfromscratch.provisioning.keys import directory as keys
+from k8sfromscratch.provisioning.keys import fingerprints, rotation
 
 READ_BYTES = 65536
 """Nearly all files are smaller, so they need no system call for their size."""

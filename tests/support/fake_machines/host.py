@@ -6,11 +6,11 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from k8sfromscratch.core.lifecycle.rollout import ETCD, Release
-from k8sfromscratch.core.lifecycle.topology import EtcdData
 from k8sfromscratch.provisioning.connections.installation import Installed
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.members.decisions.topology import EtcdData
+from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, Release
 
 ADDONS = "addons.yaml"
 """The one file besides the units that goes back with a release. It contains the version of the add-ons."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from tests.support.fake_machines.site import Saved, Site
 
 
@@ -22,7 +22,7 @@ def interrupt(site: Site, command: Callable[..., None]) -> Iterator[str]:
     assert states, "the command changes nothing"
     for number in range(1, len(site.network.calls) + 1):
         site.load(start)
-        with suppress(LabError):
+        with suppress(ProvisioningError):
             command(fails_at=number)
         record("failed at", number)
     for state, cause in states.items():

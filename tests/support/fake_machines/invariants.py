@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET
-from k8sfromscratch.core.lifecycle.topology import EtcdData
+from k8sfromscratch.provisioning.members.decisions.topology import EtcdData
+from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.world import World
 

@@ -9,15 +9,15 @@ from functools import lru_cache, wraps
 from typing import IO, Any, TypeVar, cast
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
-from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET
-from k8sfromscratch.core.lifecycle.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning import fingerprints
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, Installed
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.keys import fingerprints
+from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
+from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.support.fake_machines.host import Host, Unit
 from tests.support.fake_machines.network import Network
 from tests.support.fake_machines.store import Store

@@ -13,9 +13,9 @@ from unittest.mock import patch
 
 from k8sfromscratch import tasks
 from k8sfromscratch.components.backup import archive
-from k8sfromscratch.provisioning.errors import LabError
-from k8sfromscratch.provisioning.keys import read_key_set
-from k8sfromscratch.provisioning.procedures import restore
+from k8sfromscratch.provisioning.backups import restore
+from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.keys.directory import read_key_set
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.site import Site, build_release
 
@@ -42,7 +42,7 @@ class Operator:
         self._files += 1
         return self._folder / f"file-{self._files}"
 
-    # The commands. They raise LabError.
+    # The commands. They raise ProvisioningError.
 
     def apply(self, **options: Any) -> None:
         self.site.apply(**self.options | options)
@@ -110,7 +110,7 @@ class Operator:
         """A warning also counts as a failure."""
         self._run(tasks.check)
         if self.site.notes:
-            raise LabError(self.site.notes)
+            raise ProvisioningError(self.site.notes)
 
     def _choose_name(self, role: str) -> str:
         return next(name for number in range(1, 80) if (name := f"{role}-{number}") not in self.site.world.hosts)
@@ -121,7 +121,7 @@ class Operator:
         """Returns the message of a failure, or ""."""
         try:
             command()
-        except LabError as error:
+        except ProvisioningError as error:
             self.log.append(f"    {error}")
             if "before any change" in str(error):
                 assert not self.site.list_calls(), "the command has changed a machine, and denies it"

@@ -8,14 +8,14 @@ from pathlib import Path
 from typing import IO, Any
 
 from k8sfromscratch.components.pki.config import Expectation
-from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD
 from k8sfromscratch.core.lifecycle.rotation import find_unlisted_nodes
-from k8sfromscratch.core.lifecycle.topology import Etcd, EtcdData
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.machine_tool.objects import ANNOTATION
 from k8sfromscratch.provisioning.connections.remote import StoreMember
 from k8sfromscratch.provisioning.files import File
+from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData
+from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
 from tests.support.fake_machines.host import ADDONS, parse_unit
 from tests.support.fake_machines.machine_calls import changing, reading
 from tests.support.fake_machines.repair_calls import RepairCalls

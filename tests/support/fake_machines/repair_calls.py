@@ -7,12 +7,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import IO, Any, cast
 
-from k8sfromscratch.core.diagnosis.observations import Disk, Examination, Service
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
-from k8sfromscratch.core.lifecycle.local_volumes import Storage
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
+from k8sfromscratch.provisioning.check.decisions.observations import Disk, Examination, Service
 from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
 from tests.support.fake_machines.host import ADDONS
 from tests.support.fake_machines.machine_calls import PORTS, MachineCalls, changing, reading
 from tests.support.fake_machines.store import build_volume_object
@@ -67,7 +67,7 @@ class RepairCalls(MachineCalls):
 
     @reading
     def test_pods(self, nodes: Sequence[str], addons: Sequence[str]) -> dict[str, Any]:
-        """Fake machines have no pod network, so it never fails. `tests/e2e/clusters/damaged` breaks a real one."""
+        """Fake machines have no pod network, so it never fails. `tests/search/provisioner/clusters/damaged` breaks a real one."""
         self._get_api(writes=True)
         pods = {name: {"received": {other: ["small", "full"] for other in nodes if other != name}} for name in nodes}
         return {"pods": pods} | dict.fromkeys(("refused", "volume", "metrics", "left"), "")

@@ -1,6 +1,6 @@
 """Short stand-ins for the roles. Like those, they start what does not run, and leave restarts to the rollout.
 
-They write only what the procedures depend on. `tests/roles` tests the real roles.
+They write only what the procedures depend on. `tests/fast/provisioner/roles` tests the real roles.
 """
 
 import hashlib
@@ -11,13 +11,13 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from k8sfromscratch.core.lifecycle.keys import format_key_set, list_encryption_keys
-from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET, STOPPED, needs_drain
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.check.diagnosis import wait_or_explain
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import select_checks
 from k8sfromscratch.provisioning.connections.shell import Presence
-from k8sfromscratch.provisioning.diagnosis import wait_or_explain
 from k8sfromscratch.provisioning.files import File
+from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET, STOPPED, needs_drain
 from tests.support.fake_machines.host import ADDONS, Host, Unit
 from tests.support.fake_machines.network import Network
 from tests.support.fake_machines.world import BALANCER

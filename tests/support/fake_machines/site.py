@@ -17,14 +17,14 @@ from typing import Any
 
 from k8sfromscratch import DATA_FORMAT, __version__, deploy
 from k8sfromscratch.core.lifecycle.keys import list_encryption_keys, parse_key_set
-from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET, Release
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
 from k8sfromscratch.provisioning.cluster.host_data import HostData
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.load import load_settings
 from k8sfromscratch.provisioning.connections.shell import Presence
-from k8sfromscratch.provisioning.keys import read_key_set
+from k8sfromscratch.provisioning.keys.directory import read_key_set
+from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET, Release
 from tests.support.fake_machines.executor import Executor
 from tests.support.fake_machines.fast_keys import read_tree, write_tree
 from tests.support.fake_machines.host import Host
@@ -116,7 +116,7 @@ class Site:
         after: Mapping[str, Callable[[], object]] | None = None,
         **data: Any,
     ) -> None:
-        """Runs a function of `deploy.py` or `tasks.py`. Raises LabError, or AssertionError if an invariant is violated.
+        """Runs a function of `deploy.py` or `tasks.py`. Raises ProvisioningError, or AssertionError if an invariant is violated.
 
         `without` are the machines that `--limit` excludes, `data` are host data such as `prune`, and `Network` describes
         the faults.

@@ -10,9 +10,9 @@ from typing import IO, Any
 from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.volume_fields import LOCAL_NODE
 from k8sfromscratch.core.etcd.mvcc.types import KeyValue
-from k8sfromscratch.core.lifecycle.topology import EtcdData
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.backup.restored_data import REVOKED
+from k8sfromscratch.provisioning.backups.restored_data import REVOKED
+from k8sfromscratch.provisioning.members.decisions.topology import EtcdData
 from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta, read_identity
 from k8sfromscratch.storage.engine.snapshot import write_snapshot
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
 from k8sfromscratch.core.apiserver.authn.revocation import is_covered
-from k8sfromscratch.core.lifecycle.rollout import APISERVER, ETCD, KUBELET
 from k8sfromscratch.provisioning.cluster.clock import Clock
+from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.store import FakeNode, Store
 

@@ -1,6 +1,6 @@
 """Runs the same scenarios with upstream's controllers and scheduler and with ours, and compares the results.
 
-    scenario ──► Trial ──► World ──► upstream's programs, real time ──► result ──► tests/oracle/recorded
+    scenario ──► Trial ──► World ──► upstream's programs, real time ──► result ──► tests/support/oracle/recorded
                                └───► our components, virtual time   ──► result ──► differences
 
 | module | contents |

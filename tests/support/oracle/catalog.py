@@ -1,4 +1,4 @@
-"""Finds the scenarios of `tests/oracle/scenarios` and their recorded results. Each module there is a theme."""
+"""Finds the scenarios of `tests/support/oracle/scenarios` and their recorded results. Each module there is a theme."""
 
 import importlib
 import re
@@ -21,7 +21,7 @@ def locate_recording(theme: str) -> Path:
 
 def list_scenarios(theme: str, pattern: str = "") -> list[Scenario]:
     """Returns the scenarios among a module's variables, and those in its list `SCENARIOS`."""
-    variables = vars(importlib.import_module(f"tests.oracle.scenarios.{theme}"))
+    variables = vars(importlib.import_module(f"tests.support.oracle.scenarios.{theme}"))
     values = (*variables.values(), *variables.get("SCENARIOS", ()))
     return [each for each in values if isinstance(each, Scenario) and re.search(pattern, each.name)]
 

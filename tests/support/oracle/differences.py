@@ -4,7 +4,7 @@ A difference is a line with the scenario, the step, the object, the field and bo
 
     job-indexed [exit 0] job/j .status.completedIndexes: "0,2,3" | "0,2-3"
 
-`tests/oracle/deviations.yaml` contains the reasons, with regular expressions for such lines.
+`tests/support/oracle/deviations.yaml` contains the reasons, with regular expressions for such lines.
 """
 
 import json

@@ -7,7 +7,7 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from k8sfromscratch.provisioning.procedures.manifests.objects import run_program
+from k8sfromscratch.provisioning.manifests.objects import run_program
 
 VERSIONS = ("1.0.0", "2.0.0")
 TEMPLATE = '{apiVersion: v1, kind: ConfigMap, metadata: {name: shop}, data: {version: "{{ .Chart.Version }}"}}'

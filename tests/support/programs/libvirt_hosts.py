@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from k8sfromscratch.lab import node_image
+from k8sfromscratch.provisioning.providers import node_image
 from k8sfromscratch.provisioning.shell import run
 
 BRIDGE = "br0"

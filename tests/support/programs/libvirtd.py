@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from k8sfromscratch.lab.providers.libvirt import image as vm_image
-from k8sfromscratch.lab.providers.libvirt.box import DEBIAN
-from k8sfromscratch.lab.providers.libvirt.kvm import is_kvm_working
+from k8sfromscratch.provisioning.providers.libvirt import image as vm_image
+from k8sfromscratch.provisioning.providers.libvirt.box import DEBIAN
+from k8sfromscratch.provisioning.providers.libvirt.kvm import is_kvm_working
 
 START_TIMEOUT_S = 60
 URI = "qemu:///system"

@@ -17,13 +17,13 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.lab import node_image
-from k8sfromscratch.lab.pools import Machine
-from k8sfromscratch.lab.providers.nspawn.provider import NspawnProvider
-from k8sfromscratch.lab.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.errors import LabError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.providers import node_image
+from k8sfromscratch.provisioning.providers.nspawn.provider import NspawnProvider
+from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec, load_spec
 
 PACKAGES = (
     "systemd",
@@ -130,7 +130,7 @@ def main(argv: list[str]) -> int:
             case _:
                 print(__doc__, file=sys.stderr)
                 return 2
-    except LabError as error:
+    except ProvisioningError as error:
         print(f"own machines: {error}", file=sys.stderr)
         return 1
     return 0

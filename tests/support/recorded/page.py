@@ -23,11 +23,11 @@ _HEAD = """# Compatibility with upstream
 The tests send {steps} requests in {scenarios} scenarios to our apiserver, and compare the answers with those of a real
 kube-apiserver 1.34.3. This page lists all differences.
 
-- `tests/recorded/requests/*.yaml` contains the requests. Each scenario has its own namespace, and its steps depend on
+- `tests/support/recorded/data/requests/*.yaml` contains the requests. Each scenario has its own namespace, and its steps depend on
   each other.
-- `tests/recorded/answers/*.json` contains the recorded answers: status, reason, causes and messages, objects with their
+- `tests/support/recorded/data/answers/*.json` contains the recorded answers: status, reason, causes and messages, objects with their
   defaults, and the cells of tables. For each write, they also contain the watch events, with the fields that have changed.
-- `tests/recorded/deviations.yaml` contains the differences with their reasons. A difference without a reason fails the
+- `tests/support/recorded/data/deviations.yaml` contains the differences with their reasons. A difference without a reason fails the
   test, and so does a reason without a difference.
 
 1.34.3 is the newest release that conda-forge packages. To record the answers again, run `tools/record_answers.py` with
@@ -42,7 +42,7 @@ _MUTATIONS = """
 ## Objects with one wrong field
 
 The tests also create {count} objects in which one field is absent, empty, malformed, negative, too large or repeated. They
-compare the status, and the reason and field of each cause. `tests/recorded/mutation_deviations.yaml` names each object that differs.
+compare the status, and the reason and field of each cause. `tests/support/recorded/data/mutation_deviations.yaml` names each object that differs.
 
 | reason | objects |
 |---|---|
@@ -50,8 +50,8 @@ compare the status, and the reason and field of each cause. `tests/recorded/muta
 _CONTROLLERS = """
 ## Controllers and scheduler
 
-The tests also run the scenarios of `tests/oracle/scenarios` with our controllers and our scheduler. They compare objects,
-events and the order of pods with the recorded results of upstream 1.34.3. `tests/oracle/deviations.yaml` contains the
+The tests also run the scenarios of `tests/support/oracle/scenarios` with our controllers and our scheduler. They compare objects,
+events and the order of pods with the recorded results of upstream 1.34.3. `tests/support/oracle/deviations.yaml` contains the
 differences:
 
 | kind | difference |
@@ -85,7 +85,7 @@ later releases, timing and the words of messages, these differences remain:
 _OBJECTS = """
 ## Objects with all fields
 
-The tests also store objects in which every field of every kind occurs. `tests/recorded/object_deviations.yaml` contains the
+The tests also store objects in which every field of every kind occurs. `tests/support/recorded/data/object_deviations.yaml` contains the
 differences:
 
 | reason |

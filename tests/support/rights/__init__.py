@@ -7,5 +7,5 @@
     player      sends a request, finds the changed objects in etcd, and restores them
     judge       finds foreign marks and changes, wrong audit events, and answers that upstream refuses
 
-`tests/security/test_generated_rights.py` sends a sample, and `tests.runners.rights` any number.
+`tests/real/cluster/security/test_generated_rights.py` sends a sample, and `tests.runners.rights` any number.
 """

@@ -10,6 +10,6 @@ A *case* sends a few requests, its *steps*, once with the size n and once with 4
 | `components`, `meter`, `neighbor` | what runs in the processes of a cluster |
 | `processes` | starts and measures these processes |
 
-`tests.runners.hostile_tenant` measures processor time in all components. `tests/security/test_hostile_tenant.py` counts
+`tests.runners.hostile_tenant` measures processor time in all components. `tests/fast/cluster/security/test_hostile_tenant.py` counts
 instructions for a sample.
 """

@@ -2,7 +2,7 @@
 
 A new cluster gets 170 roles, flow schemas and other objects. They are constants of this release, so that they need no
 authorization, admission and validation. Requests would take most of the apiserver's start. The stored objects are those
-that requests would create (tests/components/apiserver/test_default_objects.py).
+that requests would create (tests/fast/cluster/components/apiserver/test_default_objects.py).
 """
 
 from k8sfromscratch.api.objects import Object

@@ -1,0 +1,160 @@
+"""Builds the database of each member of a restored cluster on the control host, so that masters need no program for it.
+
+    snapshot ─► raise the revision, compact ─► add revocations, drop lost machines ─► one copy for each member, gzipped
+
+The members get a new cluster ID, so that they reject each member of the earlier cluster.
+"""
+
+import gzip
+import secrets
+import shutil
+import uuid
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import lmdb
+import orjson
+
+from k8sfromscratch.api.objects import Object, key_of, spec_of
+from k8sfromscratch.api.times import format_time
+from k8sfromscratch.api.volume_fields import SELECTED_NODE
+from k8sfromscratch.components.etcd.restore import NewMember, RestoreFlags, restore
+from k8sfromscratch.core.apiserver.authn import revocation
+from k8sfromscratch.core.etcd.mvcc.key_index import Revision
+from k8sfromscratch.core.etcd.mvcc.types import KeyValue
+from k8sfromscratch.machine_tool.volumes import has_claims
+from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.members.decisions.revocations import Entries, merge_revocations
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import build_moved
+from k8sfromscratch.storage.disk.lmdb_backend import CopyFailed, LmdbBackend
+from k8sfromscratch.storage.engine.engine import QUOTA_BYTES
+
+LEASES = (
+    b"/registry/masterleases/",
+    b"/registry/leases/kube-system/kube-controller-manager",
+    b"/registry/leases/kube-system/kube-scheduler",
+)
+"""Their holders are stopped. The new processes would wait until they expire, and Services would use old addresses."""
+REVOKED = f"/registry/configmaps/{revocation.NAMESPACE}/{revocation.NAME}".encode()
+
+
+@dataclass(frozen=True)
+class RestoredData:
+    files: Mapping[str, Path]
+    """Each member's data.mdb, compressed with gzip, by its name."""
+    size_bytes: int
+    """Of one of them without compression."""
+    revision: int
+
+
+def build_members(
+    snapshot: Path,
+    folder: Path,
+    peer_urls: Mapping[str, str],
+    *,
+    bump: int,
+    lost_nodes: Collection[str],
+    revoked: Entries,
+    place_volumes: Callable[[dict[str, list[Object]]], Mapping[str, str]] = lambda objects: {},
+) -> RestoredData:
+    """Writes the files into `folder`. `lost_nodes` and their pods are left out, so that controllers replace the pods at
+    once. `revoked` is added to the revocations of the snapshot. Raises ProvisioningError, SnapshotError, OSError.
+
+    `place_volumes` gets the `nodes`, `persistentvolumes` and `pods` with claims, and returns new nodes of volumes.
+    """
+    token = secrets.token_hex(16)
+    cluster = ",".join(f"{name}={url}" for name, url in peer_urls.items())
+    members = {
+        name: NewMember.from_flags(
+            RestoreFlags(
+                name=name, initial_advertise_peer_urls=[url], initial_cluster=cluster, initial_cluster_token=token
+            )
+        )
+        for name, url in peer_urls.items()
+    }
+    files = {name: folder / f"{name}.mdb.gz" for name in members}
+    try:
+        revision = restore(snapshot, folder / "data", next(iter(members.values())), bump=bump)
+        backend = LmdbBackend(folder / "data" / "db", QUOTA_BYTES, sync=False)
+        try:
+            if revoked:
+                _add_revocations(backend, revoked, revision)
+            _move_volumes(backend, place_volumes(_list_volume_objects(backend)))
+            _drop_lost(backend, lost_nodes)
+            for name, member in members.items():
+                backend.identify(member.identity)
+                copy = backend.compacted_copy()
+                with copy.open("rb") as source, gzip.open(files[name], "wb", compresslevel=1) as output:
+                    shutil.copyfileobj(source, output)
+        finally:
+            backend.close()
+    except (lmdb.Error, CopyFailed) as error:
+        raise ProvisioningError(f"this host cannot write the restored database in {folder.parent}: {error}") from error
+    return RestoredData(files, copy.stat().st_size, revision)
+
+
+def _add_revocations(backend: LmdbBackend, revoked: Entries, revision: int) -> None:
+    """Writes the ConfigMap at the raised revision, which no other key has. An apiserver knows it from its first request."""
+    metadata = {"name": revocation.NAME, "namespace": revocation.NAMESPACE, "uid": str(uuid.uuid4())}
+    metadata["creationTimestamp"] = format_time(datetime.now(UTC))
+    config_map: dict[str, Any] = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
+    for stored_at, kv in backend.values():
+        if kv.key == REVOKED:
+            backend.drop([stored_at])
+            with suppress(orjson.JSONDecodeError):  # upstream's apiserver stores protobuf; `revoked` has its entries
+                config_map = orjson.loads(kv.value)
+    config_map["data"] = merge_revocations(config_map.get("data") or {}, revoked)
+    backend.put((revision, 0), KeyValue(REVOKED, orjson.dumps(config_map), revision, revision, 1))
+
+
+def _read_objects(backend: LmdbBackend, folder: str) -> Iterator[tuple[Revision, KeyValue, Object]]:
+    prefix = f"/registry/{folder}/".encode()
+    for stored_at, kv in backend.values():
+        if kv.key.startswith(prefix) and kv.value.startswith(b"{"):
+            yield stored_at, kv, orjson.loads(kv.value)
+
+
+def _list_volume_objects(backend: LmdbBackend) -> dict[str, list[Object]]:
+    return {
+        "nodes": [node for *_, node in _read_objects(backend, "minions")],
+        "persistentvolumes": [volume for *_, volume in _read_objects(backend, "persistentvolumes")],
+        "pods": [pod for *_, pod in _read_objects(backend, "pods") if has_claims(pod)],
+    }
+
+
+def _move_volumes(backend: LmdbBackend, nodes: Mapping[str, str]) -> None:
+    def write(stored_at: Revision, kv: KeyValue, changed: Object) -> None:
+        backend.put(stored_at, KeyValue(kv.key, orjson.dumps(changed), kv.create_revision, kv.mod_revision, kv.version))
+
+    for stored_at, kv, volume in _read_objects(backend, "persistentvolumes") if nodes else ():
+        if key_of(volume) in nodes:
+            write(stored_at, kv, build_moved(volume, nodes[key_of(volume)]))
+    for stored_at, kv, claim in _read_objects(backend, "persistentvolumeclaims") if nodes else ():
+        if node := nodes.get(spec_of(claim).get("volumeName", "")):
+            claim["metadata"].setdefault("annotations", {})[SELECTED_NODE] = node
+            write(stored_at, kv, claim)
+
+
+def _drop_lost(backend: LmdbBackend, lost_nodes: Collection[str]) -> None:
+    """After the compaction, each key has one value, and no watcher needs a tombstone. Alarms name earlier members."""
+    backend.drop([revision for revision, kv in backend.values() if _is_lost(kv, lost_nodes)])
+    meta, leases, buckets = backend.load()
+    backend.begin_commit()
+    backend.commit(meta, leases, {name: entries for name, entries in buckets.items() if name != b"alarm"})
+    backend.end_commit()
+
+
+def _is_lost(kv: KeyValue, lost_nodes: Collection[str]) -> bool:
+    if kv.key.startswith(b"/registry/minions/"):
+        return kv.key.rpartition(b"/")[2].decode() in lost_nodes
+    if lost_nodes and kv.key.startswith(b"/registry/pods/"):
+        try:
+            return spec_of(orjson.loads(kv.value)).get("nodeName") in lost_nodes
+        except orjson.JSONDecodeError:
+            # Upstream's apiserver stores protobuf. The pod garbage collector then deletes the pod.
+            return False
+    return kv.key.startswith(LEASES[0]) or kv.key in LEASES

@@ -1,0 +1,131 @@
+"""Saves the files of local volumes in a backup, and restores them. All functions raise StepFailed and OSError."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from k8sfromscratch.api.objects import controller_of, key_of
+from k8sfromscratch.components.backup import archive
+from k8sfromscratch.components.backup.archive import Manifest, SavedVolume
+from k8sfromscratch.provisioning.backups.decisions.restored_volumes import RestoredVolumes
+from k8sfromscratch.provisioning.backups.opening import Backup
+from k8sfromscratch.provisioning.backups.volume_archives import find_archive_problem
+from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.drain import drain
+from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
+from k8sfromscratch.provisioning.preflight.volume_placement import Objects, place
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
+    LocalVolume,
+    list_claimed_volumes,
+    list_local_volumes,
+    list_users,
+)
+from k8sfromscratch.provisioning.volumes.moves import require_unused
+
+
+def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Manifest, *, stops_pods: bool) -> list[str]:
+    """Writes an archive of each local volume among the `objects` into the backup's folder, one node after the other.
+
+    Lists the volumes in the manifest. One that cannot be read stops no other. Returns the causes, with their remedies.
+    """
+    deployment = master.deployment
+    volumes = list_local_volumes(objects["persistentvolumes"])
+    bound = list_claimed_volumes(objects["persistentvolumes"])
+    machines = {each.name: each for each in deployment.machines}
+    for volume in [each for each in volumes if each.node not in machines]:
+        if volume.node in map(key_of, objects["nodes"]):
+            raise StepFailed(f"the backup would lack the {volume}: list {volume.node} in the file, or omit --volumes")
+        deployment.report.notify(f"The backup lacks the {volume}, because {volume.node} has left the cluster")
+        volumes.remove(volume)
+    if others := {*map(key_of, objects["persistentvolumes"])} - {each.name for each in volumes}:
+        deployment.report.notify(f"The backup does not contain the files of {', '.join(sorted(others))}")
+    if down := sorted({each.node for each in volumes if not machines[each.node].is_active}):
+        raise StepFailed(
+            f"the backup would lack the volumes of {', '.join(down)}: start {', '.join(down)}, or omit --volumes"
+        )
+    if bare := [key_of(pod) for pod in list_users(volumes, objects["pods"]) if stops_pods and not controller_of(pod)]:
+        raise StepFailed(
+            f"no controller would start the pods {', '.join(bare)} again: delete them, or omit --stop-pods"
+        )
+    causes = []
+    for node in sorted({each.node for each in volumes}):
+        own = [each for each in volumes if each.node == node]
+        remote = machines[node].remote
+        with _stopping_pods(master, node, [*map(key_of, list_users(own, objects["pods"]))] if stops_pods else []):
+            sizes_bytes = remote.measure_volumes([each.name for each in own]).sizes_bytes
+            require_unused(remote, own if stops_pods else [])
+            for volume in own:
+                if volume.name in sizes_bytes:
+                    cause = _save(remote, volume, sizes_bytes[volume.name], folder, manifest)
+                elif volume in bound:
+                    cause = str(describe_missing_volume(volume))
+                else:
+                    deployment.report.notify(f"The backup lacks the {volume}, which has no files and no claim any more")
+                    continue
+                if cause:
+                    manifest.missing_volumes[volume.name] = volume.claim
+                    causes.append(cause)
+    if used := [each.claim for each in manifest.volumes.values() if not each.is_consistent]:
+        deployment.report.notify(
+            f"Pods have used the volumes of {', '.join(used)} during the backup, so their files are from different moments."
+            " A database may not start with them: use --stop-pods"
+        )
+    return causes
+
+
+@contextmanager
+def _stopping_pods(master: Machine, node: str, pods: Sequence[str]) -> Iterator[None]:
+    """The new pods wait as long as the only node with their volumes is cordoned."""
+    try:
+        if pods:
+            drain(master.remote, node, only=pods)
+        yield
+    finally:
+        if pods:
+            master.remote.uncordon(node)
+
+
+def _save(remote: Remote, volume: LocalVolume, size_bytes: int, folder: Path, manifest: Manifest) -> str:
+    """Adds one volume to the backup. Returns the cause if its files cannot be read."""
+    is_used = remote.is_volume_used(volume.name)
+    try:
+        with archive.create_file(folder / archive.name_volume(volume.name)) as output:
+            has_changed = remote.download_volume(volume.name, output)
+    except Unreachable:
+        raise
+    except StepFailed as error:
+        return f"the {volume} cannot be read: {error}"
+    is_consistent = not (is_used or has_changed or remote.is_volume_used(volume.name))
+    manifest.volumes[volume.name] = SavedVolume(claim=volume.claim, size_bytes=size_bytes, is_consistent=is_consistent)
+    return ""
+
+
+def upload_volumes(backup: Backup, uploads: Mapping[str, Machine]) -> dict[str, str]:
+    """Unpacks the backup's volumes beside the present ones. Returns the error of each one that has failed, by its name."""
+    failures = {}
+    for name, machine in uploads.items():
+        machine.remote.remember_state()
+        file = backup.folder / archive.name_volume(name)
+        try:
+            machine.remote.upload_volume(name, file)
+        except Unreachable:
+            raise
+        except StepFailed as error:
+            cause = find_archive_problem(file) or f"tar has failed: {error}"
+            failures[name] = f"the volume {name} of the claim {backup.manifest.volumes[name].claim}, because {cause}"
+    return failures
+
+
+def plan_restore(
+    plan: RestoredVolumes, deployment: Deployment, saved: Mapping[str, SavedVolume], objects: Objects
+) -> dict[str, str]:
+    """Fills the plan for the snapshot's objects, and returns its `nodes`."""
+    volumes = list_local_volumes(objects["persistentvolumes"])
+    names, listed = [each.name for each in volumes], {each.name for each in deployment.machines}
+    measured = run_on_all(lambda each: each.remote.measure_volumes(names), deployment.active if names else [])
+    storages = {each.name: storage for each, storage in measured.items()}
+    waiting = plan.locate(volumes, {name: each.size_bytes for name, each in saved.items()}, listed, storages)
+    plan.add_placement(place(deployment, objects, waiting, plan.taken_bytes))
+    return plan.nodes

@@ -1,0 +1,24 @@
+"""Tests a cluster from end to end (`provisioning.check.diagnosis`). It takes no lock, and leaves nothing behind."""
+
+import json
+from dataclasses import asdict
+from pathlib import Path
+
+from k8sfromscratch.provisioning.check.diagnosis import diagnose, fail_with
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Procedure
+
+
+def check_cluster(file: Path | None) -> Procedure:
+    """`k8sfromscratch.tasks.check` describes the argument."""
+
+    def run(deployment: Deployment) -> None:
+        found = diagnose(deployment, with_pods=True)
+        if file:
+            file.write_text(json.dumps(asdict(found)))
+            return
+        for warning in (each for each in found.findings if each.is_warning):
+            deployment.report.notify(f"Warning: {warning}")
+        if found.failures:
+            fail_with("the cluster is not healthy", found.failures)
+
+    return Procedure("Check | Examine the cluster", run)

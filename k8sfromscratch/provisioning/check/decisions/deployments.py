@@ -1,0 +1,57 @@
+"""Finds what a deployment must complete or repair: interrupted and missed changes, and changes by hand."""
+
+from collections.abc import Iterator, Sequence
+
+from k8sfromscratch.core.lifecycle.keys import KeySet
+from k8sfromscratch.core.lifecycle.rotation import list_due_parts
+from k8sfromscratch.provisioning.backups.decisions.restored_keys import select_newest
+from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding
+from k8sfromscratch.provisioning.check.decisions.observations import Observed, list_examined
+from k8sfromscratch.provisioning.members.decisions.machine_list import read_machine_list
+
+ROTATE = "run `kfs cluster rotate`"
+
+
+def judge_deployments(machines: Sequence[Observed]) -> Iterator[Finding]:
+    examined = list_examined(machines)
+    if unfinished := {each.name: found.unfinished for each, found in examined if found.unfinished}:
+        command = "rollback" if "rollback" in unfinished.values() else "apply"
+        cause = f"`{command}` was interrupted on {', '.join(unfinished)}, or still runs"
+        yield Finding("deployments", "", cause, f"run `kfs cluster {command}`")
+    first = next((found.release for each, found in examined if each.is_master and found.release), None)
+    for each, found in () if unfinished else examined:
+        if first and not first.is_same_code(found.release):
+            cause = f"{each.name} runs {found.release or 'incomplete code'}, but a master runs {first}"
+            yield Finding("deployments", each.name, cause, APPLY, is_warning=True)
+        if found.changed_files:
+            cause = f"{', '.join(found.changed_files)} on {each.name} has changed since the last complete deployment"
+            yield Finding("deployments", each.name, cause, APPLY, is_warning=True)
+    if keys := select_newest(found.keys for each, found in examined if each.is_master and found.keys):
+        yield from judge_rotation(keys)
+        yield from _judge_list(keys, machines)
+        for each, found in () if keys.rotation or unfinished else examined:
+            if found.keys and (found.keys.step, found.keys.revision) < (keys.step, keys.revision):
+                cause = f"{each.name} has an outdated copy of the cluster's keys and records"
+                yield Finding("deployments", each.name, cause, APPLY, is_warning=True)
+
+
+def judge_rotation(keys: KeySet) -> Iterator[Finding]:
+    if keys.rotation:
+        cause = f"a rotation has stopped in the stage `{keys.rotation.stage}`"
+        yield Finding("deployments", "", cause, ROTATE, is_warning=True)
+    elif parts := list_due_parts(keys):
+        cause = f"a master has left the cluster with keys that are still in use ({', '.join(parts)})"
+        yield Finding("deployments", "", cause, ROTATE, is_warning=True)
+
+
+def _judge_list(keys: KeySet, machines: Sequence[Observed]) -> Iterator[Finding]:
+    listed = {each.name: each for each in machines}
+    for entry in read_machine_list(keys.files):
+        if entry.name not in listed:
+            cause = f"{entry.name} ({entry.address}) belongs to the cluster, but is not in the file"
+            yield Finding(
+                "deployments", entry.name, cause, "add it, or run `kfs cluster apply --prune`", is_warning=True
+            )
+        elif entry.was_skipped and listed[entry.name].found:
+            cause = f"{entry.name} has missed a deployment while it was down"
+            yield Finding("deployments", entry.name, cause, APPLY, is_warning=True)

@@ -1,0 +1,146 @@
+"""Finds the failures of machines and of their services, without the API.
+
+    power ─► clock, disk, certificates ─► services run ─► ports ─► etcd ─► services are healthy
+
+A step is left out for a machine on which an earlier one has failed.
+"""
+
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+
+from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
+from k8sfromscratch.provisioning.check.decisions.deployments import judge_deployments
+from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding, list_broken
+from k8sfromscratch.provisioning.check.decisions.objects import judge_backup
+from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed, list_examined
+from k8sfromscratch.provisioning.check.decisions.store import advise_on_damage, judge_store
+from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
+
+CLOCK_APART_S = 5
+"""Maximum difference to the control host's clock, because certificates and leases depend on the clocks. Two machines
+differ by at most twice this value.
+"""
+FREE_MIN_MB = 300
+"""A deployment needs this much, because it replaces the parts of the project one after the other."""
+ETCD_PORT = 2379
+PORTS = {ETCD_PORT: "etcd", 2380: "etcd", 6443: "kube-apiserver", 10250: "kubelet"}
+CONTAINERD_DATABASE = "/var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db"
+OPEN_PORT = "let the firewalls of both machines, and those between them, accept it"
+
+
+def advise_on_lost(name: str, *, is_master: bool, is_only_master: bool = False) -> str:
+    if is_only_master:
+        return f"start {name}. If it is lost, list another master in the file and run `kfs cluster restore`"
+    change = "replace it in" if is_master else "remove it from"
+    return f"start {name}. If it is lost, {change} the file and run `kfs cluster apply --prune`"
+
+
+def measure_clock_offset_s(own_s: Sequence[float], asked_s: tuple[float, float]) -> float:
+    """Returns how far a machine's first and last time are outside of the control host's, or 0 if that is harmless."""
+    offset_s = min(own_s[0] - asked_s[0], 0.0) or max(own_s[-1] - asked_s[1], 0.0)
+    return offset_s if abs(offset_s) > CLOCK_APART_S else 0
+
+
+def judge_machines(machines: Sequence[Observed]) -> list[Finding]:
+    examined = list_examined(machines)
+    findings = [_judge_absence(each, machines) for each in machines if not each.found]
+    findings += [finding for each, found in examined for finding in _judge_system(each, found)]
+    if any(found.unfinished == "restore" for _, found in examined):
+        interrupted = Finding("etcd", "", "a restore was interrupted", "run `kfs cluster restore` again")
+        return [*(each for each in findings if each.topic == "machines"), interrupted]
+    broken = list_broken(findings)
+    findings += [
+        one for each, found in examined if each.name not in broken for one in _judge_units(each, found, machines)
+    ]
+    findings += _judge_ports(machines)
+    findings += judge_store(machines, list_broken(findings))
+    broken = list_broken(findings)
+    has_api = any(each.is_master and "kube-apiserver" not in found.problems for each, found in examined)
+    for each, found in examined:
+        if not broken & {"", each.name} and (has_api or each.is_master):
+            findings += _judge_health(each.name, found)
+        if found.backup:
+            findings += judge_backup(each.name, found.backup, found.clock_s[0])
+    return [*findings, *judge_deployments(machines)]
+
+
+def _judge_absence(machine: Observed, machines: Sequence[Observed]) -> Finding:
+    name, is_only_master = machine.name, [each for each in machines if each.is_master] == [machine]
+    if not machine.is_reached:
+        remedy = advise_on_lost(name, is_master=machine.is_master, is_only_master=is_only_master)
+        return Finding("machines", name, f"{name} is down or hangs ({machine.problem})", remedy, False, is_only_master)
+    if machine.problem:
+        return Finding("services", name, f"{name} cannot be examined ({machine.problem})", f"correct that, or {APPLY}")
+    return Finding("services", name, f"the cluster's software is not installed on {name}", APPLY)
+
+
+def _judge_system(machine: Observed, found: Examination) -> Iterator[Finding]:
+    name = machine.name
+    if offset_s := measure_clock_offset_s(found.clock_s, machine.asked_s):
+        cause = f"the clock of {name} differs by {offset_s:+.0f} s from this host's"
+        yield Finding("machines", name, cause, f"correct the clock of {name}, preferably with NTP")
+    for disk in found.disks:
+        if disk.free_bytes < FREE_MIN_MB * 2**20 or not disk.has_inodes:
+            left = f"{disk.free_bytes // 2**20} MB free" if disk.has_inodes else "no free inode"
+            hint = f". Its largest volume is {disk.largest_volume}" if disk.largest_volume else ""
+            cause = f"the disk of {name} is full ({disk.path} has {left})"
+            yield Finding("machines", name, cause, f"free some space on {name}{hint}")
+    for key in found.wrong_sysctls:
+        yield Finding("services", name, f"the sysctl {key} is off on {name}, and pods need it", APPLY)
+    yield from _judge_certificates(name, found, machine.asked_s[1])
+
+
+def _judge_certificates(name: str, found: Examination, now_s: float) -> Iterator[Finding]:
+    valid = {file: times for file, times in found.certificates.items() if times}
+    if damaged := sorted(found.certificates.keys() - valid.keys()):
+        yield Finding("certificates", name, f"{', '.join(damaged)} on {name} is missing or damaged", APPLY)
+    late = {file: end for file, (begin, end) in valid.items() if end - now_s < (end - begin) * LEFT_AT_RENEWAL / 2}
+    if late:
+        file = min(late, key=late.__getitem__)
+        is_expired, time = late[file] <= now_s, f"{datetime.fromtimestamp(late[file], UTC):%Y-%m-%d %H:%M} UTC"
+        cause = f"the certificate {file} of {name} {'has expired' if is_expired else 'expires'} on {time}"
+        remedy = "run `kfs cluster rotate`" if file.endswith("ca.crt") else APPLY
+        yield Finding("certificates", name, cause, remedy, is_warning=not is_expired)
+
+
+def _judge_units(machine: Observed, found: Examination, machines: Sequence[Observed]) -> Iterator[Finding]:
+    name = machine.name
+    for unit, service in found.services.items():
+        if unit == ETCD and not found.has_etcd_data:
+            continue  # `store` knows whether the other members can replace them
+        if (
+            unit == ETCD
+            and found.is_etcd_damaged
+            and (service.state != "running" or ETCD_PORT not in found.listening_ports)
+        ):
+            yield Finding("etcd", name, f"etcd's database on {name} is damaged", advise_on_damage(name, machines))
+        elif service.state == "crashing":
+            remedy = f"correct the cause that `journalctl --unit {unit}` shows on {name}"
+            remedy += ". If it is a file in /etc/kubernetes, `kfs cluster apply` writes that again"
+            remedy += f". If its data are damaged, {advise_on_damage(name, machines)}" if unit == ETCD else ""
+            cause = f"{unit} on {name} ends again and again ({service.log})"
+            yield Finding("services", name, cause, APPLY if found.changed_files or found.unfinished else remedy)
+        elif service.state != "running":
+            yield Finding("services", name, f"{unit} on {name} is {service.state}", APPLY)
+        elif not service.is_enabled:
+            yield Finding("services", name, f"{unit} on {name} would not start after a reboot", APPLY, is_warning=True)
+
+
+def _judge_ports(machines: Sequence[Observed]) -> Iterator[Finding]:
+    """A firewall can also reject a connection in the way of a port on which nothing listens."""
+    targets = {each.address: (each.name, found) for each, found in list_examined(machines)}
+    for source, found in list_examined(machines):
+        for address, port, state in found.closed_ports:
+            name, other = targets.get(address, ("", None))
+            if other and (state == "blocked" or (port in other.listening_ports and PORTS[port] not in other.problems)):
+                victim = source.name if PORTS[port] == "kube-apiserver" else name
+                yield Finding("ports", victim, f"TCP {port} from {source.name} to {name} is blocked", OPEN_PORT)
+
+
+def _judge_health(name: str, found: Examination) -> Iterator[Finding]:
+    for check, (unit, error) in list(found.problems.items())[:1]:
+        subject = f"the node {name} is not ready" if check == "node" else f"{check} on {name} runs, but is not healthy"
+        remedy = f"run `systemctl restart {unit}` on {name}. If that does not help, read its journal, and {APPLY}"
+        if check == "containerd" and "invalid database" in error:
+            remedy = f"delete {CONTAINERD_DATABASE} on {name}, reboot it, and {APPLY}"
+        yield Finding("services", name, f"{subject} ({error})", APPLY if found.changed_files else remedy)

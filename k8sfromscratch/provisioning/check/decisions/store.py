@@ -1,0 +1,73 @@
+"""Finds the failures of the masters' own etcd: lost data, a lost quorum, and a full database."""
+
+from collections.abc import Collection, Iterator, Sequence
+
+from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding
+from k8sfromscratch.provisioning.check.decisions.observations import Observed
+
+NEARLY_FULL = 0.9
+RESTORE = "run `kfs cluster restore` with a backup"
+
+
+def advise_on_quota(used_bytes: int) -> str:
+    return f"add --quota-backend-bytes={2 * used_bytes} to `etcd_flags` in the file, and {APPLY}"
+
+
+def advise_on_damage(name: str, machines: Sequence[Observed]) -> str:
+    """Returns the remedy for a member whose files are damaged."""
+    others = [each for each in machines if each.quota_bytes and each.name != name]
+    if any(each.found and each.found.etcd for each in others):
+        return f"stop etcd.service on {name}, move the contents of its /var/lib/etcd away, and {APPLY}"
+    return f"first repair the other masters. If that gives etcd no quorum, {RESTORE}" if others else RESTORE
+
+
+def describe_lost_quorum(down: Collection[str], masters: int) -> Finding:
+    """`down` are the names of the masters that do not respond."""
+    rescue = "`kfs cluster backup create` still saves the data of the others. Then " if len(down) < masters else ""
+    remedy = f"start {', '.join(down)}. If they are lost, {rescue}replace them in the file, and {RESTORE}"
+    return Finding(
+        "etcd", "", f"etcd has no quorum, because {len(down)} of {masters} masters are down", remedy, False, True
+    )
+
+
+def judge_store(machines: Sequence[Observed], broken: Collection[str]) -> Iterator[Finding]:
+    """`broken` are the machines with a known failure."""
+    masters = [each for each in machines if each.quota_bytes]
+    etcd = next((each.found.etcd for each in masters if each.found and each.found.etcd), None)
+    empty = [each.name for each in masters if each.found and not each.found.has_etcd_data]
+    if etcd is None:
+        yield from _explain_no_quorum(masters, empty, broken) if masters else ()
+        return
+    yield from (Finding("etcd", name, f"{name} has no data of etcd", APPLY) for name in empty)
+    for member in etcd.members:
+        name = member.name or member.address
+        if all(each.address != member.address for each in masters):
+            cause = f"the etcd member {name} is no master of the file"
+            yield Finding("etcd", name, cause, "run `kfs cluster apply --prune`", is_warning=member.is_healthy)
+        elif member.is_learner:
+            yield Finding("etcd", name, f"the etcd member {name} does not vote yet", APPLY)
+    quota_bytes = min(each.quota_bytes for each in masters)
+    size = f"{etcd.used_bytes / 1e6:.0f} of {quota_bytes / 1e6:.0f} MB"
+    if etcd.is_full:
+        yield Finding("etcd", "", f"etcd is full ({size}), and rejects all writes", APPLY, is_blocking=True)
+    elif etcd.used_bytes > quota_bytes * NEARLY_FULL:
+        yield Finding("etcd", "", f"etcd is nearly full ({size})", advise_on_quota(etcd.used_bytes), is_warning=True)
+
+
+def _explain_no_quorum(masters: Sequence[Observed], empty: list[str], broken: Collection[str]) -> Iterator[Finding]:
+    down, tolerated = [each.name for each in masters if not each.is_reached], (len(masters) - 1) // 2
+    new = [each.name for each in masters if each.is_reached and not each.found and not each.problem]
+    failed = [each.name for each in masters if each.name in broken]
+    if len(empty) > tolerated:
+        remedy = f"{RESTORE}. Without one, and without a master that still has data, no repair exists"
+        yield Finding("etcd", "", f"etcd has no quorum, because its data on {', '.join(empty)} are lost", remedy)
+    elif len(down) > tolerated > 0:
+        yield describe_lost_quorum(down, len(masters))
+    elif new and failed == new and len(new) < len(masters):
+        remedy = f"start the masters that have left the file. If they are lost, {RESTORE}"
+        yield Finding("etcd", "", f"etcd has no quorum, so {', '.join(new)} cannot join it", remedy)
+    elif not failed:
+        remedy = f"read `journalctl --unit etcd.service` on the masters, and {APPLY}"
+        yield Finding("etcd", "", "etcd runs, but does not respond or has no quorum", remedy)
+    elif tolerated:
+        yield Finding("etcd", "", "etcd has no quorum", f"repair the other failures of {', '.join(failed)}")

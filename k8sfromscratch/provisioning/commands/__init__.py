@@ -1,0 +1,62 @@
+"""`kfs cluster`: creates, changes and removes clusters on machines. A cluster file describes each cluster.
+
+`subcommands` lists the subcommands with their arguments. This module runs the chosen one, and reports its errors.
+"""
+
+import argparse
+import json
+import sys
+from importlib.util import find_spec
+from pathlib import Path
+
+from k8sfromscratch.component_base.interrupts import raise_on_signals
+from k8sfromscratch.provisioning.commands.selection import (
+    FAILED,
+    INTERRUPTED,
+    INVALID,
+    refuse_process,
+    require_provisioner,
+)
+from k8sfromscratch.provisioning.commands.subcommands import add_arguments as add_arguments
+from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError, describe_os_error
+from k8sfromscratch.provisioning.providers.traits import PROVIDERS
+
+
+def run(arguments: argparse.Namespace) -> int:
+    raise_on_signals()
+    try:
+        if arguments.needs_machines:
+            refuse_process(getattr(arguments, "name", None))
+            require_provisioner()
+        status: int = arguments.run_subcommand(arguments)
+        return status
+    except ProvisioningError as error:
+        status, message = INVALID if isinstance(error, SpecError) else FAILED, str(error)
+    except ModuleNotFoundError as error:
+        if not error.name or error.name.startswith("k8sfromscratch"):
+            raise
+        # A provider's library has the provider's name, and so has its extra.
+        extra = error.name if error.name in PROVIDERS else "provisioner"
+        pip = f"{sys.executable} -m pip install" if find_spec("pip") else f"uv pip install --python {sys.executable}"
+        command = f"{pip} 'k8sfromscratch[{extra}]'"
+        status, message = FAILED, f"this command needs the Python package {error.name}. Install it with: {command}"
+    except BrokenPipeError:
+        raise
+    except OSError as error:
+        status, message = FAILED, _describe(error)
+    except KeyboardInterrupt:
+        status, message = INTERRUPTED, "interrupted. Run the command again to continue"
+    print(f"kfs: {message}", file=sys.stderr)
+    if getattr(arguments, "json", False):
+        print(json.dumps({"succeeded": False, "error": message}, indent=2))
+    return status
+
+
+def _describe(error: OSError) -> str:
+    """The user chooses files and directories, so each error with a file is the user's to correct."""
+    try:
+        return describe_os_error(error, Path.cwd())
+    except OSError:
+        if error.filename is None:
+            raise
+        return f"{error.filename}: {error.strerror}"

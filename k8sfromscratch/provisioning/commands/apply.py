@@ -1,0 +1,47 @@
+"""`kfs cluster apply`: deploys the file. Machines and objects that have left it are removed only after a question.
+
+deploy ─► the roles report removals ─► ask ─► deploy again with `prune`
+"""
+
+import argparse
+from typing import Any
+
+from k8sfromscratch.provisioning.commands import selection, sources
+from k8sfromscratch.provisioning.plan import Plan
+
+
+def run(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    if (other := sources.find_other_file(cluster.source)) and not selection.confirm(
+        f"The cluster {cluster.name} was last applied from another file, {other}. A second cluster needs another"
+        f" `name`.\nChange the existing cluster so that it matches {cluster.source.path}?",
+        arguments,
+    ):
+        if arguments.json:
+            selection.print_json({"name": cluster.name, "succeeded": False})
+        return selection.NOT_CONFIRMED
+    data: dict[str, Any] = {"prune": arguments.prune or (arguments.yes and not arguments.limit)}
+    data["discard_volumes"] = arguments.discard_volumes
+    data |= selection.read_consents(arguments) | selection.read_bundle(arguments, cluster)
+    status = cluster.apply(limit=arguments.limit, shows_timings=arguments.timings, **data)
+    first = cluster.outcome
+    if status == 0 and first.removals and not data["prune"] and not arguments.limit:
+        listed = "".join(f"  {subject}\n" for subject in first.removals)
+        if selection.confirm(f"No longer in {cluster.source.path}:\n{listed}Remove them?", arguments):
+            # Only an answer on the terminal leads here, and the question has named the volumes.
+            data["discard_volumes"] |= any(subject.startswith("volume ") for subject in first.removals)
+            status = cluster.apply(limit=(), shows_timings=arguments.timings, **data | {"prune": True})
+            cluster.outcome.changes[:0] = first.changes
+            cluster.outcome.applied = Plan((*first.applied.changes, *cluster.outcome.applied.changes))
+            cluster.outcome.took_s += first.took_s
+        else:
+            status = selection.NOT_CONFIRMED
+    if arguments.json:
+        selection.print_json(
+            cluster.describe_outcome() | {"succeeded": status == 0, "kubeconfig": str(cluster.kubeconfig)}
+        )
+    elif status == selection.NOT_CONFIRMED:
+        print("The other changes are applied. `kfs cluster apply --prune` removes the rest.")
+    elif status == 0:
+        print(cluster.describe_success())
+    return status

@@ -1,0 +1,87 @@
+"""`kfs cluster init`: writes a cluster file, and next to it the schema for editors."""
+
+import argparse
+import itertools
+import json
+import re
+import sys
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
+from k8sfromscratch.provisioning.commands import processes, selection, sources
+from k8sfromscratch.provisioning.commands.schema import build_schema
+from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
+from k8sfromscratch.provisioning.providers.traits import select_provider
+
+SCHEMA_FILE = "cluster.schema.json"
+HEADER = f"""# yaml-language-server: $schema={SCHEMA_FILE}
+# `kfs cluster plan` shows what `kfs cluster apply` changes. {SCHEMA_FILE} describes all fields.
+"""
+EXAMPLE_ADDRESSES = {"masters": "192.0.2.11", "workers": "192.0.2.21,192.0.2.22"}
+
+
+def run(arguments: argparse.Namespace) -> int:
+    file: Path = arguments.file
+    if file.exists() and not arguments.force:
+        raise ProvisioningError(f"{file} exists: change it, name another file with -f, or replace it with --force")
+    taken = [*sources.list_names(), *processes.list_names()]
+    candidates = (f"kfs{number if number > 1 else ''}" for number in itertools.count(1))
+    is_own = arguments.provider == OWN_PROVIDER or not (arguments.provider or (arguments.masters or "1").isdecimal())
+    values = {
+        "name": arguments.name or next(name for name in candidates if name not in taken),
+        "provider": OWN_PROVIDER if is_own else arguments.provider or select_provider(),
+        **(_list_machines(arguments) if is_own else _count_machines(arguments)),
+    }
+    draft = ClusterFile(file, values=values)
+    try:
+        sources.read_provider(draft)
+        parse_machines(draft) if is_own else parse_spec(draft, {})
+    except SpecError as error:
+        raise SpecError(re.sub(rf"(?m)^{re.escape(str(file))}:1: ", "", str(error))) from error
+    file.with_name(SCHEMA_FILE).write_text(json.dumps(build_schema(), indent=2) + "\n")
+    lines = (
+        yaml.safe_dump({key: value}, sort_keys=False, default_flow_style=None if isinstance(value, list) else False)
+        for key, value in values.items()
+    )
+    file.write_text(HEADER + "".join(lines))
+    if arguments.json:
+        selection.print_json({"name": values["name"], "succeeded": True, "file": str(file.absolute())})
+        return 0
+    option = "" if file == Path(selection.FILE_NAME) else f" -f {file}"
+    print(f"Wrote {file} for the provider {values['provider']}. `kfs cluster apply{option}` creates the cluster.")
+    if is_own and not arguments.masters:
+        print("First replace the addresses in it with those of your machines.", file=sys.stderr)
+    return 0
+
+
+def _list_machines(arguments: argparse.Namespace) -> dict[str, Any]:
+    values: dict[str, Any] = {}
+    for group, example in EXAMPLE_ADDRESSES.items():
+        listed = getattr(arguments, group) or ("" if arguments.masters else example)
+        if listed.isdecimal():
+            raise SpecError(f"--{group}: your own machines need addresses, such as {example}, and not a number")
+        addresses = filter(None, map(str.strip, listed.split(",")))
+        values[group] = [{"name": f"{group[:-1]}-{n}", "address": each} for n, each in enumerate(addresses, 1)]
+    ssh = {"user": arguments.ssh_user, "key": arguments.ssh_key and str(arguments.ssh_key.absolute())}
+    return values | ({"ssh": {name: value for name, value in ssh.items() if value}} if any(ssh.values()) else {})
+
+
+def _count_machines(arguments: argparse.Namespace) -> dict[str, Any]:
+    """Returns the fields of a lab. Its addresses differ from those of the user's other labs."""
+    if arguments.ssh_user or arguments.ssh_key:
+        raise SpecError("--ssh-user and --ssh-key are for your own machines: list their addresses in --masters")
+    fields = ClusterSpec.model_fields
+    values: dict[str, Any] = {}
+    for group in ("masters", "workers"):
+        count = getattr(arguments, group) or str(fields[group].default)
+        values[group] = int(count) if count.isdecimal() else count
+    copies = filter(None, map(sources.read_copy, sources.list_names()))
+    default = fields["machine_cidr"].default
+    taken = {str(copy.values.get("machine_cidr", default)) for copy in copies if not copy.lists_own_machines}
+    ranges = (f"{default.network_address + 256 * number}/24" for number in itertools.count())
+    return values | {"machine_cidr": next(each for each in ranges if each not in taken)}

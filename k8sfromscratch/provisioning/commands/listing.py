@@ -1,0 +1,90 @@
+"""`kfs cluster list`: the clusters in the state directory, and whether the apiserver of each responds."""
+
+import argparse
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from k8sfromscratch.client.kubeconfig_files import read_kubeconfig
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
+from k8sfromscratch.provisioning.commands import processes, selection, sources
+from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
+
+CONNECT_TIMEOUT_S = 2
+COLUMNS = ("name", "provider", "masters", "workers", "status", "file")
+
+
+def run(arguments: argparse.Namespace) -> int:
+    with ThreadPoolExecutor() as pool:
+        clusters = list(pool.map(_describe, sources.list_names()))
+    clusters = sorted([*clusters, *map(_describe_process, processes.list_names())], key=lambda each: each["name"])
+    if arguments.json:
+        selection.print_json(clusters)
+    elif not clusters:
+        print("There are no clusters. `kfs up --detach` creates one, and so do `kfs cluster init` and `apply`.")
+    else:
+        selection.print_table(clusters, COLUMNS)
+    return 0
+
+
+def _describe(name: str) -> dict[str, Any]:
+    home = ClusterHome.find(name).path
+    try:
+        file = sources.build_applied(sources.read(home / selection.FILE_NAME), name)
+        if file.lists_own_machines:
+            own = parse_machines(file)
+            masters, workers = len(own.masters), len(own.workers)
+            kubeconfigs = list(own.find_directory().glob("admin.kubeconfig"))
+        else:
+            masters, workers = (file.values.get(key, ClusterSpec.model_fields[key].default) for key in COLUMNS[2:4])
+            if "pools" in file.values:
+                workers = sum(machine.role == "worker" for machine in parse_spec(file, {}).machines)
+            kubeconfigs = [*home.glob("admin.kubeconfig"), *home.glob("*/cluster/admin.kubeconfig")]
+        return {
+            "name": name,
+            "provider": sources.read_provider(file),
+            "masters": masters,
+            "workers": workers,
+            "status": _probe(kubeconfigs[0]) if kubeconfigs else "incomplete",
+            "file": str(file.original),
+            "kubeconfig": str(kubeconfigs[0]) if kubeconfigs else None,
+        }
+    except (ProvisioningError, ValueError) as error:
+        return _describe_damage(name, error)
+
+
+def _describe_process(name: str) -> dict[str, Any]:
+    try:
+        cluster = processes.ProcessCluster(name)
+        record = cluster.read_record()
+    except ProvisioningError as error:
+        return _describe_damage(name, error)
+    return {
+        "name": name,
+        "provider": record.get("runtime", ""),
+        "masters": 0,
+        "workers": record.get("nodes", 0),
+        "status": "running" if cluster.is_running() else "stopped",
+        "file": "",
+        "kubeconfig": str(cluster.kubeconfig) if cluster.kubeconfig.exists() else None,
+    }
+
+
+def _describe_damage(name: str, error: Exception) -> dict[str, Any]:
+    return dict.fromkeys(COLUMNS, "") | {"name": name, "status": "damaged", "file": str(error).splitlines()[0]}
+
+
+def _probe(kubeconfig: Path) -> str:
+    """Returns `running` if one of the kubeconfig's servers accepts a connection, otherwise `unreachable`."""
+    for entry in read_kubeconfig([kubeconfig])["clusters"]:
+        url = urlsplit(entry["cluster"]["server"])
+        try:
+            socket.create_connection((url.hostname, url.port or 443), CONNECT_TIMEOUT_S).close()
+        except OSError:
+            continue
+        return "running"
+    return "unreachable"

@@ -1,0 +1,59 @@
+"""`kfs cluster rollback`, `reboot`, `take-over` and `support`. Each runs one of the `tasks`, whose procedure does the work."""
+
+import argparse
+from datetime import UTC, datetime
+from pathlib import Path
+
+from k8sfromscratch.provisioning.backups.commands.backup import ask_passphrase
+from k8sfromscratch.provisioning.commands import selection
+
+REBOOT = "k8sfromscratch.tasks.reboot"
+ROLLBACK = "k8sfromscratch.tasks.rollback"
+SUPPORT = "k8sfromscratch.tasks.support"
+TAKE_OVER = "k8sfromscratch.tasks.take_over"
+
+
+def roll_back(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    cluster.require_kubeconfig()
+    if not selection.confirm(f"Restart all services of {cluster.name} with their earlier version?", arguments):
+        return selection.report_refusal(arguments, name=cluster.name)
+    status = cluster.run_deploy(ROLLBACK)
+    if arguments.json:
+        selection.print_json(cluster.describe_outcome())
+    return status
+
+
+def reboot(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    cluster.require_machines()
+    for name in arguments.nodes:
+        cluster.require_machine_name(name)
+    names, verb = (
+        ", ".join(arguments.nodes or cluster.machine_names),
+        "Update and reboot" if arguments.update else "Reboot",
+    )
+    if not selection.confirm(f"{verb} {names}, one at a time? Their pods restart.", arguments):
+        return selection.report_refusal(arguments, name=cluster.name)
+    status = cluster.run_task(REBOOT, nodes=arguments.nodes, update=arguments.update)
+    if arguments.json:
+        selection.print_json(cluster.describe_outcome())
+    return status
+
+
+def take_over(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    cluster.require_machines()
+    if arguments.backup:
+        cluster.variables |= ask_passphrase(arguments.backup)
+    status = cluster.run_on_running(TAKE_OVER, backup=arguments.backup or "", identity=arguments.identity)
+    if status == 0 and not cluster.home.applied_file.exists():
+        cluster.source.save(cluster.home.applied_file)
+    return status
+
+
+def collect_report(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    cluster.require_machines()
+    file = arguments.archive or Path(f"{cluster.name}-support-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.tar.gz")
+    return cluster.run_on_running(SUPPORT, file=file, logs=cluster.home.logs)

@@ -1,0 +1,165 @@
+"""Clusters of `kfs up --name`, each of which is one process. Their homes are next to those of clusters on machines.
+
+    clusters/NAME/process.lock   locked as long as the process runs; contains its pid
+                  up.json        the runtime, and the flags with which `kfs cluster start` runs `kfs up` again
+                  up.log         the warnings of a process in the background
+                  …              the cluster's data directory, with admin.kubeconfig
+
+`kfs up` imports this module at its start, so the module uses only the standard library.
+"""
+
+import fcntl
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import IO, Any
+
+from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
+
+LOCK = "process.lock"
+"""It identifies a cluster of `kfs up`, so it must differ from the `up.lock` in the home of every lab."""
+NAME = re.compile(r"[a-z0-9][-a-z0-9]{0,31}")
+"""The home contains a Unix socket, whose path has at most 107 bytes."""
+POLL_S = 0.02
+LOCK_ATTEMPTS_MAX = 25
+"""`is_running` of another command holds the lock for a moment."""
+STOP_TIMEOUT_S = 120
+"""With the native runtime, the process first removes all containers."""
+
+
+def list_names() -> list[str]:
+    return sorted(file.parent.name for file in paths.CLUSTERS_DIR.glob(f"*/{LOCK}"))
+
+
+def find_process(name: str | None) -> "ProcessCluster | None":
+    return ProcessCluster(name) if name is not None and name in list_names() else None
+
+
+class ProcessCluster:
+    """A named cluster of `kfs up`, which need not exist yet. Methods raise ProvisioningError."""
+
+    api_url = None
+    """Only the kubeconfig has the port of the process."""
+
+    def __init__(self, name: str) -> None:
+        if not NAME.fullmatch(name):
+            raise SpecError(f"--name: {name!r} must have 1 to 32 lowercase letters, digits and hyphens")
+        self.name, self.home = name, ClusterHome.find(name)
+        self.kubeconfig, self.log = self.home.path / "admin.kubeconfig", self.home.path / "up.log"
+        self._lock, self._record = self.home.path / LOCK, self.home.path / "up.json"
+        self.context = f"kfs-{name}"
+
+    def require_kubeconfig(self) -> Path:
+        if not self.kubeconfig.exists():
+            raise ProvisioningError(
+                f"the cluster {self.name} has no kubeconfig: run `kfs cluster start --name {self.name}`"
+            )
+        return self.kubeconfig
+
+    def read_record(self) -> dict[str, Any]:
+        """Returns `runtime`, `nodes` and `flags` of the last start, or nothing if the cluster was never ready."""
+        try:
+            return dict(json.loads(self._record.read_text()))
+        except FileNotFoundError:
+            return {}
+        except (ValueError, TypeError) as error:
+            raise ProvisioningError(
+                f"{self._record} is damaged: delete it, and run `kfs up --name {self.name}`"
+            ) from error
+
+    def write_record(self, runtime: str, nodes: int, flags: Sequence[str]) -> None:
+        write_private(self._record, json.dumps({"runtime": runtime, "nodes": nodes, "flags": flags}))
+
+    @contextmanager
+    def hold(self, runtime: str) -> Iterator[None]:
+        """Creates the home if necessary, and locks it for this process and its forks. The process that runs the cluster
+        must call `write_pid`. Deletes a new home if the cluster never becomes ready.
+        """
+        is_new = not self._lock.exists()
+        if is_new and self.home.path.exists() and any(self.home.path.iterdir()):
+            raise SpecError(f"--name: {self.home.path} belongs to a cluster on machines: choose another name")
+        if (previous := self.read_record().get("runtime", runtime)) != runtime:
+            raise SpecError(
+                f"the cluster {self.name} has another runtime: add --runtime={previous}, or use another name"
+            )
+        ensure_private_directory(self.home.path)
+        with self._lock.open("a") as lock:
+            for _ in range(LOCK_ATTEMPTS_MAX):
+                if _try_lock(lock, fcntl.LOCK_EX):
+                    break
+                time.sleep(POLL_S)
+            else:
+                raise ProvisioningError(
+                    f"the cluster {self.name} already runs: end it with `kfs cluster stop --name {self.name}`, or choose"
+                    " another name"
+                )
+            lock.truncate(0)
+            try:
+                yield
+            finally:
+                if is_new and not self._record.exists():
+                    shutil.rmtree(self.home.path)
+
+    def write_pid(self) -> None:
+        self._lock.write_text(f"{os.getpid()}\n")
+
+    def is_running(self) -> bool:
+        try:
+            with self._lock.open() as lock:
+                return not _try_lock(lock, fcntl.LOCK_SH)
+        except FileNotFoundError:
+            return False
+
+    def start(self) -> None:
+        """Runs the cluster in the background with the flags of its last start. Does nothing if it runs."""
+        if self.is_running():
+            return
+        words = ["up", f"--name={self.name}", "--detach", *self.read_record().get("flags", ())]
+        # Without -P, Python would import a file of the user's project, such as secrets.py, instead of its own module.
+        command = [sys.executable, "-P", "-m", "k8sfromscratch.cli", *words]
+        done = subprocess.run(command, capture_output=True, text=True)
+        if done.returncode != 0:
+            raise ProvisioningError(done.stderr.strip().removeprefix("kfs: "))
+
+    def stop(self) -> None:
+        """Ends the process, and waits until it has stored its data. Does nothing if it does not run."""
+        deadline_s, pid = time.monotonic() + STOP_TIMEOUT_S, ""
+        while self.is_running():
+            if time.monotonic() > deadline_s:
+                raise ProvisioningError(
+                    f"the cluster {self.name} has not ended in {STOP_TIMEOUT_S} s: run `kill -9 {pid}`"
+                )
+            with suppress(ProcessLookupError, FileNotFoundError):
+                if not pid and (pid := self._lock.read_text().strip()):
+                    os.kill(int(pid), signal.SIGTERM)
+            time.sleep(POLL_S)
+
+    def destroy(self) -> None:
+        from k8sfromscratch.component_base.temporary_folder import has_mounts
+
+        self.stop()
+        if has_mounts(self.home.path):
+            raise ProvisioningError(
+                f"the cluster {self.name} was killed, and the volumes of its pods are still mounted: run `kfs cluster"
+                f" start --name {self.name}`, then this command again"
+            )
+        shutil.rmtree(self.home.path)
+
+
+def _try_lock(file: IO[str], kind: int) -> bool:
+    try:
+        fcntl.flock(file, kind | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True

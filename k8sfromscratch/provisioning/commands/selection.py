@@ -1,0 +1,132 @@
+"""Finds the cluster that a subcommand works on, asks the user, and prints results.
+
+-f FILE, or ./cluster.yaml ─┐
+                            ├─► ManagedCluster: `provisioning.providers.cluster.LabCluster` or `own.OwnCluster`
+--name NAME ─► its copy ────┘
+            └► `processes.ProcessCluster`, for some subcommands
+"""
+
+import argparse
+import json
+import sys
+from collections.abc import Mapping, Sequence
+from importlib.util import find_spec
+from typing import TYPE_CHECKING, Any
+
+from k8sfromscratch.provisioning.cluster.home import FILE_NAME as FILE_NAME
+from k8sfromscratch.provisioning.commands.processes import ProcessCluster, find_process
+from k8sfromscratch.provisioning.errors import SpecError
+
+if TYPE_CHECKING:
+    from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
+
+FAILED, INVALID, NOT_CONFIRMED, INTERRUPTED = 1, 2, 3, 130
+"""Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C."""
+HAS_CHANGES = 4
+"""Exit code of `plan --exit-code`."""
+
+
+def read_bundle(arguments: argparse.Namespace, cluster: "ManagedCluster") -> dict[str, Any]:
+    """Returns the host data for `--bundle`. Raises SpecError."""
+    if arguments.bundle is None:
+        return {}
+    if not cluster.source.lists_own_machines:
+        raise SpecError("--bundle needs `provider: ssh`, because a lab downloads the system of its machines")
+    if not arguments.bundle.is_file():
+        raise SpecError(f"--bundle: {arguments.bundle} is not a file")
+    return {"bundle": str(arguments.bundle.absolute())}
+
+
+def read_consents(arguments: argparse.Namespace) -> dict[str, Any]:
+    """Returns the host data for the options with which the user accepts a risk."""
+    names = ("discard_volumes", "skip_unreachable", "allow_downgrade")
+    return {name: True for name in names if getattr(arguments, name, False)}
+
+
+def print_json(value: Any) -> None:
+    print(json.dumps(value, indent=2), flush=True)
+
+
+def print_table(rows: Sequence[Mapping[str, Any]], columns: Sequence[str]) -> None:
+    table = [[column.upper() for column in columns], *([str(row[column]) for column in columns] for row in rows)]
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    for line in table:
+        print("   ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip())
+
+
+def report(arguments: argparse.Namespace, message: str, status: int = 0, /, **details: Any) -> int:
+    """Prints the details with `--json`, and otherwise the message if the command has succeeded. Returns `status`."""
+    if arguments.json:
+        print_json({"succeeded": status == 0, **details})
+    elif status == 0:
+        print(message)
+    return status
+
+
+def report_refusal(arguments: argparse.Namespace, **details: Any) -> int:
+    """Prints the result of a command to which the user has not agreed. Returns the exit code."""
+    if arguments.json:
+        print_json({"succeeded": False, **details})
+    else:
+        print("Nothing was changed.")
+    return NOT_CONFIRMED
+
+
+def confirm(question: str, arguments: argparse.Namespace) -> bool:
+    """Returns whether the user agrees, by `--yes` or on the terminal. Without both, it prints how to agree."""
+    if getattr(arguments, "yes", False):
+        return True
+    if not sys.stdin.isatty():
+        print(f"{question}\nThere is no terminal for the answer. To agree, add --yes.", file=sys.stderr)
+        return False
+    print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
+    return sys.stdin.readline().strip().lower() in ("y", "yes")
+
+
+def select_any(arguments: argparse.Namespace) -> "ManagedCluster | ProcessCluster":
+    """Returns the cluster of `kfs up` with this name, or the cluster on machines as it exists."""
+    return find_process(arguments.name) or select(arguments, as_applied=True)
+
+
+def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> "ManagedCluster":
+    """Returns the cluster of `-f` or `--name`. Raises SpecError if the file is missing or invalid.
+
+    `as_applied` is for commands that only need the existing machines: see `sources.build_applied`.
+    """
+    from k8sfromscratch.provisioning.commands import sources
+
+    source = sources.read(arguments.file) if arguments.name is None else sources.find_by_name(arguments.name)
+    name = sources.read_name(source)
+    refuse_process(name)
+    require_provisioner()
+    if as_applied:
+        source = sources.build_applied(source, name)
+    else:
+        sources.check_provider(source, name)
+    if source.lists_own_machines:
+        from k8sfromscratch.provisioning.commands.own import OwnCluster
+
+        return OwnCluster(source, name)
+    from k8sfromscratch.provisioning.providers.cluster import LabCluster
+
+    return LabCluster.from_file(source, name, as_applied=as_applied)
+
+
+def refuse_process(name: str | None) -> None:
+    """Raises SpecError if a cluster of `kfs up` has this name."""
+    if find_process(name):
+        raise SpecError(
+            f"the cluster {name} is a process of `kfs up`, and has no machines: use list, stop, start, destroy, kubeconfig"
+            f" or kubectl with --name {name}, or choose another name"
+        )
+
+
+def require_provisioner() -> None:
+    """Raises ModuleNotFoundError without the extra `provisioner`."""
+    if find_spec("pyinfra") is None:
+        raise ModuleNotFoundError(name="pyinfra")
+
+
+def drop_separator(words: list[str]) -> list[str]:
+    """Returns the arguments for another program without a leading `--`."""
+    return words[1:] if words[:1] == ["--"] else words

@@ -1,0 +1,145 @@
+"""`kfs cluster snapshot`: saves the machines of a lab, and returns to that state later, also on another host."""
+
+import argparse
+import sys
+import time
+from pathlib import Path
+
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.commands import selection, sources
+from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
+from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
+from k8sfromscratch.provisioning.providers.cluster import LabCluster, find_machines
+from k8sfromscratch.provisioning.providers.pools import move_counts
+from k8sfromscratch.provisioning.providers.snapshots import archive, operations
+from k8sfromscratch.provisioning.providers.snapshots.catalog import STATE, Catalog, Snapshot, check_name
+from k8sfromscratch.provisioning.providers.snapshots.operations import CLUSTER_FILE, HOST_FIELDS
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+
+
+def save(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments, as_applied=True)
+    if not isinstance(cluster, LabCluster):
+        raise ProvisioningError(
+            f"the cluster {cluster.name} runs on your own machines, which kfs cannot copy: `kfs cluster backup` saves"
+            " its objects"
+        )
+    check_name(name := arguments.snapshot)
+    cluster.provider.get_store()
+    provider, _ = find_machines(cluster, ())
+    catalog = Catalog(SNAPSHOTS_DIR / cluster.name)
+    if name in catalog.list_snapshots() and not selection.confirm(f"Replace the snapshot {name}?", arguments):
+        return selection.report_refusal(arguments)
+    with provider.home.lock():
+        print("Copying the machines. They do not run meanwhile.", file=sys.stderr)
+        operations.save(provider, catalog, name)
+    return selection.report(arguments, f"The snapshot {name} is saved.", name=cluster.name, snapshot=name)
+
+
+def restore(arguments: argparse.Namespace) -> int:
+    began_s, name = time.monotonic(), arguments.snapshot
+    # A file does not hide a snapshot of the same name, unless its path has a slash.
+    is_file = "/" in name or (Path(name).is_file() and not _has_snapshot(arguments, name))
+    description = archive.read_description(Path(name)) if is_file else None
+    catalog, source = _find_catalog(arguments, description.settings.get("name", "") if description else "")
+    cluster = catalog.directory.name
+    # Another file can have the name of an existing cluster, whose keys the restore would replace.
+    if any(each and each.lists_own_machines for each in (source, sources.read_copy(cluster))):
+        raise ProvisioningError(f"the cluster {cluster} runs on your own machines: choose another name with --name")
+    saved = description or catalog.get(name).description
+    provider = operations.build_target(saved, cluster, None if source is None else source.values)
+    question = f"Replace the cluster {cluster}, with its keys, objects and volumes, by the snapshot {saved.name}?"
+    if provider.names() and not selection.confirm(question, arguments):
+        return selection.report_refusal(arguments)
+    if description is not None:
+        name = operations.import_file(provider, catalog, Path(name), description)
+    with provider.home.lock(), operations.locked(catalog):
+        snapshot = catalog.get(name)
+        provider.get_store().check(snapshot.directory)
+        _write_applied_file(snapshot, provider.spec, source, provider.directory)
+        operations.restore(provider, snapshot)
+    refresh_contexts(selection.select(argparse.Namespace(name=cluster, file=None), as_applied=True))
+    took_s = round(time.monotonic() - began_s, 1)
+    message = (
+        f"The cluster {cluster} has the state of the snapshot {name} after {took_s} s. Use it with:\n\n"
+        f"    kfs cluster kubectl --name {cluster} get pods --all-namespaces\n"
+    )
+    return selection.report(
+        arguments, message, name=cluster, snapshot=name, took_s=took_s, kubeconfig=str(provider.kubeconfig)
+    )
+
+
+def _write_applied_file(snapshot: Snapshot, spec: ClusterSpec, source: ClusterFile | None, home: Path) -> None:
+    """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
+    values = move_counts(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
+    values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
+    values |= spec.model_dump(mode="json", include={"pools"}, exclude_defaults=True)
+    original = source.original if source is not None else Path(selection.FILE_NAME).absolute()
+    ClusterFile(original).save(home / selection.FILE_NAME, values)
+
+
+def export(arguments: argparse.Namespace) -> int:
+    catalog, _ = _find_catalog(arguments)
+    catalog.get(name := arguments.snapshot)
+    file: Path = arguments.output
+    if file.is_dir() or not file.parent.is_dir():
+        raise ProvisioningError(f"{file} cannot be written: name a file in an existing directory")
+    if file.exists() and not selection.confirm(f"Replace {file}?", arguments):
+        return selection.report_refusal(arguments)
+    operations.export(catalog, name, file)
+    size_bytes = file.stat().st_size
+    message = f"{file} has {size_bytes >> 20} MB. It contains the cluster's keys and Secrets."
+    return selection.report(arguments, message, snapshot=name, file=str(file.absolute()), size_bytes=size_bytes)
+
+
+def show_list(arguments: argparse.Namespace) -> int:
+    catalog, _ = _find_catalog(arguments)
+    rows = [
+        {
+            "name": name,
+            "created": snapshot.description.created.isoformat(timespec="seconds"),
+            **{field: snapshot.description.settings[field] for field in ("provider", "masters", "workers")},
+            "version": snapshot.description.version,
+        }
+        for name, snapshot in catalog.list_snapshots().items()
+    ]
+    if arguments.json:
+        selection.print_json(rows)
+    elif not rows:
+        print(f"The cluster {catalog.directory.name} has no snapshots.", file=sys.stderr)
+    else:
+        selection.print_table(rows, list(rows[0]))
+    return 0
+
+
+def delete(arguments: argparse.Namespace) -> int:
+    catalog, _ = _find_catalog(arguments)
+    catalog.get(name := arguments.snapshot)
+    if not selection.confirm(f"Delete the snapshot {name}?", arguments):
+        return selection.report_refusal(arguments)
+    operations.delete(catalog, name)
+    return selection.report(arguments, f"The snapshot {name} is deleted.", snapshot=name)
+
+
+def _has_snapshot(arguments: argparse.Namespace, name: str) -> bool:
+    cluster, _ = _find_cluster(arguments, "unknown")
+    return (SNAPSHOTS_DIR / cluster / name).is_symlink()
+
+
+def _find_cluster(arguments: argparse.Namespace, default: str) -> tuple[str, ClusterFile | None]:
+    """Returns the cluster's name, and its file if it has one. The cluster need not exist.
+
+    `default` is the name if there is neither a file nor `--name`.
+    """
+    if not arguments.name and (arguments.file or not default or Path(selection.FILE_NAME).exists()):
+        source = sources.read(arguments.file)
+        return sources.read_name(source), source
+    name = sources.read_name(ClusterFile(Path("--name"), values={"name": arguments.name or default}))
+    return name, sources.find_by_name(name) if name in sources.list_names() else None
+
+
+def _find_catalog(arguments: argparse.Namespace, default: str = "") -> tuple[Catalog, ClusterFile | None]:
+    name, source = _find_cluster(arguments, default)
+    selection.refuse_process(name)
+    return Catalog(SNAPSHOTS_DIR / name), source

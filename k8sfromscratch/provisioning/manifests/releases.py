@@ -1,0 +1,279 @@
+"""Installs, upgrades and removes Helm releases with the real helm.
+
+A release is upgraded if helm renders something else than it has installed, or if one of its objects is missing or
+changed. Each upgrade is a new revision, and runs the chart's hooks.
+
+Charts with random passwords render something else each time. So the description of a release contains a hash of its
+chart and values, and helm renders the chart only if this hash differs.
+
+Helm stores each revision in a Secret. This module reads it, and edits it in two cases for which helm has no command.
+"""
+
+import base64
+import gzip
+import hashlib
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import yaml
+
+from k8sfromscratch import KUBERNETES_VERSION
+from k8sfromscratch.machine_tool.api import Api, Object
+from k8sfromscratch.provisioning.cluster.sections.manifests import Source, is_url
+from k8sfromscratch.provisioning.errors import CommandFailed
+from k8sfromscratch.provisioning.manifests import secret_keys
+from k8sfromscratch.provisioning.manifests.objects import (
+    RELEASE,
+    Reference,
+    find_action,
+    parse_objects,
+    refer_to,
+    run_program,
+)
+
+KEEP = {"helm.sh/resource-policy": "keep"}
+HELM_MANAGER = "helm"
+_SERVER_SIDE = ("--server-side=true", "--force-conflicts")
+_CLIENT_SIDE = ("--server-side=false",)
+_DOWNLOAD_REPORT = re.compile(r"^(Pulled|Digest): .*\n", re.MULTILINE)
+"""What helm prints before its result for a chart from a registry."""
+_START_S = 60
+"""Time for helm in addition to its own limit, in which it downloads the chart."""
+
+
+@dataclass(frozen=True)
+class Revision:
+    """A revision of a release. `content` is Helm's record of it."""
+
+    secret: Object
+    content: Object
+
+    @property
+    def status(self) -> str:
+        return str(self.content["info"]["status"])
+
+    def list_objects(self) -> list[Object]:
+        return parse_objects(self.content.get("manifest", ""), self.content["namespace"])
+
+    def save(self, api: Api) -> None:
+        metadata = self.secret["metadata"]
+        text = base64.b64encode(base64.b64encode(gzip.compress(json.dumps(self.content).encode()))).decode()
+        patch = {"metadata": {"labels": {"status": self.status}}, "data": {"release": text}}
+        api.request("PATCH", f"/api/v1/namespaces/{metadata['namespace']}/secrets/{metadata['name']}", patch)
+
+
+def refer_to_release(source: Source) -> Reference:
+    return Reference("helm.sh", RELEASE, source.namespace, source.release)
+
+
+def read_revision(api: Api, release: Reference) -> Revision | None:
+    """Returns None if the release is not installed."""
+    return next(_read_history(api, release), None)
+
+
+def _read_history(api: Api, release: Reference) -> Iterator[Revision]:
+    """Yields the revisions that Helm still stores, the newest first."""
+    path = f"/api/v1/namespaces/{release.namespace}/secrets?labelSelector=owner%3Dhelm,name%3D{release.name}"
+    secrets = api.request("GET", path)["items"] or []
+    for secret in sorted(secrets, key=lambda secret: int(secret["metadata"]["labels"]["version"]), reverse=True):
+        content = json.loads(gzip.decompress(base64.b64decode(base64.b64decode(secret["data"]["release"]))))
+        yield Revision(secret, content)
+
+
+def describe_inputs(source: Source) -> str:
+    """Returns the description for a release of this chart with these values. Local paths are no part of it."""
+    is_local = not (source.repository or is_url(source.chart))
+    chart = Path(source.chart)
+    files = (_list_files(chart) if chart.is_dir() else [chart]) if is_local else []
+    inputs = {
+        "remote": None if is_local else [source.repository, source.chart, source.version],
+        "files": {str(file.relative_to(chart)): _hash(file.read_bytes()) for file in files},
+        "values": [*(_hash(Path(file).read_bytes()) for file in source.values_files), source.values],
+    }
+    return f"k8sfromscratch {_hash(json.dumps(inputs, sort_keys=True).encode())}"
+
+
+def _list_files(directory: Path, above: tuple[Path, ...] = ()) -> Iterator[Path]:
+    """Yields the files of a chart. Like helm, it follows links to directories. It skips links that form a cycle."""
+    if (real := directory.resolve()) not in above:
+        for path in directory.glob("*"):
+            if path.name != ".git" and path.is_dir():
+                yield from _list_files(path, (*above, real))
+            elif path.name != ".git" and path.is_file():
+                yield path
+
+
+def _hash(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()[:16]
+
+
+def find_release_action(api: Api, kubeconfig: Path, source: Source) -> str | None:
+    """Returns `create` or `update`, or None if the release is as wanted."""
+    revision = read_revision(api, refer_to_release(source))
+    if revision is None or revision.status == "uninstalled":
+        return "create"
+    if revision.status != "deployed":
+        return "update"
+    has_same_inputs = revision.content["info"].get("description") == describe_inputs(source)
+    if not has_same_inputs and not _has_same_rendering(kubeconfig, source, revision):
+        return "update"
+    for manifest in revision.list_objects():
+        metadata = manifest["metadata"]
+        metadata["labels"] = (metadata.get("labels") or {}) | {"app.kubernetes.io/managed-by": "Helm"}
+        # A new manager owns no fields, so the comparison removes none.
+        if find_action(api, manifest, manager="comparison"):
+            return "update"
+    return None
+
+
+def _has_same_rendering(kubeconfig: Path, source: Source, revision: Revision) -> bool:
+    def select(release: Object) -> list[object]:
+        hooks = [hook["manifest"] for hook in release.get("hooks") or ()]
+        return [release.get("manifest"), hooks, release.get("config"), release["chart"]["metadata"]]
+
+    rendered = _render_upgrade(kubeconfig, source, revision)
+    return rendered is not None and select(rendered) == select(revision.content)
+
+
+def _render_upgrade(kubeconfig: Path, source: Source, revision: Revision) -> Object | None:
+    """Returns Helm's record of the revision that an upgrade would create, or None if it would fail now."""
+    try:
+        output = _upgrade(kubeconfig, source, revision, "--dry-run=server", "--output=json")
+    except CommandFailed:
+        return None  # an earlier entry may remove the cause; otherwise the upgrade reports it
+    # The lines before the last one report the download of a chart.
+    return dict(json.loads(output.rstrip().rpartition("\n")[2]))
+
+
+def find_old_keys(api: Api, kubeconfig: Path, source: Source, *, after_upgrade: bool) -> dict[Reference, list[str]]:
+    """Returns the keys that the release's Secrets had in a revision, and that have left the chart but not the cluster.
+
+    Helm does not remove those of `stringData`. A key stays if another client has written it, or if the chart renders it
+    only for an installation, because it may be the only copy of a generated password.
+    """
+    release = refer_to_release(source)
+    revision = read_revision(api, release)
+    if revision is None:
+        return {}
+    objects = revision.list_objects()
+    if after_upgrade and any(map(secret_keys.is_secret, objects)):
+        rendered = _render_upgrade(kubeconfig, source, revision) or {}
+        objects = parse_objects(rendered.get("manifest", ""), source.namespace)
+    found = {}
+    for manifest in filter(secret_keys.is_secret, objects):
+        reference = refer_to(api, manifest)
+        live = api.get(manifest) or manifest
+        absent = secret_keys.list_keys(live) - secret_keys.list_keys(manifest)
+        candidates = {key for key in absent if secret_keys.list_owners(live, key) <= {HELM_MANAGER}}
+        if candidates:
+            candidates &= _list_earlier_keys(api, release, reference)
+        if candidates:
+            candidates -= _list_installation_keys(api, source, reference)
+        if candidates:
+            found[reference] = sorted(candidates)
+    return found
+
+
+def _list_installation_keys(api: Api, source: Source, secret: Reference) -> set[str]:
+    """Returns the keys that the chart gives the Secret in a new cluster, or no key if it renders only with a cluster."""
+    words = ("template", source.release, source.chart, *build_origin_flags(source), *build_values_flags(source))
+    flags = (f"--namespace={source.namespace}", f"--kube-version={KUBERNETES_VERSION}")
+    try:
+        text = run_program("helm", *words, *flags, stdin=json.dumps(source.values))
+    except CommandFailed:
+        return set()
+    secrets = filter(secret_keys.is_secret, parse_objects(_DOWNLOAD_REPORT.sub("", text), source.namespace))
+    return {key for manifest in secrets if refer_to(api, manifest) == secret for key in secret_keys.list_keys(manifest)}
+
+
+def _list_earlier_keys(api: Api, release: Reference, secret: Reference) -> set[str]:
+    return {
+        key
+        for revision in _read_history(api, release)
+        for manifest in filter(secret_keys.is_secret, revision.list_objects())
+        if refer_to(api, manifest) == secret
+        for key in secret_keys.list_keys(manifest)
+    }
+
+
+def remove_old_keys(api: Api, kubeconfig: Path, source: Source) -> None:
+    """Removes the result of `find_old_keys` from the installed release. Raises ApiFailure."""
+    for reference, keys in find_old_keys(api, kubeconfig, source, after_upgrade=False).items():
+        api.request("PATCH", str(api.locate(reference.build_stub())), {"data": dict.fromkeys(keys)})
+
+
+def install(api: Api, kubeconfig: Path, source: Source) -> None:
+    """Installs or upgrades the release. Raises ProvisioningError."""
+    revision = read_revision(api, refer_to_release(source))
+    if revision is None or revision.status == "uninstalled":
+        _deploy(kubeconfig, source, "install", "--replace", *_select_install_flags(api, source))
+        return
+    if revision.status.startswith(("pending", "uninstalling")):
+        # A killed helm has left this status, and helm refuses to continue from it.
+        revision.content["info"]["status"] = "failed"
+        revision.save(api)
+    _upgrade(kubeconfig, source, revision)
+
+
+def build_origin_flags(source: Source) -> list[str]:
+    return [f"--{name}={value}" for name, value in (("repo", source.repository), ("version", source.version)) if value]
+
+
+def build_values_flags(source: Source) -> list[str]:
+    """helm then reads `source.values` from its standard input, because they can be secrets."""
+    return [*(f"--values={file}" for file in source.values_files), "--values=-"]
+
+
+def _is_helm_3() -> bool:
+    return run_program("helm", "version", "--short").startswith("v3.")
+
+
+def _select_install_flags(api: Api, source: Source) -> list[str]:
+    """Helm 4 would apply the directory crds/ over existing definitions, and their objects could lose fields.
+
+    Only Helm knows which subcharts are turned on, so it must create the missing definitions. Without server-side apply,
+    it leaves the others alone, as Helm 3 does. An upgrade never reads crds/.
+    """
+    if _is_helm_3():
+        return []
+    text = run_program("helm", "show", "crds", source.chart, *build_origin_flags(source))
+    definitions = parse_objects(_DOWNLOAD_REPORT.sub("", text), source.namespace)
+    existing = [definition for definition in definitions if api.get(definition)]
+    if not existing:
+        return [*_SERVER_SIDE]
+    return [*_SERVER_SIDE, "--skip-crds"] if existing == definitions else [*_CLIENT_SIDE]
+
+
+def _upgrade(kubeconfig: Path, source: Source, revision: Revision, *flags: str) -> str:
+    """A release keeps its method, because a change to server-side apply can remove fields that are immutable."""
+    method = _SERVER_SIDE if revision.content.get("apply_method") == "ssa" else _CLIENT_SIDE
+    return _deploy(kubeconfig, source, "upgrade", "--reset-values", *(() if _is_helm_3() else method), *flags)
+
+
+def _deploy(kubeconfig: Path, source: Source, command: str, *flags: str) -> str:
+    options = [
+        f"--description={describe_inputs(source)}",
+        *build_origin_flags(source),
+        *(["--wait", "--wait-for-jobs"] if source.wait else []),
+        *build_values_flags(source),
+    ]
+    words = (command, source.release, source.chart, *options, *flags)
+    return _run_helm(kubeconfig, source.namespace, source.timeout_s, *words, stdin=json.dumps(source.values))
+
+
+def uninstall(api: Api, kubeconfig: Path, revision: Revision, deleted: list[Object], timeout_s: int) -> None:
+    """Removes a release and runs its hooks. Of its objects, helm deletes only those in `deleted`. Raises ProvisioningError."""
+    if deleted != revision.list_objects():
+        # `helm uninstall` reads the annotation in KEEP only from its record, not from the live objects.
+        revision.content["manifest"] = yaml.safe_dump_all(deleted, explicit_start=True)
+        revision.save(api)
+    _run_helm(kubeconfig, revision.content["namespace"], timeout_s, "uninstall", revision.content["name"])
+
+
+def _run_helm(kubeconfig: Path, namespace: str, timeout_s: int, *words: str, stdin: str = "") -> str:
+    access = (f"--namespace={namespace}", f"--timeout={timeout_s}s")
+    # The limit applies to each hook and to the wait on its own.
+    return run_program("helm", *words, *access, kubeconfig=kubeconfig, stdin=stdin, timeout_s=3 * timeout_s + _START_S)

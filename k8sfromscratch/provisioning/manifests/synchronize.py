@@ -1,0 +1,95 @@
+"""Brings the cluster to the setting `manifests`: the user's own manifests, kustomizations and Helm charts.
+
+The control host applies them, because it has the files and the credentials for charts. What has left the setting is
+deleted only with the host data `prune`, and otherwise reported.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from k8sfromscratch.machine_tool.errors import ApiFailure
+from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.sections.manifests import Source
+from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
+from k8sfromscratch.provisioning.manifests import downloads, steps
+from k8sfromscratch.provisioning.manifests.connection import NoCluster, connect
+from k8sfromscratch.provisioning.plan import CLUSTER, Change
+
+
+@contextmanager
+def _explaining() -> Iterator[None]:
+    try:
+        yield
+    except (ProvisioningError, ApiFailure, OSError) as error:
+        raise StepFailed(f"manifests: {error}") from error
+
+
+def _list_sources(deployment: Deployment) -> list[Source]:
+    """Returns the entries. A bundle replaces their downloads."""
+
+    def locate(source: Source) -> Source:
+        if (bundled := deployment.leading_master.bundled) and (name := downloads.name_download(source)):
+            if file := next((each for each in bundled.downloads if each.name == name), None):
+                return downloads.use_download(source, file)
+            deployment.report.notify(
+                f"The bundle lacks this version of {source.location}, so this host downloads it."
+                " To avoid that, write the bundle again with this cluster file."
+            )
+        return source
+
+    return deployment.remember(_list_sources, lambda: list(map(locate, deployment.settings.manifests)))
+
+
+@_explaining()
+def _check(master: Machine) -> None:
+    """An invalid file or a missing program ends the deployment before it changes a machine."""
+    if master is master.deployment.leading_master:
+        steps.list_contents(None, _list_sources(master.deployment))
+        if any(source.chart for source in master.settings.manifests):
+            kubectl.find("kubectl")
+            kubectl.find("helm")
+
+
+def _has_record(master: Machine) -> bool:
+    try:
+        return master.remote.has_object(f"/api/v1/namespaces/{steps.RECORD.namespace}/configmaps/{steps.RECORD.name}")
+    except StepFailed:
+        return False  # the earlier steps of a real run have waited for the apiserver
+
+
+@_explaining()
+def _plan(master: Machine) -> list[Change]:
+    """Also reports the deletions that need `prune`. A cluster without manifests needs no connection from this host."""
+    deployment = master.deployment
+    if master is not deployment.leading_master or not (master.settings.manifests or _has_record(master)):
+        return []
+    sources = _list_sources(deployment)
+    try:
+        with connect(master) as kubeconfig:
+            cluster = steps.Manifests(kubeconfig, sources)
+            changes = cluster.plan()
+            kept = [change for change in changes if change.action == "delete" and not master.data.prune]
+            if deployment.is_executing and changes == kept:
+                cluster.wait()  # the last deployment may have ended here
+    except NoCluster as error:
+        if deployment.is_executing:
+            raise
+        action, reason = ("apply", str(error)) if error.is_installed else ("create", "")
+        return [Change(CLUSTER, action, str(each), reason) for each in steps.list_contents(None, sources)]
+    for change in kept:
+        deployment.report.report_removal(str(change.subject))
+    return [Change(CLUSTER, each.action, str(each.subject), each.reason) for each in changes if each not in kept]
+
+
+@_explaining()
+def _run(deployment: Deployment) -> None:
+    with connect(deployment.leading_master) as kubeconfig:
+        left = steps.Manifests(kubeconfig, _list_sources(deployment)).apply(prune=deployment.data.prune)
+    for change in left:
+        if change.action == "forget" and change.reason != steps.GONE:
+            deployment.report.notify(f"{change.subject} has left the file and stays in the cluster: {change.reason}")
+
+
+apply_manifests = Procedure("Manifests | The user's objects", _run, _plan, _check, needs_changes=True, hook="manifests")
+"""It belongs to the masters, and follows the add-ons and the nodes."""

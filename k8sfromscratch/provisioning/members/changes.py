@@ -1,0 +1,147 @@
+"""Makes the cluster's machines those of the inventory: masters join, nodes are replaced, machines leave.
+
+    etcd ─► `join_members` ─► control plane ─► `make_way` ─► kubelets, rollout, checks ─► `remove_departed`
+
+The preflight has planned these steps (`provisioning.members.decisions.departures`), and has refused a change that is not safe. Each
+procedure observes the cluster again before it acts. A machine is removed only with the host data `prune`, and never in a
+run with --limit.
+"""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from k8sfromscratch.machine_tool.layout import KEYS
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.keys.key_copies import record_machines, record_revocations
+from k8sfromscratch.provisioning.members import node_steps
+from k8sfromscratch.provisioning.members.decisions.departures import list_demoted, plan_changes, plan_replacements
+from k8sfromscratch.provisioning.members.decisions.topology import Action, Refused, Role, Step
+from k8sfromscratch.provisioning.members.etcd_steps import POLL_S, SETTLE_S, converge
+from k8sfromscratch.provisioning.plan import THIS_HOST, Change
+from k8sfromscratch.provisioning.preflight.survey import Survey, get_survey
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Placement
+
+BALANCER = "apiserver-balancer"
+
+
+def _describe(deployment: Deployment, steps: Iterable[Step]) -> Iterator[Change]:
+    for step in steps:
+        verb, _, effect = step.action.value
+        yield Change(step.name, verb, step.subject, effect)
+        if step.action is Action.FORGET and (
+            certificates := node_steps.list_unused_certificates(deployment, step.name)
+        ):
+            for certificate in (deployment.data.pki_directory / name for name in certificates):
+                for file in (each for each in (certificate, certificate.with_suffix(".key")) if each.exists()):
+                    yield Change(THIS_HOST, "delete", str(file), f"the key of {step.name} is archived")
+            yield from (Change(master.name, "update", KEYS, "content") for master in deployment.active_masters)
+
+
+def _remember_machines(survey: Survey) -> None:
+    deployment = survey.deployment
+    deployed = (each.login for each in deployment.active)
+    record_machines(deployment, write_known_machines(deployment.data, survey.known, deployed))
+
+
+def _read_nodes(survey: Survey) -> Survey:
+    """Waits for an apiserver, which may have just started."""
+    for _ in survey.deployment.clock.repeat(SETTLE_S * survey.deployment.data.patience, POLL_S):
+        if (survey := survey.read_again(with_nodes=True)).find_apiserver() is not None:
+            break
+    return survey
+
+
+def _join(deployment: Deployment) -> None:
+    survey = get_survey(deployment)
+    topology = survey.topology
+    has_other_masters = any(each.was_master for each in topology.select(Role.FORMER)) or any(
+        each.is_usable and each.data is None for each in topology.select(Role.MASTER)
+    )
+    # The members may also have to change if etcd did not respond to the preflight.
+    if survey.plan.joins or (topology.is_etcd_unknown and has_other_masters):
+        _remember_machines(survey)  # before a machine gets data
+        converge(survey, with_removals=False)
+
+
+def _plan_way(machine: Machine) -> Iterator[Change]:
+    survey = get_survey(machine.deployment)
+    admitted = [Step(Action.ADMIT, name) for name in node_steps.list_locked_out(survey)]
+    return _describe(machine.deployment, (*survey.plan.replacements, *admitted))
+
+
+def _make_way(deployment: Deployment) -> None:
+    survey = get_survey(deployment)
+    _remember_machines(survey)
+    deployment.record_home()
+    is_new = any(step.action is Action.FOUND for step in survey.plan.joins)
+    if any(step.action is not Action.FORGET for step in survey.plan.replacements) or node_steps.list_locked_out(survey):
+        survey = _read_nodes(survey)
+    elif survey.topology.select(Role.FORMER) or (survey.find_apiserver() is None and not is_new):
+        survey = survey.read_again(with_nodes=True)  # a later restart may repair the apiserver, so do not wait
+    try:
+        steps = plan_replacements(survey.topology)
+    except Refused as refused:
+        raise StepFailed("\n".join(refused.args)) from None
+    record_revocations(deployment, survey.revoked)  # those of users, and of releases that did not record them
+    if survey.find_apiserver() and (demoted := list_demoted(survey.topology)):  # release 0.37.1 did not record them
+        node_steps.record_demotions(deployment, demoted)
+    node_steps.perform(survey, steps)
+    has_revoked = any(step.action is Action.REVOKE for step in steps)
+    node_steps.admit(_read_nodes(survey) if has_revoked else survey)
+
+
+def _has_unused_balancer(machine: Machine) -> bool:
+    return not machine.uses_balancer and BALANCER in machine.installation.units
+
+
+def _plan_removal(machine: Machine) -> Iterator[Change]:
+    survey = get_survey(machine.deployment)
+    for subject in () if survey.topology.may_prune else survey.plan.kept:
+        machine.deployment.report.report_removal(subject)
+    if _has_unused_balancer(machine):
+        yield Change(machine.name, "delete", f"{BALANCER}.service", "the service stops")
+    yield from _describe(machine.deployment, survey.plan.removals)
+
+
+def _remove(deployment: Deployment) -> None:
+    run_on_all(lambda each: each.remote.remove_services([BALANCER]), filter(_has_unused_balancer, deployment.active))
+    survey = get_survey(deployment)
+    # A machine is kept despite `prune` if etcd did not respond to the preflight.
+    if not (survey.plan.removals or (survey.topology.may_prune and survey.plan.kept)):
+        return
+    survey = replace(survey, moves=Placement({}, {}))  # a volume that is still on its node has not moved
+    for is_last in deployment.clock.repeat(SETTLE_S * deployment.data.patience, POLL_S):
+        survey = _read_nodes(survey)
+        if survey.unfinished_moves:  # no apiserver has responded to the preflight
+            raise StepFailed("no machine is removed, because the move of a volume was interrupted: deploy again")
+        plan = plan_changes(survey.topology)
+        if not plan.problems and not survey.topology.is_etcd_unknown:
+            return node_steps.perform(survey, plan.removals)
+        if is_last:
+            raise StepFailed("\n".join(plan.problems) or "no machine is removed, because etcd has no quorum")
+
+
+def _remove_if(*, all_are_dead: bool) -> Procedure:
+    def is_due(deployment: Deployment) -> bool:
+        formers = get_survey(deployment).topology.select(Role.FORMER)
+        return all_are_dead == (bool(formers) and not any(each.is_read for each in formers))
+
+    return Procedure(
+        "Members | Machines that leave",
+        plan=lambda machine: _plan_removal(machine) if is_due(machine.deployment) else (),
+        run=lambda deployment: _remove(deployment) if is_due(deployment) else None,
+    )
+
+
+join_members = Procedure(
+    "etcd | Members", _join, lambda machine: _describe(machine.deployment, get_survey(machine.deployment).plan.joins)
+)
+"""Creates the etcd cluster, or adds, replaces and moves its members. It follows the role `etcd`."""
+make_way = Procedure("Members | Replaced nodes", _make_way, _plan_way)
+"""Removes the nodes whose names or addresses other machines get. It follows the role `control_plane`."""
+remove_dead = _remove_if(all_are_dead=True)
+"""Does the work of `remove_departed` if no machine that has left responds. The user's workloads would wait for their pods."""
+remove_departed = _remove_if(all_are_dead=False)
+"""Removes the machines and control planes that have left the inventory. It follows `confirm_rollout`."""

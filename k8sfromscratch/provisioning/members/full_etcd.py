@@ -1,0 +1,99 @@
+"""Lets a full etcd accept writes again. It comes before the apiservers' role, because later steps need to write.
+
+    compact ─► defragment one member at a time ─► restart those that need the file's larger quota ─► clear the alarm
+
+The members restart outside of the rollout, so a deployment that goes back keeps the larger quota.
+"""
+
+from collections.abc import Iterator, Mapping
+
+from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
+from k8sfromscratch.provisioning.check.decisions.store import NEARLY_FULL, advise_on_quota
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.members.decisions.membership import may_restart
+from k8sfromscratch.provisioning.members.decisions.topology import Etcd
+from k8sfromscratch.provisioning.members.etcd_steps import POLL_S, SETTLE_S, start_member
+from k8sfromscratch.provisioning.plan import CLUSTER, Change
+from k8sfromscratch.provisioning.preflight.survey import get_survey, refuse
+from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
+
+START_S = 10
+"""A member that needs longer may only work after the rollout."""
+
+
+def _check_quota(master: Machine) -> None:
+    etcd = get_survey(master.deployment).topology.etcd
+    if (
+        etcd
+        and not etcd.is_full
+        and etcd.used_bytes > master.etcd_quota_bytes
+        and not master.deployment.is_before_restore
+    ):
+        refuse([f"etcd has more data than the quota of {master.name} allows: {advise_on_quota(etcd.used_bytes)}"])
+
+
+def _plan(master: Machine) -> Iterator[Change]:
+    if (etcd := get_survey(master.deployment).topology.etcd) and etcd.is_full:
+        yield Change(CLUSTER, "compact", "etcd", "it is full; the earlier versions of objects are deleted")
+
+
+def _read_members(master: Machine) -> Etcd:
+    """Waits until this master's member has a leader."""
+    for _ in master.deployment.clock.repeat(SETTLE_S * master.data.patience, POLL_S):
+        if etcd := master.remote.read_members():
+            return etcd
+    raise StepFailed(f"etcd is full, and its member on {master.name} has no quorum: run `kfs cluster check`")
+
+
+def _observe(deployment: Deployment) -> Mapping[Machine, Etcd | None]:
+    """If etcd did not respond to the preflight, the roles may have started it, or renewed its certificates."""
+    topology = get_survey(deployment).topology
+    found: Mapping[Machine, Etcd | None] = {each: each.installation.etcd for each in deployment.active_masters}
+    if topology.is_etcd_unknown and any(each.data for each in topology.machines):
+        for _ in deployment.clock.repeat(START_S * deployment.data.patience, POLL_S):
+            if all((found := run_on_all(lambda each: each.remote.read_members(), found)).values()):
+                break
+    return found
+
+
+def _repair(deployment: Deployment) -> None:
+    found = _observe(deployment)
+    if not any(each and each.is_full for each in (get_survey(deployment).topology.etcd, *found.values())):
+        return
+    masters = [master for master, etcd in found.items() if etcd]
+    if not masters:
+        raise StepFailed("etcd is full, and no master of this run has a working member: run `kfs cluster check`")
+    masters[0].remote.compact_store()
+    for master in masters:
+        try:
+            master.remote.defragment_member()
+        except StepFailed as error:  # the quota counts only the pages in use
+            deployment.report.notify(f"etcd's file keeps its size: {error}")
+    used_bytes = _read_members(masters[0]).used_bytes
+    if used_bytes > NEARLY_FULL * min(each.etcd_quota_bytes for each in masters):
+        problem = f"etcd is compacted, but its objects still need {used_bytes / 1e6:.0f} MB, so it stays full"
+        raise StepFailed(f"{problem}: {advise_on_quota(used_bytes)}")
+    for master in (each for each in masters if used_bytes > NEARLY_FULL * each.installation.etcd_quota_bytes):
+        _restart(master)
+    masters[0].remote.clear_space_alarm()
+    deployment.lasting_steps.append("compact etcd")
+    deployment.report.notify(f"etcd was full. It now has {used_bytes / 1e6:.0f} MB, and accepts writes again")
+
+
+def _restart(master: Machine) -> None:
+    etcd = _read_members(master)
+    if not all(may_restart(etcd, member) for member in etcd.members if member.address == master.address):
+        down = [member.name for member in etcd.members if not member.is_healthy]
+        advice = advise_on_lost(down[0], is_master=True) if down else "add a third master"
+        problem = (
+            f"etcd is compacted, but stays full. It would lose its quorum while {master.name} gets the larger quota"
+        )
+        raise StepFailed(f"{problem}: {advice}")
+    start_member(master)
+    master.deployment.lasting_steps.append(f"{master.name}: restart {ETCD}")
+    _read_members(master)
+
+
+repair_etcd = Procedure("etcd | Room for writes", _repair, _plan, _check_quota)
+"""It follows `join_members`, which can replace a dead member of a full etcd."""

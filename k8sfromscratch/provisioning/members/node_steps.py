@@ -1,0 +1,153 @@
+"""Does the steps of `provisioning.members.decisions.departures` on the machines. All functions raise StepFailed."""
+
+import hashlib
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from k8sfromscratch.core.apiserver.authn.revocation import is_covered
+from k8sfromscratch.provisioning.cluster.deployment import Deployment
+from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.drain import drain
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.keys.directory import retire_certificate
+from k8sfromscratch.provisioning.keys.key_copies import (
+    record_departure,
+    record_machines,
+    record_revocations,
+    update_copies,
+)
+from k8sfromscratch.provisioning.members.decisions.topology import Action, Role, Step
+from k8sfromscratch.provisioning.members.etcd_steps import ROTATE, converge, report_step
+from k8sfromscratch.provisioning.members.reset import reset_machine
+from k8sfromscratch.provisioning.preflight.survey import Survey, read_known
+
+CONTROL_PLANE = ("api-address", "kube-controller-manager", "kube-scheduler", "kube-apiserver")
+"""In the order in which they stop."""
+CERTIFICATES = ("kubelet-{}.crt", "kubelet-server-{}.crt", "apiserver-{}.crt", "etcd/server-{}.crt", "etcd/peer-{}.crt")
+
+
+def perform(survey: Survey, steps: Sequence[Step]) -> None:
+    if leaving := {step.name for step in steps if step.action in (Action.REVOKE, Action.DEMOTE, Action.CLEAN)}:
+        gone = [each for each in survey.topology.machines if each.name in leaving]
+        record_departure(survey.deployment, is_master=any(each.was_master or each.has_control_plane for each in gone))
+    # All nodes of the plan are drained together, so that no pod moves to one of them.
+    drained = [step.name for step in steps if step.action is Action.DRAIN]
+    for step in steps:
+        if step.action in (Action.LEAD, Action.REMOVE_MEMBER):
+            _require_removal(converge(survey, with_removals=True), step)
+        else:
+            _perform(survey, step, drained)
+            report_step(survey.deployment, step)
+
+
+def _require_removal(survey: Survey, step: Step) -> None:
+    """A member stays if its machine was not read. The next steps would delete the data of a voter."""
+    etcd = survey.topology.etcd
+    if step.action is Action.REMOVE_MEMBER and (
+        etcd is None or any(each.id == step.member_id for each in etcd.members)
+    ):
+        raise StepFailed(f"{step.name} is still a member of etcd: check `ssh` to it, and run the command again")
+
+
+def _get_api(survey: Survey) -> Remote:
+    if (master := survey.find_apiserver()) is None:
+        raise StepFailed("no apiserver responds: read `journalctl --unit kube-apiserver` on the masters")
+    return master
+
+
+def _perform(survey: Survey, step: Step, drained: Sequence[str]) -> None:
+    deployment, key = survey.deployment, (step.name, step.address)
+    match step.action:
+        case Action.DRAIN:
+            drain(_get_api(survey), *drained)
+        case Action.UNCORDON:
+            _get_api(survey).uncordon(step.name)
+        case Action.STOP_NODE:
+            survey.remotes[key].stop_services(("kubelet", "flanneld"))
+            survey.remotes[key].forget_kubelet_certificates()
+        case Action.STOP_CONTROL_PLANE:
+            survey.remotes[key].stop_services(CONTROL_PLANE)
+        case Action.REVOKE:
+            entry = _get_api(survey).revoke_node(step.name, deployment.clock.now().timestamp())
+            record_revocations(deployment, {step.name: entry})
+        case Action.DELETE_NODE:
+            _get_api(survey).delete_node(step.name)
+        case Action.DISCARD_VOLUME:
+            text = f"The {step.subject} has left with {step.name}. Its pods cannot start until they get a new claim"
+            deployment.report.notify(text)
+        case Action.DEMOTE:
+            _get_api(survey).demote_node(step.name)
+            survey.remotes[key].remove_control_plane(("kfs-backup", "docker-registry", "etcd", *CONTROL_PLANE))
+            record_demotions(deployment, {step.name})
+            deployment.report.notify(ROTATE)
+        case Action.CLEAN:
+            _clean(survey, step)
+        case Action.FORGET:
+            _forget(deployment, step)
+
+
+def record_demotions(deployment: Deployment, names: Collection[str]) -> None:
+    """Records that these machines are no masters any more, so that their answers about the cluster no longer count."""
+    known = [
+        replace(machine, was_master=False) if machine.name in names else machine for machine in read_known(deployment)
+    ]
+    record_machines(deployment, write_known_machines(deployment.data, known))
+
+
+def _clean(survey: Survey, step: Step) -> None:
+    deployment, key = survey.deployment, (step.name, step.address)
+    machine = next(each for each in survey.topology.select(Role.FORMER) if (each.name, each.address) == key)
+    if deployment.data.deletes_machines:
+        pass  # the lab deletes it with its disk after this deployment
+    elif machine.is_read:
+        reset_machine(deployment, step.name, survey.remotes[key], keeps_volumes=True)
+    else:
+        deployment.report.notify(
+            f"{step.name} ({step.address}) is no longer in the cluster, but was not cleaned: {survey.get_found(*key)}."
+            " If it still exists, reinstall it. Until `kfs cluster rotate`, kube-proxy's certificate on its disk can read"
+            " nodes, pods and Services"
+        )
+    if machine.was_master or machine.has_control_plane:
+        deployment.report.notify(ROTATE)
+
+
+def list_unused_certificates(deployment: Deployment, name: str) -> list[str]:
+    """Returns the paths in the pki directory that the certificates of a former machine may have."""
+    if any(each.name == name for each in deployment.machines):
+        return []
+    files = (pattern.format(name) for pattern in CERTIFICATES)
+    return [file for file in files if file not in ("apiserver-etcd-client.crt", "apiserver-kubelet-client.crt")]
+
+
+def _forget(deployment: Deployment, step: Step) -> None:
+    """Also retires the certificates of the name, so that a later machine gets other keys, which are not revoked."""
+    if certificates := list_unused_certificates(deployment, step.name):
+        for file in certificates:
+            retire_certificate(deployment.data.pki_directory, file)
+        update_copies(deployment, {})
+    remaining = [each for each in read_known(deployment) if (each.name, each.address) != (step.name, step.address)]
+    record_machines(deployment, write_known_machines(deployment.data, remaining))
+
+
+def list_locked_out(survey: Survey) -> dict[str, str]:
+    """Returns the fingerprints of the certificates that this run installs and the apiservers reject, by node."""
+    found = {}
+    for machine in survey.topology.listed:
+        file = survey.deployment.key_store.place / f"kubelet-{machine.name}.crt"
+        if machine.is_usable and (entry := survey.revoked.get(machine.name)) and file.exists():
+            certificate = x509.load_pem_x509_certificate(file.read_bytes())
+            fingerprint = hashlib.sha256(certificate.public_bytes(Encoding.DER)).hexdigest()
+            if is_covered(entry, certificate.not_valid_before_utc, fingerprint):
+                found[machine.name] = fingerprint
+    return found
+
+
+def admit(survey: Survey) -> None:
+    """Lets the apiservers accept the present certificates of machines whose names were revoked."""
+    for name, fingerprint in list_locked_out(survey).items():
+        if entry := _get_api(survey).admit_node(name, fingerprint):
+            record_revocations(survey.deployment, {name: entry})

@@ -1,0 +1,169 @@
+"""Checks all machines before any of them is changed, and lists all problems together.
+
+    lock ─► `survey`: would the run damage the cluster? ─► each machine's requirements ─► the version of its code
+
+If a machine in the limit is unreachable or has a problem, the deployment changes no machine. A dry run continues
+without such a machine, and its plan names the problem. With `skip_unreachable`, a machine that is down is no problem,
+if the API can work without it.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from k8sfromscratch import __version__
+from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
+from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
+from k8sfromscratch.provisioning.check.decisions.store import describe_lost_quorum
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.lock import hold_lock
+from k8sfromscratch.provisioning.members.decisions.membership import list_unread_masters
+from k8sfromscratch.provisioning.preflight.requirements import (
+    Requirements,
+    find_unmet_requirements,
+    list_warnings,
+)
+from k8sfromscratch.provisioning.preflight.survey import Survey, get_survey, refuse
+from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, check_downgrade, check_version
+
+CONNECT_S = 8
+"""The machine's `patience` multiplies this time. It passes only if a port is blocked."""
+
+
+@once
+def _check_all(deployment: Deployment) -> None:
+    hold_lock(deployment)
+    refuse(_check_pin(deployment))
+    survey, problems = get_survey(deployment), deployment.report.problems
+
+    def check(machine: Machine) -> list[str]:
+        found = survey.get_found(machine.name, machine.address)
+        try:
+            return [found] if isinstance(found, str) else _check_machine(machine)
+        except StepFailed as error:
+            return [str(error)]
+
+    unreachable = [each for each in deployment.machines if each.is_unreachable]
+    down = [each for each in deployment.masters if isinstance(survey.get_found(each.name, each.address), str)]
+    outage = _explain_outage(survey, [each for each in down if not each.is_active and not each.is_absent])
+    if deployment.data.skip_unreachable and not outage and unreachable:
+        names, unreachable = ", ".join(each.name for each in unreachable), []
+        deployment.report.notify(f"Skipped: {names}. Run `kfs cluster apply` when these machines are back")
+    for machine, found in run_on_all(check, [*deployment.active, *unreachable]).items():
+        machine.problems = found
+        problems |= {machine.name: "; ".join(found)} if found else {}
+    if (outage or (problems and not deployment.is_dry)) and not deployment.is_before_restore:
+        lines = [f"{each.name}: {problem}" for each in deployment.machines for problem in each.problems]
+        refuse([*lines, *(outage or _advise(deployment))])
+    if not deployment.is_before_restore:
+        refuse([problem for each in deployment.active if not each.problems and (problem := _check_version(each))])
+    refuse(_check_downgrade(deployment))
+
+
+def _explain_outage(survey: Survey, down: Sequence[Machine]) -> list[str]:
+    """Returns the problem if the masters that are down keep the API from working. The run would only wait for it."""
+    masters = survey.deployment.masters
+    holders, unread = sum(bool(each.data) for each in survey.topology.machines), list_unread_masters(survey.topology)
+    may_have_quorum = holders > len(unread) or not survey.topology.is_etcd_unknown
+    if survey.find_apiserver() or not down or (may_have_quorum and len(down) < len(masters)):
+        return []
+    if len(masters) == 1:
+        return [f"the only master is down: {advise_on_lost(down[0].name, is_master=True, is_only_master=True)}"]
+    return [str(describe_lost_quorum([each.name for each in down], len(masters)))]
+
+
+def _advise(deployment: Deployment) -> Iterator[str]:
+    failed = [each for each in deployment.machines if each.problems]
+    yield from (advise_on_lost(each.name, is_master=each.is_master) for each in failed if each.is_unreachable)
+    if any(each not in failed for each in deployment.masters):
+        skip = "add --skip-unreachable, or " if all(each.is_unreachable for each in failed) else ""
+        yield f"to continue without {', '.join(each.name for each in failed)}, {skip}exclude them with --limit"
+
+
+def _check_pin(deployment: Deployment) -> list[str]:
+    pinned = deployment.settings.kfs_version
+    problem = f"kfs_version is {pinned}, but this host has {__version__}: install {pinned}, or change the setting"
+    return [problem] if pinned and pinned != __version__ else []
+
+
+def _check_downgrade(deployment: Deployment) -> list[str]:
+    """The masters have the cluster's version, also if `--limit` excludes them."""
+    usable = [each for each in deployment.active if not each.problems]
+    for master in deployment.masters if usable and not deployment.data.allow_downgrade else ():
+        installed = master.installation.release
+        current = installed.current if installed.is_in_use else None
+        if current and (problem := check_downgrade(master.name, current, usable[0].wanted_release)):
+            return [problem]
+    return []
+
+
+def _check_machine(machine: Machine) -> list[str]:
+    clock, settings = machine.deployment.clock, machine.settings
+    before_s, facts, after_s = clock.now().timestamp(), machine.facts, clock.now().timestamp()
+    if machine.data.bundle:
+        facts = replace(facts, missing_packages=())
+    ranges = {"pod_cidr": settings.pod_ranges, "service_cidr": settings.service_ranges}
+    # Masters also run a kubelet, so the workers' ports apply to every machine.
+    groups = {"workers": True, "masters": machine.is_master, "balanced": machine.uses_balancer}
+    groups["external etcd"] = settings.external_etcd is not None
+    wanted = Requirements(
+        frozenset(filter(groups.get, groups)),
+        (machine.address, *machine.ips),
+        ranges,
+        machine.sysctls,
+        allows_swap=settings.swap == "allow",
+        is_compact=settings.control_plane == "compact",
+        has_resolv_conf="resolv_conf" in machine.read_user_flags("kubelet_flags"),
+        has_users_plugin=facts.deployed and settings.cni != "flannel",
+        has_fixed_ranges=_has_fixed_ranges(machine.deployment),
+    )
+    for warning in list_warnings(facts, wanted):
+        machine.deployment.report.notify(f"{machine.name}: {warning}")
+    problems = find_unmet_requirements(facts, wanted, (before_s, after_s))
+    return problems if problems or facts.deployed else _check_firewall(machine)
+
+
+def _has_fixed_ranges(deployment: Deployment) -> bool:
+    """Returns whether the cluster exists, on a machine or in the backup of a restore."""
+    installations = [machine.installation for machine in deployment.machines]
+    return deployment.is_before_restore or any(
+        installation.has_etcd_data or installation.has_control_plane or installation.has_joined
+        for installation in installations
+    )
+
+
+def _check_firewall(machine: Machine) -> list[str]:
+    """Finds the blocked ports of a new machine by connecting to them from another one.
+
+    Nothing listens there yet, so an open port refuses the connection. A blocked one does not respond, or reports that
+    the host is unreachable. This also finds firewalls outside of the machine. UDP cannot be tested in this way.
+    """
+    peer = next((each for each in machine.deployment.active if each is not machine), None)
+    if peer is None:
+        return []
+    ports = [KUBELET_PORT] if peer.is_master else []
+    if machine.is_master:
+        ports += [API_PORT, *((ETCD_CLIENT_PORT, ETCD_PEER_PORT) if peer.is_master else ())]
+    try:
+        found = peer.remote.probe_ports([machine.address], ports, CONNECT_S * machine.data.patience)
+    except StepFailed:
+        return []  # the peer's own check reports why it runs no commands
+    if blocked := [str(port) for _, port, state in found if state == "blocked"]:
+        return [
+            f"{peer.name} cannot reach the TCP ports {', '.join(blocked)}: let the firewall accept the cluster's"
+            " machines and pods (docs/howto/clusters/hardened_machines.md lists the ports)"
+        ]
+    return []
+
+
+def _check_version(machine: Machine) -> str | None:
+    installed = machine.installation.release
+    if installed.current is None or not installed.is_in_use:
+        return None
+    if machine.is_master and APISERVER not in installed.units and installed.current != machine.wanted_release:
+        return f"{machine.name} would become a master during an upgrade: deploy it as a worker first"
+    return check_version(machine.name, installed.current, machine.wanted_release)
+
+
+preflight = Procedure("Preflight", check=lambda machine: _check_all(machine.deployment))
+"""Locks and checks the machines, and changes nothing. It comes first in a deploy."""

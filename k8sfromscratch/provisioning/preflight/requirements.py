@@ -1,0 +1,254 @@
+"""Decides whether a machine meets the requirements. Each problem states what is wrong and how to correct it.
+
+The functions have no side effects, so each rule can be tested with simple values.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+
+from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
+from k8sfromscratch.provisioning.check.decisions.machines import FREE_MIN_MB, measure_clock_offset_s
+from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB
+from k8sfromscratch.provisioning.cluster.ip_families import NODE_MASK_SIZES
+from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
+from k8sfromscratch.provisioning.system import PYTHONS, describe_supported_releases
+
+MEMORY_MB = {"masters": MASTER_MIN_MIB, "workers": 450}
+DISK_MB = 1500
+"""Required free space below /opt and /var/lib for the environment, images and etcd."""
+PORTS = {
+    "masters": {
+        2379: "etcd's clients",
+        2380: "etcd's peers",
+        2381: "etcd's health",
+        6443: "the apiserver",
+        10257: "the controller manager",
+        10259: "the scheduler",
+    },
+    "workers": {
+        10247: "flannel's health",
+        10248: "the kubelet's health",
+        10249: "kube-proxy's metrics",
+        10250: "the kubelet",
+        10256: "kube-proxy's health",
+    },
+    "balanced": {
+        6444: "the load balancer of the apiservers",
+        10246: "the load balancer's health",
+    },
+}
+NO_SUDO = "root's commands fail: its user must be able to use sudo, without a password or with KFS_SUDO_PASSWORD"
+NOT_ROOT = "commands run as user {uid}, not as root: set `sudo: true` (`_sudo`), or connect as root"
+SYSCTL_ALIASES = {"net.ipv4.conf.all.forwarding": "net.ipv4.ip_forward"}
+RESOLVED_STUBS = ("127.0.0.53", "127.0.0.54")
+"""Addresses of systemd-resolved. The kubelet finds the name servers behind them."""
+OWN_DEVICES = ("cni0", "flannel.1", "flannel-v6.1", "flannel-wg", "kube-ipvs0", "veth")
+
+Network = IPv4Network | IPv6Network
+
+
+@dataclass(frozen=True)
+class Requirements:
+    """Requirements for a machine. `groups` contains its groups in the inventory and "balanced" if it has a load
+    balancer. `addresses` are those at which other machines reach it. `ranges` contains the cluster's address ranges by
+    the name of their setting, one for each IP family.
+    """
+
+    groups: frozenset[str]
+    addresses: tuple[str, ...]
+    ranges: Mapping[str, Sequence[Network]]
+    sysctls: Mapping[str, str]
+    allows_swap: bool = False
+    is_compact: bool = False
+    has_resolv_conf: bool = False
+    """True if the kubelet reads the name servers for pods from another file than /etc/resolv.conf."""
+    has_users_plugin: bool = False
+    """True if the user's network plugin may have devices and routes in `pod_cidr`, with any names."""
+    has_fixed_ranges: bool = False
+    """True if the cluster exists, so that the user cannot choose other ranges."""
+
+
+@dataclass(frozen=True)
+class _Overlap:
+    """A route of the machine that overlaps a range of the cluster."""
+
+    network: Network
+    text: str
+    diverts_pods: bool
+    """True if it can override the route to a node's pods. Wider routes lose, and Services depend on no route."""
+
+
+def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, asked_s: tuple[float, float]) -> list[str]:
+    """Returns the problems of a machine.
+
+    `asked_s` is the control host's time before and after the machine was read, because a slow machine needs some time
+    to respond.
+    """
+    if facts.uid != 0:
+        # Other users cannot read all facts.
+        return [NOT_ROOT.format(uid=facts.uid)]
+    return [
+        *_check_system(facts),
+        *_check_resources(facts, requirements),
+        *_check_clock(facts, asked_s),
+        *_check_kernel(facts, requirements),
+        *_check_network(facts, requirements),
+        *_check_ranges(facts, requirements),
+        *_check_pod_traffic(facts, requirements),
+    ]
+
+
+def list_warnings(facts: MachineFacts, requirements: Requirements) -> list[str]:
+    """Returns the overlapping routes with which an existing cluster still works."""
+    return [
+        f"{overlap.text}. The cluster works, but hides the hosts of that network whose addresses it uses"
+        for setting, range_ in _list_ranges(requirements)
+        for overlap in _list_overlaps(facts, setting, range_)
+        if requirements.has_fixed_ranges and not overlap.diverts_pods
+    ]
+
+
+def _check_system(facts: MachineFacts) -> Iterable[str]:
+    if facts.release not in PYTHONS:
+        yield f"release {facts.release or 'unknown'} is not supported: use {describe_supported_releases()}"
+    if facts.architecture not in ARCHITECTURES:
+        yield f"architecture {facts.architecture or 'unknown'} is not supported: use {' or '.join(ARCHITECTURES)}"
+    if facts.is_opt_noexec:
+        yield "/opt is mounted with noexec, so Python cannot load its libraries there: remove this option"
+    if facts.systemd != "systemd":
+        yield f"process 1 is {facts.systemd or 'unknown'}: systemd is required"
+    if not facts.apt:
+        yield "apt-get is missing, which installs packages"
+    if facts.missing_packages:
+        mount_point = "enable the component universe, or " if facts.release.startswith("ubuntu") else ""
+        yield (
+            f"packages {', '.join(facts.missing_packages)} are neither installed nor in apt's lists: {mount_point}`apt-get"
+            " update`, or install them"
+        )
+
+
+def _check_resources(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    memory_mb = max((MEMORY_MB[group] for group in requirements.groups if group in MEMORY_MB), default=0)
+    memory_mb = min(memory_mb, MEMORY_MB["workers"]) if requirements.is_compact else memory_mb
+    if facts.memory_mb < memory_mb:
+        other = ", or `control_plane: compact`" * (facts.memory_mb >= MEMORY_MB["workers"])
+        yield f"memory is {facts.memory_mb} MB: at least {memory_mb} MB are needed{other}"
+    needed_mb = FREE_MIN_MB if facts.deployed else DISK_MB
+    for mount_point, free_mb in facts.disk_mb.items():
+        if free_mb < needed_mb:
+            yield f"{mount_point} has {free_mb} MB free: at least {needed_mb} MB are needed, so free some space"
+    if facts.swap and not requirements.allows_swap:
+        yield "swap is on: run `swapoff --all` and remove it from /etc/fstab, or set `swap: allow`"
+
+
+def _check_clock(facts: MachineFacts, asked_s: tuple[float, float]) -> Iterable[str]:
+    if apart_s := measure_clock_offset_s([facts.clock_s], asked_s):
+        yield f"the clock differs by {apart_s:+.0f} s from this host's: correct it, preferably with NTP on both"
+
+
+def _check_kernel(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    if facts.missing_modules:
+        yield f"the kernel lacks the modules {', '.join(facts.missing_modules)}: use a kernel that contains them"
+    if facts.disabled_modules:
+        yield f"the modules {', '.join(facts.disabled_modules)} are disabled: remove their lines in /etc/modprobe.d"
+    if facts.missing_controllers:
+        yield (
+            f"cgroups lack the controllers {', '.join(facts.missing_controllers)}: enable them on the kernel's command"
+            " line (cgroup_enable=)"
+        )
+    if not facts.sysctls_writable:
+        yield "/proc/sys cannot be written: a container needs permission to change the sysctls of its network"
+    for file, key, value in facts.sysctls:
+        name = key.replace("/", ".").removeprefix("-")
+        expected = requirements.sysctls.get(SYSCTL_ALIASES.get(name, name))
+        if expected is not None and value != expected:
+            yield f"{file} sets {key} = {value} at every boot: remove it, because {expected} is required"
+
+
+def _check_network(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    addresses = [address for address, _ in facts.addresses]
+    for address in dict.fromkeys(requirements.addresses):
+        if address not in addresses:
+            yield f"node_address {address} is not one of the machine's: {', '.join(addresses) or 'none'}"
+    if any(":" in address for address in requirements.addresses) and not facts.has_ipv6_default:
+        yield "the machine has no default route for IPv6, without which it cannot reach Services: add one"
+    ports = {port: component for group in requirements.groups for port, component in PORTS.get(group, {}).items()}
+    if "external etcd" in requirements.groups:  # it may run on the masters
+        ports = {port: component for port, component in ports.items() if not component.startswith("etcd")}
+    for port, component in sorted(ports.items()):
+        if port in facts.ports:
+            yield f"port {port} for {component} is in use by {facts.ports[port]}: stop that program"
+
+
+def _list_ranges(requirements: Requirements) -> Iterable[tuple[str, Network]]:
+    """Yields the ranges that only the cluster may use, with the name of their setting."""
+    for setting, ranges in requirements.ranges.items():
+        if setting != "pod_cidr" or not requirements.has_users_plugin:
+            yield from ((setting, range_) for range_ in ranges)
+
+
+def _list_overlaps(facts: MachineFacts, setting: str, range_: Network) -> Iterable[_Overlap]:
+    for destination, device in facts.routes:
+        network = _network_of(destination)
+        if network is not None and network.overlaps(range_) and not device.startswith(OWN_DEVICES):
+            text = f"{setting} {range_} overlaps {destination}, which the machine routes to {device}"
+            diverts_pods = setting == "pod_cidr" and network.prefixlen >= NODE_MASK_SIZES[network.version]
+            yield _Overlap(network, text, diverts_pods)
+
+
+def _check_ranges(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    def advise(remedy: str) -> str:
+        return remedy if requirements.has_fixed_ranges else "choose another range"
+
+    for setting, range_ in _list_ranges(requirements):
+        refused = [
+            overlap
+            for overlap in _list_overlaps(facts, setting, range_)
+            if overlap.diverts_pods or not requirements.has_fixed_ranges
+        ]
+        for overlap in refused:
+            yield f"{overlap.text}: {advise('remove this route')}"
+        for address, device in facts.addresses:
+            is_inside = ip_address(address) in range_ and not device.startswith(OWN_DEVICES)
+            is_reported = any(ip_address(address) in overlap.network for overlap in refused)
+            if is_inside and not is_reported:
+                problem = f"{setting} {range_} contains {address}, the machine's address on {device}"
+                yield f"{problem}: {advise('change this address')}"
+        for server in facts.name_servers:
+            if ip_address(server.partition("%")[0]) in range_:
+                yield f"{setting} {range_} contains {server}, the machine's name server: {advise('use another one')}"
+
+
+def _check_pod_traffic(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    if not facts.has_default_route and any(each.version == 4 for each in requirements.ranges["service_cidr"]):
+        yield (
+            "the machine has no default route, without which it cannot reach Services: add one, for example `ip route add"
+            " default dev DEVICE`, also to its network configuration; it needs no gateway"
+        )
+    for chain in facts.dropping_chains:
+        rules = " and ".join(
+            f"`{'ip' if pods.version == 4 else 'ip6'} {side} {pods} accept`"
+            for pods in requirements.ranges["pod_cidr"]
+            for side in ("saddr", "daddr")
+        )
+        yield f"nftables' chain {chain} drops the packets of pods: add the rules {rules} to it"
+    if facts.has_legacy_drop:
+        yield (
+            "iptables-legacy drops the packets of pods, but `iptables` changes other tables: run `update-alternatives"
+            " --set iptables /usr/sbin/iptables-legacy`"
+        )
+    is_local = [each.startswith(("127.", "::1")) and each not in RESOLVED_STUBS for each in facts.name_servers]
+    if is_local and all(is_local) and not (facts.deployed or requirements.has_resolv_conf):
+        yield (
+            f"pods cannot reach the name server {facts.name_servers[0]} of /etc/resolv.conf: write other servers to a file,"
+            " and add --resolv-conf=FILE to kubelet_flags"
+        )
+
+
+def _network_of(route: str) -> Network | None:
+    """Returns the address range of a route, or None for other routes, such as `default` and `blackhole`."""
+    try:
+        return ip_network(route)
+    except ValueError:
+        return None

@@ -1,0 +1,241 @@
+"""Reads all machines and the control host once in each run, and ends the deployment if it would damage the cluster.
+
+    read the machines in parallel ─► take the masters' keys if they are newer ─► `guards` ─► StepFailed
+
+This happens before any role asks for a certificate, so a refused run creates no key. It also happens with `--dry`.
+Masters are read even if `--limit` excludes them, because only they know the cluster. So are the machines that have left
+the inventory. `procedures.members` continues from the result, and reads the masters again between its steps.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, once, run_on_all
+from k8sfromscratch.provisioning.cluster.host_data import Node
+from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine, read_known_machines
+from k8sfromscratch.provisioning.connections.installation import Installation
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
+from k8sfromscratch.provisioning.keys.fingerprints import list_rotated_fingerprints
+from k8sfromscratch.provisioning.keys.key_copies import take_newer_keys
+from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
+from k8sfromscratch.provisioning.members.decisions.topology import Action, Plan, Topology
+from k8sfromscratch.provisioning.preflight.guards import ControlHost, check_store, find_problems
+from k8sfromscratch.provisioning.preflight.observed import Observation, find_apiserver, list_installations
+from k8sfromscratch.provisioning.preflight.requirements import NO_SUDO, NOT_ROOT
+from k8sfromscratch.provisioning.preflight.volume_placement import plan_moves
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Placement
+
+READINGS, PAUSE_S = 4, 3
+"""A member that has just started, or has lost its leader, is healthy within these readings."""
+
+
+@dataclass(frozen=True)
+class Survey:
+    deployment: Deployment
+    observations: tuple[Observation, ...]
+    remotes: Mapping[tuple[str, str], Remote]
+    """By the name and the address of the machine."""
+    known: tuple[KnownMachine, ...]
+    control_host: ControlHost
+    moves: Placement = field(default_factory=lambda: Placement({}, {}))
+    """The volumes of machines that leave. `topology` lacks those that will move."""
+
+    @cached_property
+    def topology(self) -> Topology:
+        found, moved = self.control_host.build_topology(self.observations), {each.name for each in self.moves.targets}
+        volumes = {
+            node: tuple(each for each in own if each.split()[0] not in moved) for node, own in found.volumes.items()
+        }
+        return replace(found, volumes=volumes, unmovable={each.name: why for each, why in self.moves.obstacles.items()})
+
+    @property
+    def leaving(self) -> dict[str, Remote]:
+        """The machines that still respond, and whose names have left the file."""
+        listed = {each.name for each in self.deployment.machines}
+        responding = (each for each, _ in list_installations(self.observations) if each.node.name not in listed)
+        return {each.node.name: self.remotes[each.key] for each in responding}
+
+    @property
+    def unfinished_moves(self) -> Mapping[str, Object]:
+        return found[1].moves if (found := find_apiserver(self.observations)) else {}
+
+    @property
+    def volume_nodes(self) -> dict[str, str]:
+        """The node of each volume, if an apiserver responds."""
+        return {volume.split()[0]: node for node, volumes in self.topology.volumes.items() for volume in volumes}
+
+    @cached_property
+    def plan(self) -> Plan:
+        return plan_changes(self.topology)
+
+    @property
+    def revoked(self) -> Mapping[str, str]:
+        return found[1].revoked if (found := find_apiserver(self.observations)) else {}
+
+    def find_apiserver(self) -> Remote | None:
+        """Returns a master of the inventory whose apiserver has responded."""
+        found = find_apiserver(self.observations)
+        return self.remotes[found[0].key] if found and found[0].node.is_master else None
+
+    def get_found(self, name: str, address: str) -> Installation | str:
+        return next(each.found for each in self.observations if each.key == (name, address))
+
+    def read_again(self, *, with_nodes: bool) -> "Survey":
+        """Returns the present state of the machines that have or get a control plane. Hosts that have failed meanwhile
+        count as excluded.
+        """
+
+        def update(index: int) -> Observation:
+            each = self.observations[index]
+            remote, found = self.remotes[each.key], each.found
+            if isinstance(found, Installation) and (each.node.is_master or found.has_control_plane):
+                found = _read(remote, with_nodes=with_nodes, with_release=False)
+            return replace(each, found=found, is_excluded=not each.is_former and remote.presence is not Presence.ACTIVE)
+
+        known = {(each.name, each.address) for each in read_known(self.deployment)}
+        remaining = [index for index, each in enumerate(self.observations) if not each.is_former or each.key in known]
+        return replace(self, observations=tuple(run_on_all(update, remaining).values()))
+
+
+def refuse(problems: Sequence[str]) -> None:
+    """Raises StepFailed if there are problems."""
+    if problems:
+        raise StepFailed("\n  - ".join(("preflight: the deployment stops before any change:", *problems)))
+
+
+@once
+def get_survey(deployment: Deployment) -> Survey:
+    """Raises StepFailed with all problems."""
+    known = read_known(deployment)
+    listed = {(each.name, each.address): each.remote for each in deployment.machines}
+    formers = {(each.name, each.address): each for each in known if (each.name, each.address) not in listed}
+    remotes = listed | {key: deployment.connect(each) for key, each in formers.items()}
+    successors = {each.address: f"{each.name} has its address" for each in deployment.machines}
+    left_out = [
+        each for each in deployment.machines if not each.is_master and each.remote.presence is Presence.EXCLUDED
+    ]
+
+    def read(key: tuple[str, str]) -> Installation | str:
+        return (key in formers and successors.get(key[1])) or _read(remotes[key])
+
+    found = dict(
+        run_on_all(read, [key for key, remote in remotes.items() if remote not in (m.remote for m in left_out)])
+    )
+    if not any(
+        isinstance(each, Installation) and each.has_etcd_data for key, each in found.items() if key not in formers
+    ):
+        # Only the excluded workers can still show that a cluster exists.
+        found |= run_on_all(read, [(each.name, each.address) for each in left_out])
+    were_masters = {each.address for each in known if each.was_master}
+    observations = []
+    for machine in deployment.machines:
+        key, is_excluded = (machine.name, machine.address), machine.remote.presence is Presence.EXCLUDED
+        state = found.get(key, "--limit excludes it")
+        observations.append(Observation(machine, state, is_excluded, was_master=machine.address in were_masters))
+        machine.installation = state if isinstance(state, Installation) else Installation()
+    if not deployment.is_before_restore:
+        refuse(check_store(observations, has_own_etcd=deployment.settings.external_etcd is None))
+        take_newer_keys(deployment, [each for each in deployment.masters if each.installation.keys])
+        known = read_known(deployment)  # the masters may know more than this host did
+        formers = {(each.name, each.address): each for each in known if (each.name, each.address) not in listed}
+        remotes |= {key: deployment.connect(each) for key, each in formers.items() if key not in remotes}
+        found |= run_on_all(read, formers.keys() - found.keys())
+    control_host = _read_control_host(deployment)
+    observations += [
+        _check_former(each, found[key], deployment.machines, control_host) for key, each in formers.items()
+    ]
+    survey = Survey(deployment, tuple(observations), remotes, tuple(known), control_host)
+    # A dry run does not start the masters, and the guards need their state.
+    if not any(each.remote.presence is Presence.TO_START for each in deployment.masters):
+        survey = _judge(_add_moves(survey))
+    for machine in deployment.masters:
+        machine.is_moving = any((step.action, step.name) == (Action.MOVE, machine.name) for step in survey.plan.joins)
+    return survey
+
+
+def read_known(deployment: Deployment) -> list[KnownMachine]:
+    return read_known_machines(deployment.data, deployment.masters[0].login, deployment.key_store.read())
+
+
+def _add_moves(survey: Survey) -> Survey:
+    deployment, api = survey.deployment, survey.find_apiserver()
+    leaving = {name: remote for name, remote in survey.leaving.items() if survey.topology.volumes.get(name)}
+    if api is None or not leaving or deployment.is_before_restore or deployment.is_limited:
+        return survey
+    return replace(survey, moves=plan_moves(deployment, api.list_volume_objects(), leaving))
+
+
+def _judge(survey: Survey) -> Survey:
+    """Reads the masters again while a member that is starting could explain the problems."""
+    for remaining in reversed(range(READINGS)):
+        problems, topology = (
+            tuple(find_problems(survey.observations, survey.control_host, survey.plan)),
+            survey.topology,
+        )
+        is_settled = topology.etcd is not None and all(member.is_healthy for member in topology.etcd.members)
+        is_started = any(machine.is_etcd_started for machine in topology.machines)
+        if not (remaining and problems and problems == survey.plan.problems and is_started) or is_settled:
+            break
+        survey.deployment.clock.sleep(PAUSE_S * survey.deployment.data.patience)
+        survey = survey.read_again(with_nodes=True)
+    refuse(problems)
+    return survey
+
+
+def _read(remote: Remote, *, with_nodes: bool = True, with_release: bool = True) -> Installation | str:
+    """Returns the machine's state, or the reason why it cannot be read."""
+    if remote.presence in (Presence.TO_CREATE, Presence.TO_START):
+        return Installation() if remote.presence is Presence.TO_CREATE else "it does not run"
+    try:
+        if remote.presence is Presence.EXCLUDED and with_release:  # the lock has tested the others
+            remote.require_response()
+        found = remote.read_installation(with_nodes=with_nodes, with_release=with_release)
+    except Unreachable as error:
+        return error.reason
+    except StepFailed as error:
+        return str(error) if remote.is_root() else f"{NO_SUDO} ({error})"
+    return found if found.uid == 0 else NOT_ROOT.format(uid=found.uid)
+
+
+def _check_former(
+    former: KnownMachine, found: Installation | str, listed: Iterable[Machine], control_host: ControlHost
+) -> Observation:
+    """Another machine may have the address by now. It counts as not read, so that no step changes it."""
+    if isinstance(found, Installation):
+        authority = found.keys.get("ca.crt")
+        if same := [each.name for each in listed if each.address in found.addresses]:
+            found = f"it is the machine {same[0]}"
+        elif (
+            not control_host.is_before_restore
+            and authority not in (None, control_host.keys.get("ca.crt"))
+            and ("ca.crt", authority) not in control_host.rotated_keys
+        ):
+            found = "it has the CA of another cluster"
+        elif found.node_name not in ("", former.name) or former.address not in found.addresses:
+            found = "SSH reaches another machine"
+    node = Node(former.name, former.address, (former.address,))
+    return Observation(node, found, is_former=True, was_master=former.was_master)
+
+
+def _read_control_host(deployment: Deployment) -> ControlHost:
+    data, store, settings = deployment.data, deployment.key_store, deployment.settings.dump_settings()
+    stored = store.read()
+    masters, nodes = store.read_last_deployment()
+    return ControlHost(
+        str(data.pki_directory),
+        store.read_fingerprints(),
+        settings | {"dns_address": data.dns_address},
+        masters,
+        nodes,
+        data.admin_kubeconfig.exists(),
+        rotated_keys=list_rotated_fingerprints(stored.files if stored else {}),
+        api_address=data.api_address,
+        may_prune=data.prune and not deployment.is_limited,
+        has_own_etcd=deployment.settings.external_etcd is None,
+        may_discard_volumes=data.discard_volumes,
+        is_before_restore=deployment.is_before_restore,
+    )

@@ -1,0 +1,381 @@
+"""Interface that each provider of machines implements.
+
+Call `prepare` once, then `ensure` for each machine, in parallel. All calls can be repeated and do only what is missing.
+A machine is *ready* when it responds to SSH at its address with the host key from `keys`.
+"""
+
+import os
+import shlex
+import socket
+import sys
+import threading
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, ClassVar
+
+from k8sfromscratch.provisioning.cluster.home import LAB_DATA, ClusterHome
+from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
+from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
+from k8sfromscratch.provisioning.providers import created, fixed_fields, keys
+from k8sfromscratch.provisioning.providers.machine_settings import MachineSettings
+from k8sfromscratch.provisioning.providers.pools import Machine, Role
+from k8sfromscratch.provisioning.providers.private import protect_lab
+from k8sfromscratch.provisioning.providers.record import LabRecord
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+from k8sfromscratch.provisioning.shell import require_programs
+
+RESPONSE_S = 6
+"""Time limit for SSH on a machine that has booted earlier. The provider's `patience` multiplies it."""
+SSH_POLL_S = 0.05
+CONTROL_PLANE_WEIGHT = 8
+"""Processor weight of a master compared with a worker on a busy host. With equal weights, etcd and the apiserver would
+be too slow to renew the leases of controllers, scheduler and nodes.
+
+Virtual machines have equal weights: their leases last longer, and a starved emulated worker cannot stop its containers.
+"""
+
+
+@dataclass(frozen=True)
+class Access:
+    """SSH access to a machine. A user that is not root has sudo."""
+
+    address: str
+    key: Path
+    known_hosts: Path
+    user: str = "root"
+    port: int = 22
+
+    @property
+    def known_name(self) -> str:
+        """The machine's name in known_hosts."""
+        return self.address if self.port == 22 else f"[{self.address}]:{self.port}"
+
+    def argv(self, command: str) -> list[str]:
+        """Returns the ssh command line that runs this shell command as root."""
+        options = [
+            f'-oUserKnownHostsFile="{self.known_hosts}"',  # without quotes, a space separates two files
+            "-oStrictHostKeyChecking=yes",
+            "-oBatchMode=yes",
+            "-oLogLevel=ERROR",
+            "-oIdentitiesOnly=yes",  # the server ends the login after six keys of the user's agent
+            f"-i{self.key}",
+        ]
+        as_root = command if self.user == "root" else f"sudo sh -c {shlex.quote(command)}"
+        return ["ssh", *options, f"-p{self.port}", f"{self.user}@{self.address}", as_root]
+
+    def build_host_data(self) -> dict[str, Any]:
+        """Returns the data with which pyinfra logs in."""
+        return {
+            "ssh_hostname": self.address,
+            "ssh_port": self.port,
+            "ssh_user": self.user,
+            "ssh_key": str(self.key),
+            "ssh_known_hosts_file": str(self.known_hosts),
+        }
+
+
+Part = tuple[str, Iterable[bytes]]
+"""Name and content of a file in an exported snapshot."""
+
+
+class MachineStore(ABC):
+    """Keeps copies of stopped machines for `provisioning.providers.snapshots`. Each snapshot has its own `directory` with a unique name.
+
+    All methods raise ProvisioningError. Several threads call `save` and `restore`, each for one machine.
+    """
+
+    @abstractmethod
+    def get_architecture(self) -> str:
+        """Returns the processor of the machines, as `uname -m` prints it."""
+
+    @abstractmethod
+    def save(self, machine: str, directory: Path) -> None:
+        """Copies a stopped machine."""
+
+    @abstractmethod
+    def check(self, directory: Path) -> None:
+        """Raises ProvisioningError if something is missing that `restore` needs."""
+
+    @abstractmethod
+    def restore(self, machine: str, directory: Path) -> None:
+        """Creates a machine from its copy, and does not start it."""
+
+    @abstractmethod
+    def export_parts(self, directory: Path) -> Iterator[Part]:
+        """Yields everything that another host needs to restore the machines."""
+
+    @abstractmethod
+    def import_part(self, directory: Path, name: str, chunks: Iterable[bytes]) -> None:
+        """Stores a part. The parts arrive in the order of `export_parts`."""
+
+    @abstractmethod
+    def delete(self, directory: Path) -> None:
+        """Deletes what the snapshot has outside its directory, also if it is incomplete."""
+
+
+class MemoryStore(MachineStore):
+    """Also copies paused machines with their memory. They continue at their next start, instead of booting."""
+
+    @abstractmethod
+    def is_suspended(self, machine: str) -> bool:
+        """Returns whether the machine is paused, or has been saved by its hypervisor."""
+
+    @abstractmethod
+    def pause(self, machine: str) -> None:
+        """Halts the processors of a running machine until `Provider.ensure`."""
+
+
+class Provider(ABC):
+    """Creates machines of one type. The defaults of the class attributes are those of virtual machines."""
+
+    inventory: ClassVar[str] = "inventories/lab.py"
+    """pyinfra's inventory of the machines."""
+    programs: ClassVar[Mapping[str, str]] = {}
+    """The programs that this host needs, and the Debian package of each."""
+    # Virtual machines may run without KVM and are then ten times slower. Health checks get six times as much time, and
+    # leases twice as much.
+    patience: ClassVar[int] = 6
+    node_monitor_grace_period_s: ClassVar[float] = 2 * NODE_MONITOR_GRACE_PERIOD_S
+
+    def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
+        """`variables` is the environment of the programs that read the lab's configuration."""
+        self.spec, self.home, self.variables = spec, home, variables
+        self._preparing = threading.RLock()
+        self._is_prepared = False
+
+    @property
+    def directory(self) -> Path:
+        """The directory to which the deployment writes the certificates and the administrator's kubeconfig."""
+        return self.home.path
+
+    @property
+    def kubeconfig(self) -> Path:
+        return self.directory / "admin.kubeconfig"
+
+    def build_host_data(self) -> dict[str, Any]:
+        """Returns the data that the roles read for each machine."""
+        return self.spec.build_host_data(
+            self.spec.name,
+            self.spec.machines[0].address,
+            self.directory,
+            patience=self.patience,
+            node_monitor_grace_period_s=self.node_monitor_grace_period_s,
+            shares_disk=self.shares_disk(),
+        ) | {"is_lab": True, "published_api_ports": self.get_api_ports(), LAB_DATA: self.describe_lab()}
+
+    def describe_lab(self) -> dict[str, Any]:
+        """Returns the lab's home and the values of its cluster file, for `provisioning.cluster.recording`."""
+        return {"home": str(self.home.path), "values": self.spec.model_dump(mode="json", exclude_unset=True)}
+
+    def get_api_ports(self) -> dict[str, int]:
+        """Returns the port of this host's loopback address that leads to each master's apiserver, if there are any."""
+        return {}
+
+    @classmethod
+    def build_variables(cls, home: ClusterHome) -> dict[str, str]:
+        """Returns the environment variables that make other programs keep the lab's state in this home."""
+        return {}
+
+    def has_state(self) -> bool:
+        """Returns whether the home contains something that the provider has created."""
+        return LabRecord.load(self.home) != LabRecord()
+
+    def list_hosts(self, role: Role) -> list[Any]:
+        """Returns the hosts of a group of pyinfra's inventory, with the data for the roles. Has no side effects."""
+        data = self.build_host_data()
+        machines = [machine for machine in self.spec.machines if machine.role == role]
+        return [(f"@lab/{machine.name}", data | self._build_resize_data(machine)) for machine in machines]
+
+    def _build_resize_data(self, machine: Machine) -> dict[str, Any]:
+        """Returns the host data with which the deployment applies a new size, if the machine has another one."""
+        if change := self.describe_resize(machine):
+            command = [
+                sys.executable,
+                "-m",
+                "k8sfromscratch.provisioning.providers.resize",
+                self.spec.provider,
+                machine.name,
+            ]
+            return {"machine_resize": change, "machine_resize_command": command}
+        return {}
+
+    def describe_resize(self, machine: Machine) -> str:
+        """Returns the sizes that the next start of the machine changes, or an empty string."""
+        is_possible = self.spec.traits.is_resizable and machine.name in self.list_existing()
+        return created.describe_resize(self.find_machine(machine.name), machine) if is_possible else ""
+
+    def list_existing(self) -> list[str]:
+        """Returns the keys of `names`. Providers whose machines are resizable only read files for it."""
+        return list(self.names()) if self.home.path.exists() else []
+
+    def find_machine(self, name: str) -> Machine:
+        """Returns an existing machine as it is. The configuration may have another size, or lack it."""
+        return created.load(self.directory, name) or self._guess_machine(name)
+
+    def _guess_machine(self, name: str) -> Machine:
+        """Describes a machine of a release without pools."""
+        machine = self.spec.build_machine(name)
+        made_with = LabRecord.load(self.home).made_with
+        if machine.pool != machine.role or "memory_mb" not in made_with:
+            return machine
+        fields = {*created.SIZES, "machine_cidr", "libvirt_uri"}
+        # Such a release gave each virtual machine the default size, also if the file had a smaller one.
+        values = {"disk_gb": min(machine.disk_gb, ClusterSpec.model_fields["disk_gb"].default)}
+        values |= {field: value for field, value in made_with.items() if field in fields}
+        return MachineSettings.model_validate(values).build_machine(name)
+
+    def check_changes(self) -> None:
+        """Raises SpecError if the existing lab cannot become the configured one."""
+        fixed_fields.check(self.spec, self.home)
+        existing = {name: self.find_machine(name) for name in self.list_existing()}
+        created.check(existing, self.spec.machines, self.spec.traits)
+
+    def list_warnings(self) -> list[str]:
+        """Returns what the hosts lack for the configured machines. Changes nothing."""
+        return []
+
+    def prepare_deployment(self) -> None:
+        """Does everything that must happen before pyinfra reads the inventory, if a machine does not run."""
+        self.prepare()
+
+    def recover(self) -> None:
+        """Writes the record again from what exists on this host, so that `tear_down` finds it. The lab's directory was
+        lost. Raises ProvisioningError if the objects belong to another lab of the same name.
+        """
+        raise ProvisioningError(
+            f"the state of the lab {self.spec.name!r} is not in {self.home.path}, and {self.spec.provider} machines cannot be"
+            f" found without it: if there are any, remove those whose names begin with {self.spec.name}- by hand"
+        )
+
+    def shares_disk(self) -> bool:
+        """Returns whether the machines use the disk of this host, which others can fill."""
+        return False
+
+    def leads_to_machines(self, device: str | None) -> bool:
+        """Returns whether a route of this host to a device that the lab did not create may contain the machines."""
+        return False
+
+    def needs_image_build(self) -> bool:
+        """Returns True if it is certain that `prepare` builds the image of the machines, which takes minutes."""
+        return False
+
+    def qualify(self, name: str) -> str:
+        """Returns the name that a machine has on this host, as a container, a domain or a cgroup."""
+        return f"{self.spec.name}-{name}"
+
+    def access(self, machine: Machine) -> Access:
+        return Access(str(machine.address), self.home.ssh_key, self.home.known_hosts)
+
+    def _ensure_keys(self) -> None:
+        protect_lab(self.home)
+        keys.ensure(self.home, {machine.name: self.access(machine).known_name for machine in self.spec.machines})
+
+    def _wait_for_ssh(self, machine: Machine, boot_timeout_s: float, *, is_started: bool) -> None:
+        """Raises NotReady if the machine ends, or does not respond in time.
+
+        Only a machine that boots gets the whole time. A file marks it, because an interrupted command may have started it.
+        """
+        name, access = machine.name, self.access(machine)
+        booting = self.home.known_hosts.with_name(f"booting_{name}")
+        if is_started:
+            booting.touch(0o600)
+        is_booting = booting.exists()
+        timeout_s = boot_timeout_s if is_booting else RESPONSE_S * self.patience
+        deadline_s = time.monotonic() + timeout_s
+        while not answers_ssh(access.address, access.port, self.patience):
+            if not self.is_running(name):
+                raise NotReady(f"machine {name} ended while it was booting; {self._describe_console(name)}")
+            if time.monotonic() > deadline_s:
+                hint = self._describe_console(name) if is_booting else "it runs, so stop it before you start it again"
+                raise NotReady(
+                    f"machine {name} did not respond to SSH at {access.known_name} within {timeout_s} s; {hint}"
+                )
+            time.sleep(SSH_POLL_S)
+        booting.unlink(missing_ok=True)
+
+    @abstractmethod
+    def _describe_console(self, name: str) -> str:
+        """Returns the end of a machine's console output, or how the user can read it."""
+
+    def get_store(self) -> MachineStore:
+        """Returns the store of snapshots. Raises SpecError if this provider has none."""
+        raise SpecError(
+            f"snapshots are not supported for {self.spec.provider} machines, only for nspawn, docker and libvirt: use `kfs"
+            " cluster backup` to save the cluster's objects"
+        )
+
+    def check_programs(self) -> None:
+        """Raises MissingTool if this host lacks a program, or the user a privilege."""
+        require_programs(self.programs)
+
+    def check_host(self) -> None:  # noqa: B027
+        """Raises ProvisioningError if the machines conflict with something on this host. Changes nothing."""
+
+    def check_restore(self) -> None:
+        """Raises ProvisioningError if a snapshot's machines cannot replace those of the lab. Changes nothing."""
+        self.check_host()
+
+    def prepare(self) -> None:
+        """Creates what all machines share: keys, node image and network. Raises ProvisioningError before any change if this host
+        does not support the configuration. The first thread does the work, and the others wait for it.
+        """
+        with self._preparing:
+            if not self._is_prepared:
+                fixed_fields.check(self.spec, self.home)
+                self.check_host()
+                existing = {name: self.find_machine(name) for name in self.list_existing()}
+                for machine in ({each.name: each for each in self.spec.machines} | existing).values():
+                    if machine.name not in existing or created.load(self.directory, machine.name) is None:
+                        created.save(self.directory, machine)
+                self._prepare()
+                self._is_prepared = True
+
+    @abstractmethod
+    def _prepare(self) -> None:
+        """Does the work of `prepare`, after its checks."""
+
+    @abstractmethod
+    def ensure(self, machine: Machine) -> bool:
+        """Creates the machine if necessary and waits until it is ready. Returns whether it had to be started.
+
+        A virtual machine that was off gets the sizes of `machine`.
+        """
+
+    @abstractmethod
+    def stop(self, machine: Machine, *, power_off: bool = False) -> None:
+        """Shuts the machine down, or powers it off immediately with `power_off`. Its disk remains."""
+
+    @abstractmethod
+    def remove(self, name: str) -> None:
+        """Stops the machine and deletes its disk. The machine need not be in the current configuration."""
+
+    def path_on_machine(self, file: Path) -> str | None:
+        """Returns the path at which the machines can already read this file of the control host, or None."""
+        return None
+
+    @abstractmethod
+    def names(self) -> dict[str, bool]:
+        """Returns the existing machines and whether each is running."""
+
+    def is_running(self, name: str) -> bool:
+        return self.names().get(name, False)
+
+    @abstractmethod
+    def tear_down(self) -> None:
+        """Removes all machines and then what they share on this host."""
+
+    def forget_unreachable(self) -> None:  # noqa: B027
+        """Lets `remove` and `tear_down` give up the machines of hosts that do not respond."""
+
+
+def answers_ssh(address: str, port: int = 22, patience: int = 1) -> bool:
+    """A slow machine needs `patience`, because each further connection starts another process there."""
+    try:
+        with socket.create_connection((address, port), timeout=patience) as connection:
+            connection.settimeout(5 * patience)
+            return connection.recv(4) == b"SSH-"
+    except OSError:
+        return False

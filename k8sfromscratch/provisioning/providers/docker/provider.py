@@ -1,0 +1,310 @@
+"""Provider of machines as Docker containers. Each runs systemd and sshd. This host needs only access to Docker.
+
+    127.0.0.1:PORT (`host_ports`) ─► network LAB ──┬── container LAB-master-1 (10.89.0.11), volumes LAB-master-1-*
+                                                   └── container LAB-worker-1 (10.89.0.101), …
+
+Docker Desktop routes no addresses of containers, and shares few directories. So this host reaches the machines only
+through published ports, and they mount none of its files. All objects have a label with the lab's name. They can
+therefore be listed and removed without the lab's directory.
+"""
+
+import hashlib
+import os
+import socket
+import uuid
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import cached_property
+from ipaddress import ip_network
+from pathlib import Path
+from typing import Any
+
+from docker import DockerClient
+from docker.types import IPAMConfig, IPAMPool, Mount
+
+from k8sfromscratch.provisioning.artifacts import mirror
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
+from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
+from k8sfromscratch.provisioning.providers import fixed_fields, host_ports, seed
+from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, Access, MachineStore, Provider
+from k8sfromscratch.provisioning.providers.docker import boot, daemon, image
+from k8sfromscratch.provisioning.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
+from k8sfromscratch.provisioning.providers.docker.store import DockerStore
+from k8sfromscratch.provisioning.providers.host_ports import LOOPBACK, HostPort
+from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.record import LabRecord
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+
+BOOT_TIMEOUT_S = 120
+STOP_TIMEOUT_S = 20
+API_PORT, SSH_PORT = 6443, 22
+CPU_SHARES = 1024
+MTU_OPTION = "com.docker.network.driver.mtu"
+
+MACHINE_LABEL = "io.k8sfromscratch.machine"
+OWNER_LABEL = "io.k8sfromscratch.owner"
+"""A hash of the lab's public SSH key. It distinguishes labs with the same name and different directories."""
+DIRECTORY_LABEL = "io.k8sfromscratch.directory"
+
+SYSTEMD_OPTIONS: dict[str, Any] = {
+    "entrypoint": [boot.PATH],
+    "command": [],
+    "tty": True,  # systemd writes its messages to the console
+    "stop_signal": "SIGRTMIN+4",  # powers off
+    "cap_add": ["ALL"],
+    # The machines do not need these. Docker cannot grant the first one if it runs in a sandbox itself.
+    "cap_drop": ["SYS_RESOURCE", "SYS_TIME"],
+    "security_opt": ["seccomp=unconfined", "apparmor=unconfined", "label=disable"],
+    "device_cgroup_rules": ["a *:* rwm"],
+    "cgroupns": "private",
+    "tmpfs": {"/run": "exec,mode=755"},
+    "init": False,
+    "use_config_proxy": False,
+}
+
+
+class DockerProvider(Provider):
+    patience = 1
+    node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
+
+    def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
+        super().__init__(spec, home, variables)
+        self._filter = {"label": f"{CLUSTER_LABEL}={spec.name}"}
+        mirror.offer_sources(lambda: image.read_sources(self.client))
+
+    @cached_property
+    def client(self) -> DockerClient:
+        return daemon.connect()
+
+    def shares_disk(self) -> bool:
+        return True
+
+    def access(self, machine: Machine) -> Access:
+        port = host_ports.get_ssh_port(self.spec.own_ports_from, self.spec.machine_cidr, machine.address)
+        return Access(LOOPBACK, self.home.ssh_key, self.home.known_hosts, port=port)
+
+    def get_api_ports(self) -> dict[str, int]:
+        masters = (machine.name for machine in self.spec.machines if machine.role == "master")
+        return {name: host_ports.get_api_port(self.spec.own_ports_from, name) for name in masters}
+
+    def needs_image_build(self) -> bool:
+        with explained("list its images"):
+            is_missing = not daemon.has_image(self.client, image.get_name(self.spec.debian, self.spec.runtime))
+        return is_missing and bool({machine.name for machine in self.spec.machines} - self.names().keys())
+
+    def check_host(self) -> None:
+        self._refuse_another_lab()
+        with explained("list its networks"):
+            networks = self.client.api.networks()
+        machines = self._list_machines()
+        if any(container["Labels"].get(OWNER_LABEL) != _read_owner(self.home) for container in machines):
+            raise ProvisioningError(
+                f"Docker has machines of a lab named {self.spec.name!r}, but the directory with their keys is lost:"
+                f" remove them with `{self.home.destroy_command}`, or set another `name` and `machine_cidr`"
+            )
+        for network in networks:
+            if (network.get("Labels") or {}).get(CLUSTER_LABEL) != self.spec.name:
+                self._check_network(network)
+        own_ports = {(port.get("PublicPort"), port["Type"]) for each in machines for port in each["Ports"] or ()}
+        for machine in self.spec.machines:
+            for port in self._list_ports(machine):
+                if (port.host_port, port.protocol) not in own_ports and _is_in_use(port):
+                    setting = "ports" if port in self.spec.published_ports else "first_host_port"
+                    raise SpecError(
+                        f"another program uses port {port.host_port} of this host, which {machine.name} needs for its"
+                        f" port {port.machine_port}: stop that program, or change the setting {setting}"
+                    )
+
+    def _refuse_another_lab(self) -> None:
+        """Raises ProvisioningError if the machines with this lab's name belong to another directory that still exists."""
+        for labels in (container["Labels"] for container in self._list_machines()):
+            directory = Path(labels[DIRECTORY_LABEL])
+            if (
+                labels[OWNER_LABEL] != _read_owner(self.home)
+                and directory != self.home.path
+                and os.path.exists(directory)
+            ):
+                raise ProvisioningError(
+                    f"the lab {self.spec.name!r} in Docker belongs to {directory}: remove it there, or set another `name` and"
+                    " `machine_cidr`"
+                )
+
+    def _list_machines(self) -> list[dict[str, Any]]:
+        """Returns the containers of the machines, without those that are incomplete or that copy a machine."""
+        with explained("list the machines"):
+            containers = self.client.api.containers(all=True, filters=self._filter)
+        return [
+            container
+            for container in containers
+            if f"/{self.qualify(container['Labels'].get(MACHINE_LABEL, ''))}" in container["Names"]
+        ]
+
+    def _check_network(self, network: dict[str, Any]) -> None:
+        if network["Name"] == self._network:
+            raise SpecError(f"Docker already has another network {self._network}: choose another name for the cluster")
+        for pool in (network.get("IPAM") or {}).get("Config") or ():
+            if "Subnet" in pool and ip_network(pool["Subnet"], strict=False).overlaps(self.spec.machine_cidr):
+                raise RangeInUse(
+                    f"machine_cidr {self.spec.machine_cidr} overlaps {pool['Subnet']} of Docker's network"
+                    f" {network['Name']}",
+                    "choose another range, or remove that network",
+                )
+
+    def _prepare(self) -> None:
+        self._ensure_keys()
+        with LabRecord.locked(self.home) as record:
+            fixed_fields.save(self.spec, record)
+        self._ensure_network()
+        if self.needs_image_build():
+            image.ensure(self.client, self.spec.debian, self.spec.runtime)
+
+    def ensure(self, machine: Machine) -> bool:
+        self.prepare()
+        with explained(f"start the machine {machine.name}"):
+            name = self.qualify(machine.name)
+            if daemon.find_container(self.client, name) is None:
+                self.create(machine, image.get_name(self.spec.debian, self.spec.runtime), is_new=True)
+            container = self.client.containers.get(name)
+            started = container.status != "running"
+            if container.status == "paused":
+                container.unpause()
+            elif started:
+                container.start()
+            self._wait_for_ssh(machine, BOOT_TIMEOUT_S, is_started=started)
+        return bool(started)
+
+    def create(self, machine: Machine, image_name: str, *, is_new: bool) -> None:
+        """Creates the container with empty volumes. It has a temporary name until it is complete.
+
+        A new machine gets its name and keys. The image of a snapshot contains them already.
+        """
+        self._ensure_network()
+        self.remove(machine.name)
+        name = self.qualify(machine.name)
+        labels = {
+            CLUSTER_LABEL: self.spec.name,
+            MACHINE_LABEL: machine.name,
+            OWNER_LABEL: _read_owner(self.home),
+            DIRECTORY_LABEL: str(self.home.path),
+        }
+        ports: dict[str, list[tuple[str, int]]] = {}
+        for port in self._list_ports(machine):
+            ports.setdefault(f"{port.machine_port}/{port.protocol}", []).append((LOOPBACK, port.host_port))
+        container = self.client.containers.create(
+            image_name,
+            name=f"{name}.new",
+            hostname=machine.name,
+            labels=labels,
+            mounts=[Mount(path, f"{name}-{volume}", labels=labels) for volume, path in boot.VOLUMES.items()],
+            network=self._network,
+            networking_config={
+                self._network: self.client.api.create_endpoint_config(ipv4_address=str(machine.address))
+            },
+            ports=ports,
+            mem_limit=machine.memory_mb << 20,
+            memswap_limit=machine.memory_mb << 20,
+            cpu_shares=CPU_SHARES * (CONTROL_PLANE_WEIGHT if machine.role == "master" else 1),
+            **SYSTEMD_OPTIONS,
+        )
+        added = {boot.PATH: (0o755, boot.SCRIPT.encode()), boot.KEEP_PATH: (0o755, boot.KEEP_SCRIPT.encode())}
+        if is_new:
+            files = seed.identity_files(self.spec, self.home, machine, name_servers=f"nameserver {boot.NAME_SERVER}\n")
+            files["etc/machine-id"] = (0o444, f"{uuid.uuid4().hex}\n")
+            added[boot.SEED] = (0o600, seed.archive(files))
+        container.put_archive("/", seed.archive(added))
+        container.rename(name)
+
+    def stop(self, machine: Machine, *, power_off: bool = False) -> None:
+        with explained(f"stop the machine {machine.name}"):
+            if container := daemon.find_container(self.client, self.qualify(machine.name)):
+                if power_off and container.status == "running":
+                    container.kill()
+                container.stop(timeout=STOP_TIMEOUT_S + round(self.spec.shutdown_grace_s))
+
+    def remove(self, name: str) -> None:
+        with explained(f"remove the machine {name}"):
+            self._remove_labeled({"label": [self._filter["label"], f"{MACHINE_LABEL}={name}"]})
+
+    def names(self) -> dict[str, bool]:
+        found = {each["Labels"][MACHINE_LABEL]: each["State"] == "running" for each in self._list_machines()}
+        return dict(sorted(found.items()))
+
+    def recover(self) -> None:
+        """Does nothing, because `tear_down` finds everything by its label."""
+
+    def tear_down(self) -> None:
+        self._refuse_another_lab()
+        with explained("remove the machines"):
+            self._remove_labeled(self._filter)
+            for network in self.client.networks.list(filters=self._filter, greedy=True):
+                # Users attach their own containers, such as a registry.
+                for container in network.attrs.get("Containers") or ():
+                    network.disconnect(container, force=True)
+                network.remove()
+            # Images of deleted snapshots remain as long as machines use them.
+            self.client.images.prune(filters={"dangling": True, "label": IMAGE_LABEL})
+        self._is_prepared = False
+
+    def get_store(self) -> MachineStore:
+        return DockerStore(self)
+
+    @property
+    def _network(self) -> str:
+        return f"kfs-{self.spec.name}"
+
+    def _remove_labeled(self, filters: dict[str, Any]) -> None:
+        containers = [container["Id"] for container in self.client.api.containers(all=True, filters=filters)]
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda container: daemon.remove_container(self.client, container), containers))
+            list(pool.map(lambda volume: volume.remove(), self.client.volumes.list(filters=filters)))
+
+    def _list_ports(self, machine: Machine) -> list[HostPort]:
+        ports = [HostPort(self.access(machine).port, machine.name, SSH_PORT)]
+        if machine.role == "master":
+            ports.append(HostPort(self.get_api_ports()[machine.name], machine.name, API_PORT))
+        return [*ports, *(port for port in self.spec.published_ports if port.machine == machine.name)]
+
+    def _ensure_network(self) -> None:
+        with self._preparing, explained(f"create the network {self._network}"):
+            if self.client.networks.list(filters=self._filter):
+                return
+            # Other containers get .64 to .95, which neither machines nor load balancers use.
+            others = f"{self.spec.machine_cidr.network_address + 64}/27"
+            pool = IPAMPool(subnet=str(self.spec.machine_cidr), gateway=str(self.spec.gateway), iprange=others)
+            # The daemon's setting `mtu` applies only to its default network.
+            defaults = [each for each in self.client.api.networks(names=["bridge"]) if each["Name"] == "bridge"]
+            mtu = defaults[0]["Options"].get(MTU_OPTION) if defaults else None
+            self.client.networks.create(
+                self._network,
+                driver="bridge",
+                options={MTU_OPTION: mtu} if mtu else {},
+                ipam=IPAMConfig(pool_configs=[pool]),
+                labels={CLUSTER_LABEL: self.spec.name},
+                check_duplicate=True,
+            )
+
+    def _describe_console(self, name: str) -> str:
+        return f"the end of its console output: {daemon.read_log(self.client.containers.get(self.qualify(name)))}"
+
+
+def _read_owner(home: ClusterHome) -> str:
+    """Returns the value of OWNER_LABEL, or "" if the lab has no key yet."""
+    with suppress(FileNotFoundError):
+        return hashlib.sha256(home.ssh_key.with_suffix(".pub").read_bytes()).hexdigest()[:16]
+    return ""
+
+
+def _is_in_use(port: HostPort) -> bool:
+    """Returns whether another program has this port. Docker may use ports below 1024 although this user may not."""
+    with socket.socket(type=socket.SOCK_STREAM if port.protocol == "tcp" else socket.SOCK_DGRAM) as probe:
+        if port.protocol == "tcp":
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((LOOPBACK, port.host_port))
+        except PermissionError:
+            return False
+        except OSError:
+            return True
+    return False

@@ -1,0 +1,132 @@
+"""Keeps the machines of a snapshot as images in Docker: `k8sfromscratch/snapshot-ID:MACHINE`.
+
+    container ── commit ─► image ─┐
+                                  ├─ a container packs the volumes into a file ── commit ─► image of the snapshot
+    volumes ──────────────────────┘
+
+A machine that is created from such an image unpacks the file during its first boot (`boot`). An export is what `docker
+save` returns for these images, so it contains their common layers once.
+"""
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Protocol
+
+from docker import DockerClient
+from docker.errors import NotFound
+from docker.types import Mount
+
+from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
+from k8sfromscratch.provisioning.providers.base import MachineStore, Part
+from k8sfromscratch.provisioning.providers.docker import boot, daemon
+from k8sfromscratch.provisioning.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
+from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+
+REPOSITORY = "repository"
+"""A part with the name of the exported images. An import keeps it as a file until the images have their new name."""
+IMAGES = "images.tar"
+
+
+class Machines(Protocol):
+    """What the store needs of `DockerProvider`."""
+
+    spec: ClusterSpec
+
+    @property
+    def client(self) -> DockerClient: ...
+
+    def qualify(self, name: str) -> str: ...
+
+    def create(self, machine: Machine, image_name: str, *, is_new: bool) -> None: ...
+
+
+class DockerStore(MachineStore):
+    def __init__(self, provider: Machines) -> None:
+        self._provider = provider
+
+    def get_architecture(self) -> str:
+        with explained("report its architecture"):
+            return str(self._provider.client.info()["Architecture"])
+
+    def save(self, machine: str, directory: Path) -> None:
+        client, name = self._provider.client, self._provider.qualify(machine)
+        paths = " ".join(path.lstrip("/") for path in boot.VOLUMES.values())
+        with explained(f"save the machine {machine}"):
+            container = client.containers.get(name)
+            root = container.commit(changes=[f"LABEL {IMAGE_LABEL}=true"])
+            daemon.derive_image(
+                client,
+                str(root.id),
+                f"{_get_repository(directory)}:{machine}",
+                # The file exists if the machine has not booted since it was restored.
+                f"[ -e {boot.SAVED_VOLUMES} ] || (umask 077; {boot.TAR} -cf {boot.SAVED_VOLUMES} -C / {paths})",
+                container_name=f"{name}.saving",
+                labels={CLUSTER_LABEL: self._provider.spec.name},
+                mounts=[Mount(path, f"{name}-{volume}", read_only=True) for volume, path in boot.VOLUMES.items()],
+                cap_add=["SYS_ADMIN"],  # to read the attributes of overlays
+                network_mode="none",
+                use_config_proxy=False,
+            )
+
+    def check(self, directory: Path) -> None:
+        with explained("list its images"):
+            for machine in self._provider.spec.machines:
+                if not daemon.has_image(self._provider.client, name := f"{_get_repository(directory)}:{machine.name}"):
+                    raise ProvisioningError(
+                        f"Docker no longer has the image {name} of this snapshot, for example after `docker system"
+                        " prune`: restore an exported file, or save a new snapshot"
+                    )
+
+    def restore(self, machine: str, directory: Path) -> None:
+        with explained(f"restore the machine {machine}"):
+            image = f"{_get_repository(directory)}:{machine}"
+            self._provider.create(self._provider.spec.machine(machine), image, is_new=False)
+
+    def export_parts(self, directory: Path) -> Iterator[Part]:
+        yield REPOSITORY, [_get_repository(directory).encode()]
+        yield IMAGES, self._save_images(directory)
+
+    def _save_images(self, directory: Path) -> Iterator[bytes]:
+        with explained("export the images of the snapshot"):
+            yield from self._provider.client.api.get_image(_get_repository(directory))
+
+    def import_part(self, directory: Path, name: str, chunks: Iterable[bytes]) -> None:
+        if name == REPOSITORY:
+            (directory / REPOSITORY).write_bytes(b"".join(chunks))
+            return
+        client, loaded = self._provider.client, (directory / REPOSITORY).read_text()
+        with explained("import the images of the snapshot"):
+            # The exported snapshot can still exist in this Docker. Each snapshot needs its own names.
+            if client.api.images(loaded):
+                (directory / REPOSITORY).unlink()
+            for message in client.api.load_image(chunks):
+                if "error" in message:
+                    raise CommandFailed(f"Docker cannot import the images of the snapshot: {message['error']}")
+            for machine in self._provider.spec.machines:
+                client.api.tag(f"{loaded}:{machine.name}", _get_repository(directory), machine.name)
+            self._untag_loaded(directory)
+
+    def delete(self, directory: Path) -> None:
+        with explained("delete the images of the snapshot"):
+            self._untag_loaded(directory)
+            self._untag(_get_repository(directory))
+            self._provider.client.images.prune(filters={"dangling": True, "label": IMAGE_LABEL})
+
+    def _untag_loaded(self, directory: Path) -> None:
+        if (file := directory / REPOSITORY).exists():
+            self._untag(file.read_text())
+            file.unlink()
+
+    def _untag(self, repository: str) -> None:
+        """Removes the names. Docker keeps an image as long as a machine uses it."""
+        for image in self._provider.client.api.images(repository):
+            for tag in image["RepoTags"] or ():
+                if tag.startswith(f"{repository}:"):
+                    with suppress(NotFound):
+                        self._provider.client.api.remove_image(tag, force=True)
+
+
+def _get_repository(directory: Path) -> str:
+    return f"k8sfromscratch/snapshot-{directory.name}"

@@ -1,0 +1,26 @@
+"""The identifier by which a lab knows its domains, networks and pools. Labs of several users can have the same name.
+
+A new lab derives it from this computer and its directory, so it also finds its objects after the directory was deleted.
+The record stores it, so the directory can move. A lab of release 0.37.1 or earlier keeps its name as its identifier. No
+new lab has such an identifier.
+
+Domains and networks contain it in their metadata. A pool has no metadata, so its UUID is derived from the identifier.
+"""
+
+import hashlib
+import socket
+from pathlib import Path
+
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.providers.record import LabRecord
+
+MACHINE_ID = Path("/etc/machine-id")
+
+
+def find_owner(name: str, home: ClusterHome) -> str:
+    """Returns the identifier of the lab with this name and home."""
+    if recorded := LabRecord.load(home).libvirt:
+        return recorded.owner or name
+    machine_id = MACHINE_ID.read_text().strip() if MACHINE_ID.exists() else ""
+    place = f"{machine_id} {socket.gethostname()} {home.path.resolve()}"
+    return f"{name}-{hashlib.sha256(place.encode(errors='surrogateescape')).hexdigest()[:32]}"

@@ -1,0 +1,208 @@
+"""Creates the lab's bridge on this host and the firewall rules that let the packets of machines and pods pass.
+
+    host ── <name>-br0 (10.89.0.1) ──┬── master-1 (host0 10.89.0.11)
+                                     ├── worker-1 (host0 10.89.0.101)
+                                     └── …
+
+Two details are important. An `accept` in our nftables chain is not final: if Docker has run, the policy of iptables'
+FORWARD chain is DROP, so that chain needs our rules, too. And with bridge-nf-call-iptables, the host's rules also apply
+to packets that only cross the bridge, including those of pods. All rules are in a table and a chain named after the
+lab, so that removing them changes nothing else.
+
+With IPv6, this host has an address on the bridge, too, but it does not forward IPv6 packets to other networks: a host
+that forwards them ignores router advertisements, and could lose its own connection.
+"""
+
+import json
+from collections.abc import Callable, Iterator
+from ipaddress import ip_network
+from pathlib import Path
+from typing import Any
+
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
+from k8sfromscratch.provisioning.providers.record import LabRecord, NetworkRecord
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+from k8sfromscratch.provisioning.shell import attempt, is_installed, run
+
+IPTABLES = ("iptables", "ip6tables")
+INOTIFY_MINIMA = {
+    # Each machine's systemd, containerd and kubelet need some. The kernel's default, 128 per user, is for the whole
+    # host.
+    "fs/inotify/max_user_instances": 4096,
+    "fs/inotify/max_user_watches": 524288,
+}
+
+
+def check_ranges(spec: ClusterSpec, leads_to_machines: Callable[[str | None], bool]) -> None:
+    """Raises SpecError if this host already routes one of the lab's address ranges elsewhere, because packets would be
+    sent there, or if the lab needs IPv6 and this host has disabled it.
+    """
+    disabled = Path("/proc/sys/net/ipv6/conf/default/disable_ipv6")
+    if spec.has_ipv6 and not (disabled.exists() and disabled.read_text().strip() == "0"):
+        raise SpecError(
+            f"ip_families: {spec.ip_families} needs IPv6, which this host has disabled: set the sysctl"
+            " net.ipv6.conf.default.disable_ipv6 to 0"
+        )
+    bridge = bridge_name(spec)
+    for route in _list_routes(spec):
+        if route["dst"] == "default" or route.get("dev") == bridge:
+            continue
+        taken = ip_network(route["dst"])
+        reaches_machines = leads_to_machines(route.get("dev"))
+        fields = ("pod_cidr", "service_cidr") if reaches_machines else ("machine_cidr", "pod_cidr", "service_cidr")
+        for field in fields:
+            wanted = getattr(spec, field if taken.version == 4 else f"{field}_ipv6")
+            if taken.overlaps(wanted):
+                # The machines' IPv6 addresses depend on the IPv4 ones.
+                setting = field if taken.version == 4 or field == "machine_cidr" else f"{field}_ipv6"
+                raise RangeInUse(
+                    f"{setting}: {wanted} overlaps {taken}, which this host routes to {route.get('dev')}",
+                    "choose another range",
+                )
+
+
+def _list_routes(spec: ClusterSpec) -> Iterator[dict[str, Any]]:
+    for version in (4, 6) if spec.has_ipv6 else (4,):
+        yield from json.loads(run(["ip", "-json", f"-{version}", "route", "show", "table", "main"]) or "[]")
+
+
+def check_bridge(spec: ClusterSpec, home: ClusterHome) -> None:
+    """Raises ProvisioningError if the lab's bridge already exists with machines of another lab. This lab would disturb them, and
+    removing it would remove their bridge.
+    """
+    bridge = bridge_name(spec)
+    plugged = _list_bridge_ports(bridge) if LabRecord.load(home).network is None else []
+    if plugged:
+        raise ProvisioningError(
+            f"the bridge {bridge} already exists with {', '.join(plugged)}, and this lab did not create it: remove that"
+            " lab from the directory that created it (`virsh` for libvirt), or set another `name` and `machine_cidr`"
+        )
+
+
+def _list_bridge_ports(bridge: str) -> list[str]:
+    result = attempt(["ip", "-json", "link", "show", "master", bridge])
+    return [link["ifname"] for link in json.loads(result.stdout or "[]")] if result.returncode == 0 else []
+
+
+def bridge_name(spec: ClusterSpec) -> str:
+    return f"{spec.name}-br0"
+
+
+def ensure(spec: ClusterSpec, home: ClusterHome) -> None:
+    """Creates the bridge, enables forwarding, and adds the firewall rules, if they are missing."""
+    chain = f"{spec.name.upper()}-LAB-FORWARD"
+    with LabRecord.locked(home) as record:
+        if record.network is None:
+            record.network = NetworkRecord(bridge=bridge_name(spec), nft_table=f"{spec.name}-lab")
+        network = record.network
+        if network.sysctls.get("net/ipv4/ip_forward") is None and _read_sysctl("net/ipv4/ip_forward") != "1":
+            network.sysctls["net/ipv4/ip_forward"] = _read_sysctl("net/ipv4/ip_forward")
+        programs = [program for program in IPTABLES if _is_forwarding_filtered(program)]
+        if programs:
+            network.iptables_chain = chain
+    _ensure_bridge(spec)
+    _set_sysctl("net/ipv4/ip_forward", "1")
+    for key, minimum in INOTIFY_MINIMA.items():
+        # These limits are not reset later, because other programs may rely on them by then.
+        if int(_read_sysctl(key)) < minimum:
+            _set_sysctl(key, str(minimum))
+    run(["nft", "-f", "-"], stdin=_nft_rules(spec, network.nft_table))
+    for program in programs:
+        _ensure_iptables(program, bridge_name(spec), chain)
+
+
+def find(spec: ClusterSpec) -> NetworkRecord | None:
+    """Returns the record for the lab's bridge if it exists. The earlier values of sysctls are unknown."""
+    if attempt(["ip", "link", "show", bridge_name(spec)]).returncode != 0:
+        return None
+    chain = f"{spec.name.upper()}-LAB-FORWARD" if is_installed(IPTABLES[0]) else ""
+    return NetworkRecord(bridge=bridge_name(spec), nft_table=f"{spec.name}-lab", iptables_chain=chain)
+
+
+def remove(home: ClusterHome) -> None:
+    """Removes what the record lists."""
+    network = LabRecord.load(home).network
+    if network is None:
+        return
+    attempt(["nft", "delete", "table", "inet", network.nft_table])
+    for program in IPTABLES if network.iptables_chain else ():
+        while attempt([program, "-w", "-D", "FORWARD", "-j", network.iptables_chain]).returncode == 0:
+            continue
+        attempt([program, "-w", "-F", network.iptables_chain])
+        attempt([program, "-w", "-X", network.iptables_chain])
+    # The kernel removes a machine's network namespace with a delay, and its end of the network cable with it.
+    for link in _list_bridge_ports(network.bridge):
+        attempt(["ip", "link", "delete", link])
+    attempt(["ip", "link", "delete", network.bridge])
+    for key, value in network.sysctls.items():
+        _set_sysctl(key, value)
+    with LabRecord.locked(home) as record:
+        record.network = None
+
+
+def _ensure_bridge(spec: ClusterSpec) -> None:
+    bridge = bridge_name(spec)
+    if attempt(["ip", "link", "show", bridge]).returncode != 0:
+        # Without its own hardware address, a bridge has the lowest one of its ports. It would change when a machine stops,
+        # and the others would not reach this host until they notice that.
+        hardware = spec.gateway.packed.hex(":")
+        run(["ip", "link", "add", bridge, "address", f"02:00:{hardware}", "type", "bridge"])
+    run(["ip", "address", "replace", f"{spec.gateway}/{spec.machine_cidr.prefixlen}", "dev", bridge])
+    if spec.has_ipv6:
+        address = f"{spec.gateway_ipv6}/{spec.machine_cidr_ipv6.prefixlen}"
+        run(["ip", "address", "replace", address, "dev", bridge, "nodad"])
+    run(["ip", "link", "set", bridge, "up"])
+
+
+def _nft_rules(spec: ClusterSpec, table: str) -> str:
+    """Returns one transaction that replaces the lab's table, so that changed address ranges need no migration."""
+    bridge = bridge_name(spec)
+    lab = f"{{ {spec.machine_cidr}, {spec.pod_cidr} }}"
+    return f"""
+table inet {table} {{}}
+delete table inet {table}
+table inet {table} {{
+    chain postrouting {{
+        type nat hook postrouting priority srcnat; policy accept;
+        ip saddr {lab} ip daddr != {lab} oifname != "{bridge}" masquerade
+    }}
+    chain forward {{
+        type filter hook forward priority filter; policy accept;
+        iifname "{bridge}" accept
+        oifname "{bridge}" accept
+    }}
+}}
+"""
+
+
+def _is_forwarding_filtered(program: str) -> bool:
+    """Returns whether the FORWARD chain of iptables or ip6tables can drop packets. If it has no rules, we add none,
+    because that would create the table.
+    """
+    if not is_installed(program):
+        return False
+    result = attempt([program, "-w", "-S", "FORWARD"])
+    return result.returncode == 0 and result.stdout.strip() not in ("", "-P FORWARD ACCEPT")
+
+
+def _ensure_iptables(program: str, bridge: str, chain: str) -> None:
+    attempt([program, "-w", "-N", chain])
+    for direction in ("-i", "-o"):
+        rule = [chain, direction, bridge, "-j", "ACCEPT"]
+        if attempt([program, "-w", "-C", *rule]).returncode != 0:
+            run([program, "-w", "-A", *rule])
+    # The rule must be the first in FORWARD. It is moved there if another program has inserted its own rules before it.
+    rules = run([program, "-w", "-S", "FORWARD"]).splitlines()
+    jump = f"-A FORWARD -j {chain}"
+    if [rule for rule in rules if rule.startswith("-A")][:1] != [jump]:
+        attempt([program, "-w", "-D", "FORWARD", "-j", chain])
+        run([program, "-w", "-I", "FORWARD", "1", "-j", chain])
+
+
+def _read_sysctl(key: str) -> str:
+    return Path("/proc/sys", key).read_text().strip()
+
+
+def _set_sysctl(key: str, value: str) -> None:
+    Path("/proc/sys", key).write_text(value)

@@ -1,0 +1,104 @@
+"""Record of everything that the lab has created on this host. `down` removes exactly that.
+
+Each entry is written *before* the object is created. An interrupted run can therefore leave an entry without an object,
+but never an object without an entry. The record is a JSON file, `record.json` in the lab's home, that is replaced atomically. Only
+one process, thread or greenlet can change it at a time (`LabRecord.locked`).
+"""
+
+import json
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from pydantic import BaseModel, Field, ValidationError
+
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.errors import ProvisioningError
+
+_THREADS = threading.RLock()
+
+
+class MachineRecord(BaseModel, extra="forbid"):
+    """A machine. Its process is identified by ID and start time (clock ticks since boot), because another process may
+    get the same ID later.
+    """
+
+    root: str
+    layers: list[str] = Field(default_factory=list)
+    """Directory trees below the machine's own, uppermost first."""
+    pid: int | None = None
+    start_time: int | None = None
+    cgroup: str = ""
+
+
+class NetworkRecord(BaseModel, extra="forbid"):
+    bridge: str
+    nft_table: str
+    iptables_chain: str = ""
+    """Empty if iptables' FORWARD chain needs no rule."""
+    sysctls: dict[str, str] = Field(default_factory=dict)
+    """Original values of the sysctls that the lab changed."""
+
+
+class LibvirtRecord(BaseModel, extra="forbid"):
+    """Objects created in the libvirt daemon at `uri`. `network` is empty if the machines use an existing bridge."""
+
+    uri: str
+    network: str
+    pool: str
+    more_uris: list[str] = Field(default_factory=list)
+    """Further daemons with the same objects."""
+    owner: str = ""
+    """The identifier in the objects (`provisioning.providers.libvirt.owner`). Empty for a lab of an earlier release."""
+
+
+class LabRecord(BaseModel, extra="forbid"):
+    provider: str = ""
+    made_with: dict[str, str] = Field(default_factory=dict)
+    """Values of the configuration that cannot change while the lab exists (`provisioning.providers.fixed_fields`)."""
+    network: NetworkRecord | None = None
+    libvirt: LibvirtRecord | None = None
+    machines: dict[str, MachineRecord] = Field(default_factory=dict)
+    left: list[str] = Field(default_factory=list)
+    """Unused. The records of earlier releases contain it."""
+
+    @classmethod
+    def load(cls, home: ClusterHome) -> "LabRecord":
+        """Reads the record. Raises ProvisioningError if it is damaged or was written by another version, because the objects in
+        it must not be lost.
+        """
+        file = home.path / "record.json"
+        try:
+            return cls.model_validate_json(file.read_bytes()) if file.exists() else cls()
+        except ValidationError as error:
+            first = error.errors()[0]
+            where = ".".join(map(str, first["loc"])) or "the file"
+            raise ProvisioningError(
+                f"{file} cannot be read ({where}: {first['msg']}): run `{home.destroy_command}` with the version that made the"
+                " lab; if the file is damaged, remove the objects in it by hand and then delete it"
+            ) from None
+
+    def save(self, home: ClusterHome) -> None:
+        home.path.mkdir(parents=True, exist_ok=True)
+        fresh = home.path / "record.json.new"
+        # Earlier releases reject unknown fields, but can manage a lab that does not use them.
+        unused = {"libvirt": {field for field in ("more_uris", "owner") if not getattr(self.libvirt, field, None)}}
+        fresh.write_text(json.dumps(self.model_dump(exclude=unused), indent=2) + "\n")
+        fresh.replace(home.path / "record.json")
+
+    @classmethod
+    @contextmanager
+    def locked(cls, home: ClusterHome) -> Iterator["LabRecord"]:
+        """Yields the record for reading and changing, and saves it when the block ends, also after an exception. Do no
+        slow work in the block, because other processes wait for the lock.
+        """
+        from filelock import lock_descriptor  # reading a record does not need the extra `provisioner`
+
+        home.path.mkdir(parents=True, exist_ok=True)
+        with _THREADS, open(home.path / "lock", "w") as handle:
+            lock_descriptor(handle.fileno())
+            record = cls.load(home)
+            try:
+                yield record
+            finally:
+                record.save(home)

@@ -1,0 +1,225 @@
+"""Configuration of the lab: a validated value that the inventory, the providers and the roles read.
+
+It comes from a cluster file, by default `inventories/lab.yaml`. An environment variable `LAB_<FIELD>` overrides a field (LAB_WORKERS=3). An
+invalid value is rejected here with the name of its field, before any machine is changed. The provider checks later
+whether the address ranges overlap with networks of this host (`network.check_ranges`).
+"""
+
+import os
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any
+
+from pydantic import Field, ValidationError, field_validator, model_validator
+
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.ip_families import select_versions
+from k8sfromscratch.provisioning.cluster.sections.section import parse_yaml
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, check_ranges, describe_problem
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to
+from k8sfromscratch.provisioning.providers import host_ports
+from k8sfromscratch.provisioning.providers.machine_settings import MachineSettings
+from k8sfromscratch.provisioning.providers.pools import Machine, move_counts
+
+SPEC_FILE = ROOT / "inventories" / "lab.yaml"
+FILE_VARIABLE = "KFS_LAB_FILE"
+"""Names another file than SPEC_FILE."""
+
+BALANCER_ADDRESSES = 200, 250
+TYPO_SIMILARITY = 0.8
+"""Similarity of two names, from 0 to 1, at which one is a mistyped other one."""
+
+
+class ClusterSpec(MachineSettings):
+    """The settings of every cluster, and those of the lab's machines."""
+
+    load_balancer_addresses: str = Field(
+        "auto",
+        description=(
+            "addresses of Services of type LoadBalancer, such as `192.0.2.200-192.0.2.250`; by default (auto) .200"
+            " to .250 of `machine_cidr`, and the IPv6 addresses with the same digits; empty if you install another load balancer"
+        ),
+    )
+    shared_directory: str = Field(
+        "",
+        pattern=r"^(/[^:]*)?$",
+        description="host directory that nspawn machines have as /mnt/shared; by default `shared` in the lab's state",
+    )
+    ports: str = Field(
+        "",
+        description=(
+            "ports of this host's loopback address that lead to docker machines, as `HOST_PORT:[MACHINE:]PORT[/udp]`;"
+            " by default to master-1"
+        ),
+    )
+    first_host_port: int = Field(
+        0,
+        ge=0,
+        le=host_ports.PORT_MAX - host_ports.BLOCK_SIZE,
+        description=(
+            f"first of {host_ports.BLOCK_SIZE} ports of this host for the API and SSH of docker machines; with 0, it"
+            " depends on `machine_cidr`"
+        ),
+    )
+
+    @field_validator("ports", mode="before", json_schema_input_type=str | list[str])
+    @classmethod
+    def _check_ports(cls, ports: Any) -> str:
+        entries = ports if isinstance(ports, list) else [ports]
+        if not all(isinstance(entry, str) for entry in entries):
+            raise ValueError('each port must be a text in quotes, such as "8080:30080"')
+        host_ports.parse_ports(text := ",".join(entries))
+        return text
+
+    @field_validator("load_balancer_addresses")
+    @classmethod
+    def _check_load_balancer_addresses(cls, ranges: str) -> str:
+        return ranges if ranges == "auto" else check_ranges(ranges)
+
+    @model_validator(mode="after")
+    def _check_machines(self) -> "ClusterSpec":
+        for name, network in (("pod_cidr", self.pod_cidr), ("service_cidr", self.service_cidr)):
+            if self.machine_cidr.overlaps(network):
+                raise ValueError(f"machine_cidr {self.machine_cidr} and {name} {network} overlap")
+        for name in ("machine_cidr", "pod_cidr", "service_cidr") if self.traits.has_management_network else ():
+            if self.management_cidr.overlaps(getattr(self, name)):
+                raise ValueError(f"management_cidr {self.management_cidr} and {name} {getattr(self, name)} overlap")
+        self.check_machines({machine.name: str(machine.address) for machine in self.machines})
+        if (virtual := self.api_virtual_address) and (
+            virtual == self.gateway or not self.machine_cidr[0] < virtual < self.machine_cidr[-1]
+        ):
+            raise ValueError(
+                f"api_virtual_address {virtual} must be a free address of machine_cidr, such as {self.machine_cidr[0] + 10}"
+            )
+        if self.has_ipv6:
+            self._require(f"ip_families {self.ip_families}", lambda traits: traits.supports_ipv6)
+            for name, taken in (("pod_cidr_ipv6", self.pod_cidr_ipv6), ("service_cidr_ipv6", self.service_cidr_ipv6)):
+                if taken.overlaps(self.machine_cidr_ipv6):
+                    raise ValueError(f"{name} {taken} contains the machines' IPv6 addresses {self.machine_cidr_ipv6}")
+        if self.shared_directory:
+            self._require("shared_directory", lambda traits: traits.supports_shared_directory)
+        self._require(f"debian {self.debian}", lambda traits: self.debian in traits.debian_releases)
+        self._check_published_ports()
+        self._check_default_balancers()
+        return self
+
+    def _check_default_balancers(self) -> None:
+        first, last = (self.machine_cidr.network_address + number for number in BALANCER_ADDRESSES)
+        used = (self.gateway, *(machine.address for machine in self.machines))
+        is_free = last in self.machine_cidr and not any(first <= address <= last for address in used)
+        if self.load_balancer_addresses == "auto" and not is_free:
+            raise ValueError(f"set load_balancer_addresses: {first} to {last} are not free addresses of machine_cidr")
+
+    def _check_published_ports(self) -> None:
+        if self.ports or self.first_host_port:
+            self._require("ports" if self.ports else "first_host_port", lambda traits: traits.publishes_ports)
+        for machine in self.machines if self.traits.publishes_ports else ():
+            host_ports.get_ssh_port(self.own_ports_from, self.machine_cidr, machine.address)
+        for port in self.published_ports:
+            if port.machine not in (machine.name for machine in self.machines):
+                raise ValueError(f"ports: the lab has no machine {port.machine!r}")
+            if 0 <= port.host_port - self.own_ports_from < host_ports.BLOCK_SIZE:
+                raise ValueError(
+                    f"ports: {port.host_port} is one of the {host_ports.BLOCK_SIZE} ports from {self.own_ports_from},"
+                    " which the lab needs for the API and SSH"
+                )
+
+    @property
+    def published_ports(self) -> list[host_ports.HostPort]:
+        return host_ports.parse_ports(self.ports)
+
+    @property
+    def own_ports_from(self) -> int:
+        """The first port of this host in the block for the API and SSH."""
+        return self.first_host_port or host_ports.choose_first_port(self.machine_cidr)
+
+    @property
+    def load_balancer_ranges(self) -> str:
+        """Addresses of Services of type LoadBalancer, in the format of `check_ranges`."""
+        if self.load_balancer_addresses != "auto":
+            return self.load_balancer_addresses
+        first, last = (self.machine_cidr.network_address + number for number in BALANCER_ADDRESSES)
+        pools = f"{first}-{last}", f"{self.map_to_ipv6(first)}-{self.map_to_ipv6(last)}"
+        return ",".join(select_versions(self.ip_families, *pools))
+
+    def node_addresses(self, machine: Machine) -> list[str]:
+        """Returns the addresses of a machine that Kubernetes uses, one of each IP family."""
+        return select_versions(self.ip_families, str(machine.address), str(self.map_to_ipv6(machine.address)))
+
+
+def load_spec(
+    file: Path | None = None,
+    environ: Mapping[str, str] = os.environ,
+    fixed_fields: Mapping[str, str] | None = None,
+    overrides: Mapping[str, Any] | None = None,
+) -> ClusterSpec:
+    """Reads the configuration file. `LAB_*` variables override its values, then pyinfra's `--data` in `overrides`,
+    and then `fixed_fields`.
+
+    Has no side effects. Raises SpecError with a message for each invalid value.
+    """
+    if file is None and environ.get(FILE_VARIABLE):
+        return parse_spec(ClusterFile.read(Path(environ[FILE_VARIABLE])), environ, fixed_fields, (), overrides)
+    file = file or SPEC_FILE
+    source = ClusterFile.read(file) if file.exists() else ClusterFile(file)
+    return parse_spec(source, environ, fixed_fields, (Path(), file.parent), overrides)
+
+
+def parse_spec(
+    file: ClusterFile,
+    environ: Mapping[str, str],
+    fixed_fields: Mapping[str, str] | None = None,
+    directories: Sequence[Path] = (),
+    overrides: Mapping[str, Any] | None = None,
+) -> ClusterSpec:
+    """Does the work of `load_spec`. Paths are relative to `directories`, by default to the file."""
+    _check_names(environ)
+    in_file = move_counts(file.values)
+    values = dict(in_file)
+    origin = {str(field): file.locate({"loc": (field,)}) for field in values}
+    with suppress(ValueError):  # the validation reports it
+        counts = move_counts({"pools": parse_yaml(environ.get("LAB_POOLS"))}).keys() - {"pools"}
+        values = {field: value for field, value in values.items() if field not in counts}
+    for field in ClusterSpec.model_fields:
+        variable = f"LAB_{field.upper()}"
+        if variable in environ:
+            values[field] = environ[variable]
+            origin[field] = variable
+        if overrides and field in overrides:
+            if field not in ClusterSettings.model_fields or field == "ip_families":
+                raise SpecError(f"--data {field}: the inventory needs it to list the machines: set {variable} instead")
+            values[field] = overrides[field]
+            origin[field] = "--data"
+        if fixed_fields and field in fixed_fields:
+            values[field] = fixed_fields[field]
+            origin[field] = "the existing lab"
+
+    def describe(problem: Any) -> str:
+        overridden = [field for field in values if values[field] is not in_file.get(field)]
+        is_in_file = problem["loc"][0] not in overridden if problem["loc"] else not overridden
+        if is_in_file:
+            return file.explain(problem, ClusterSpec.model_fields)
+        field = ".".join(map(str, problem["loc"]))
+        source = f" (got {problem['input']!r}, from {origin.get(field, 'the defaults')})" if field else ""
+        return f"cluster spec: {describe_problem(problem)}{source}"
+
+    try:
+        with paths_relative_to(*(directories or [file.original.parent])):
+            return ClusterSpec.model_validate(values)
+    except ValidationError as error:
+        raise SpecError("\n".join(map(describe, error.errors()))) from error
+
+
+def _check_names(environ: Mapping[str, str]) -> None:
+    """Raises SpecError for a variable such as LAB_MEMORY, which is almost that of a field. Others belong to other tools."""
+    known = [f"LAB_{field.upper()}" for field in ClusterSpec.model_fields]
+    for name in environ:
+        if (
+            name.startswith("LAB_")
+            and name not in known
+            and (close := get_close_matches(name, known, 1, TYPO_SIMILARITY))
+        ):
+            raise SpecError(f"the variable {name} has no effect: do you mean {close[0]}?")

@@ -1,0 +1,21 @@
+"""Creates the provider that `provisioning.providers.traits` lists for a configuration."""
+
+from pkgutil import resolve_name
+
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.providers.base import Provider
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec, load_spec
+
+
+def load_provider_class(spec: ClusterSpec) -> type[Provider]:
+    provider_class: type[Provider] = resolve_name(f"{__package__}.{spec.traits.provider_class}")
+    return provider_class
+
+
+def provider_for(spec: ClusterSpec, home: ClusterHome) -> Provider:
+    return load_provider_class(spec)(spec, home)
+
+
+def open_lab() -> Provider:
+    """Returns the provider of the lab that the environment selects."""
+    return provider_for(load_spec(), ClusterHome.of_lab())

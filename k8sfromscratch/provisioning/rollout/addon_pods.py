@@ -1,0 +1,96 @@
+"""Waits for the pods of the add-ons, and moves replicas that share a node. `provisioning.rollout.decisions.addon_pods` has the rules."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+
+from k8sfromscratch.provisioning.check.diagnosis import NAMESPACES, build_addon_pods, fail_with, list_causes
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.plan import CLUSTER, Change
+from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods, describe
+
+WAIT_S, POLL_S = 120.0, 1.0
+"""Each reading starts a program on the master, and takes processor time from the pods that start."""
+MOVES_MAX = 2
+"""For each Deployment. A replica that returns this often has no room on the other nodes."""
+
+
+def _find_master(deployment: Deployment) -> Machine | None:
+    """Returns None if nothing can be checked. With `cni: none`, pods may be unable to start."""
+    return next(iter(deployment.active_masters), None) if deployment.settings.cni == "flannel" else None
+
+
+def _read(master: Machine) -> AddonPods:
+    return build_addon_pods(master.remote.list_workloads(NAMESPACES), {each.name for each in master.deployment.active})
+
+
+def list_unavailable(deployment: Deployment) -> frozenset[str]:
+    """Returns the workloads that lack pods on nodes that are Ready."""
+    if (master := _find_master(deployment)) is None or master.installation.api is None:
+        return frozenset()
+    found = build_addon_pods(master.remote.list_workloads(NAMESPACES), ())
+    return frozenset(describe(each) for each in found.workloads if found.find_problem(each))
+
+
+def _describe_moves(workloads: Iterable[str]) -> list[Change]:
+    return [Change(CLUSTER, "move", f"a pod of {each}", "it shares its node with another") for each in workloads]
+
+
+def _plan(machine: Machine) -> Iterator[Change]:
+    """A real run knows its moves only afterwards."""
+    if machine.deployment.is_dry and machine is _find_master(machine.deployment):
+        with suppress(StepFailed):  # the role `addons` announces that the apiserver does not respond
+            yield from _describe_moves(describe(workload) for workload, _ in _read(machine).list_crowded())
+
+
+def settle(deployment: Deployment) -> None:
+    """Waits until the pods are in place. Raises StepFailed."""
+    if (master := _find_master(deployment)) is None:
+        return
+    within_s, moves = WAIT_S * master.data.patience, Counter[str]()
+    for _ in deployment.clock.repeat(within_s, POLL_S * master.data.patience):
+        began_s = deployment.clock.monotonic()
+        try:
+            found = _read(master)
+            problems = found.list_problems()
+            for workload, pod in found.list_crowded():
+                if moves[describe(workload)] < MOVES_MAX:
+                    moves[describe(workload)] += 1
+                    deployment.has_changed = True
+                    master.remote.evict(pod["metadata"]["namespace"], pod["metadata"]["name"])
+                    problems.append(f"{describe(workload)}: a pod moves to another node")
+        except StepFailed as error:
+            problems = [str(error)]
+        if not problems:
+            deployment.report.changes[master.name] += _describe_moves(moves)
+            return _report_remaining(deployment, found)
+        if master.data.patience > 1:  # without KVM, a reading takes longer than the pause
+            deployment.clock.sleep(min(deployment.clock.monotonic() - began_s, 2 * POLL_S * master.data.patience))
+    title = f"the add-ons' pods are not available after {within_s:g} s (see `kubectl describe pod`)"
+    if all(problem.partition(": ")[0] in deployment.broken_addons for problem in problems):
+        deployment.old_failures += problems
+    else:
+        fail_with("\n  - ".join((title, *problems)), list_causes(deployment, with_pods=False))
+
+
+def _report_remaining(deployment: Deployment, found: AddonPods) -> None:
+    for workload, pod in found.list_crowded():
+        deployment.report.notify(
+            f"Several pods of {describe(workload)} run on {pod['spec']['nodeName']}, and fail together with it: make"
+            " room on another node, or let their disruption budget allow an eviction"
+        )
+    for workload in found.workloads:
+        for claim in found.list_stranded_claims(workload):
+            deployment.report.notify(
+                f"{describe(workload)} cannot run without the node of its volume. To continue with an empty one, run"
+                f" `kubectl --namespace {workload['metadata']['namespace']} delete pvc {claim}` and deploy again"
+            )
+
+
+settle_addons = Procedure(
+    "Checks | The add-ons' pods are available",
+    lambda deployment: None if deployment.is_rolling else settle(deployment),
+    _plan,
+)
+"""While restarts are pending, `confirm_rollout` does this after them."""

@@ -1,0 +1,134 @@
+"""Reboots one machine at a time, masters first. Virtual machines get a new size in the same way.
+
+    etcd can spare it ─► drain ─► install updates ─► reboot ─► its services are healthy ─► uncordon
+
+It stops at the first failure, so at most one machine is down because of it. A cluster of one machine is not drained.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+
+from k8sfromscratch.provisioning import shell
+from k8sfromscratch.provisioning.check.decisions.findings import list_broken
+from k8sfromscratch.provisioning.check.diagnosis import diagnose, fail_with, wait_or_explain
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.health_checks import list_checks
+from k8sfromscratch.provisioning.drain import drain, refuse_unmanaged_pods
+from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed
+from k8sfromscratch.provisioning.lock import hold_lock, lock_again
+from k8sfromscratch.provisioning.plan import Change
+from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
+from k8sfromscratch.provisioning.rollout.restarts import require_quorum
+
+BOOT_S, POLL_S = 900, 2
+"""The firmware of a server can need minutes. The machine's `patience` multiplies both times."""
+REFUSED = "the reboot stops before any change"
+
+
+def reboot_machines(names: Sequence[str], *, has_update: bool) -> Procedure:
+    """`k8sfromscratch.tasks.reboot` describes the arguments."""
+
+    def plan(machine: Machine) -> Iterator[Change]:
+        if machine.name in names or not names:
+            yield Change(machine.name, "reboot", "machine", "with the system's updates" if has_update else "")
+
+    run = partial(_reboot_all, names=names, has_update=has_update)
+    return Procedure("Reboot | One machine at a time", run, plan, lambda machine: hold_lock(machine.deployment))
+
+
+def _plan_resize(machine: Machine) -> Iterator[Change]:
+    if sizes := machine.data.machine_resize:
+        yield Change(machine.name, "resize", "machine", f"{sizes}; it restarts after a drain")
+
+
+def _resize_all(deployment: Deployment) -> None:
+    chosen = [each for each in deployment.machines if each.is_active and each.data.machine_resize]
+    master, chosen = _check(deployment, chosen)
+    for machine in chosen:
+        try:
+            _reboot(machine, master, has_update=False, restart=_resize)
+        except StepFailed as error:
+            raise StepFailed(
+                f"{error}\nRepair the cause, or restore the size of {machine.name} in the cluster file, and deploy again"
+            ) from error
+
+
+def _resize(machine: Machine) -> str:
+    try:
+        shell.run(machine.data.machine_resize_command, timeout_s=BOOT_S * machine.data.patience)
+    except CommandFailed as error:
+        raise StepFailed(f"{machine.name} cannot be resized: {error}") from error
+    return ""  # the earlier boot has ended already
+
+
+resize_machines = Procedure("Resize | One machine at a time", _resize_all, _plan_resize, needs_changes=True)
+
+
+def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) -> None:
+    if unknown := {*names} - {each.name for each in deployment.machines}:
+        raise StepFailed(f"{REFUSED}: the cluster has no machine {min(unknown)}")
+    chosen = [each for each in deployment.machines if each.name in names or not names]
+    master, chosen = _check(deployment, chosen)
+    for number, machine in enumerate(chosen):
+        try:
+            _reboot(machine, master, has_update, lambda each: each.remote.reboot())
+        except StepFailed as error:
+            done, rest = ([each.name for each in part] for part in (chosen[:number], chosen[number:]))
+            command = " ".join(("kfs cluster reboot", *["--update"] * has_update, *rest))
+            raise StepFailed(
+                f"{error}\nComplete: {', '.join(done) or 'no machine'}. {machine.name} may stay cordoned. Repair the cause"
+                f" that `kfs cluster check` names, and continue with `{command}`"
+            ) from error
+    deployment.report.notify(f"Rebooted: {', '.join(each.name for each in chosen)}")
+
+
+def _check(deployment: Deployment, chosen: Sequence[Machine]) -> tuple[Machine, list[Machine]]:
+    """Returns a master for the drains, and the order. Broken machines are first, because a reboot may repair them."""
+    found = diagnose(deployment, with_pods=False)
+    broken = list_broken(found.findings)
+    if absent := [each.name for each in chosen if not each.is_active]:
+        fail_with(f"{REFUSED}, because it does not reach {', '.join(absent)}. You can name the others", found.failures)
+    lasting = {each.machine for each in found.findings if each.outlasts_restarts}
+    if "nodes" in found.skipped or not deployment.active_masters or lasting & {each.name for each in chosen}:
+        fail_with(f"{REFUSED}, because it needs a master's API, and machines that can start", found.failures)
+    master = min(deployment.active_masters, key=lambda each: each.name in broken)
+    ordered = sorted(chosen, key=lambda each: (each.name not in broken, not each.is_master))
+    try:
+        _require_spare_member(next((each for each in ordered if each.is_master), ordered[0]))
+        for machine in ordered if len(deployment.machines) > 1 else ():
+            refuse_unmanaged_pods(master.remote, machine.name)
+    except StepFailed as error:
+        fail_with(f"{REFUSED}: {error}", found.failures)
+    return master, ordered
+
+
+def _require_spare_member(machine: Machine) -> None:
+    require_quorum(machine, [ETCD] if "etcd" in list_checks(machine) else [])
+
+
+def _reboot(machine: Machine, master: Machine, has_update: bool, restart: Callable[[Machine], str]) -> None:
+    """`restart` returns a text that identifies the boot which it ends."""
+    _require_spare_member(machine)
+    if len(machine.deployment.machines) > 1:
+        drain(master.remote, machine.name)
+    if has_update:
+        machine.remote.update_system()
+    _require_spare_member(machine)  # minutes may have passed
+    _wait_for_boot(machine, restart(machine))
+    lock_again(machine)
+    checks = list_checks(machine)
+    dns = checks.pop("dns", None)
+    wait_or_explain(machine, list(checks.values()))
+    master.remote.uncordon(machine.name)
+    if dns:
+        wait_or_explain(machine, [dns])
+
+
+def _wait_for_boot(machine: Machine, before: str) -> None:
+    patience = machine.data.patience
+    for _ in machine.deployment.clock.repeat(BOOT_S * patience, POLL_S * patience):
+        with suppress(StepFailed):
+            if machine.remote.reconnect() != before:
+                return
+    raise StepFailed(f"{machine.name} is not back {BOOT_S * patience:g} s after its reboot: look at its console")

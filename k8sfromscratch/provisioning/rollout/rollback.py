@@ -1,0 +1,62 @@
+"""Returns the cluster to the version before its last upgrade, or takes an interrupted deployment back.
+
+Each machine has kept its earlier code, units and settings (`machine_tool.releases`), so the control host does not need
+that version. The user's objects, keys and certificates stay as they are.
+"""
+
+from collections.abc import Iterator
+
+from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
+from k8sfromscratch.provisioning.check.diagnosis import fail_with, observe_machines
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.lock import hold_lock
+from k8sfromscratch.provisioning.plan import Change
+from k8sfromscratch.provisioning.rollout.decisions.rollout import History, plan_rollback
+from k8sfromscratch.provisioning.rollout.restarts import MachineBroken, read_histories, roll_back
+
+
+@once
+def _select_machines(deployment: Deployment) -> tuple[list[str], dict[str, History]]:
+    hold_lock(deployment)
+    failures = [each for each in judge_machines(list(observe_machines(deployment).values())) if not each.is_warning]
+    if missing := [each.name for each in deployment.machines if not each.is_active]:
+        fail_with(
+            f"a rollback needs all machines, so that no node stays newer than the masters: start {', '.join(missing)},"
+            " and use no --limit. Without a lost machine, deploy the earlier version with --allow-downgrade and --prune",
+            failures,
+        )
+    histories = read_histories(deployment)
+    names = plan_rollback(histories)
+    if isinstance(names, str):
+        raise StepFailed(f"the rollback stops before any change: {names}")
+    if lasting := [each for each in failures if each.outlasts_restarts]:
+        fail_with("the rollback stops before any change, because the services would not become healthy", lasting)
+    return names, histories
+
+
+def _plan(machine: Machine) -> Iterator[Change]:
+    names, histories = _select_machines(machine.deployment)
+    if machine.name in names:
+        history = histories[machine.name]
+        yield Change(
+            machine.name, "restore", f"k8sfromscratch {history.earlier or history.current}", "its services restart"
+        )
+
+
+def _run(deployment: Deployment) -> None:
+    names, histories = _select_machines(deployment)
+    try:
+        roll_back(deployment, names, histories)
+    except MachineBroken as error:
+        raise StepFailed(
+            f"{error}\nThe rollback has stopped at {error.machine}. Repair it and repeat the command, or run"
+            " `kfs cluster apply`, which installs this host's version and settings"
+        ) from error
+    release = histories[names[-1]].earlier or histories[names[-1]].current
+    deployment.report.notify(f"The cluster runs {release} again. The next deployment installs this host's version")
+
+
+go_back = Procedure(
+    "Rollback | Go back one machine at a time", _run, _plan, lambda machine: _select_machines(machine.deployment)
+)

@@ -1,0 +1,125 @@
+"""Changes a running cluster one machine at a time, and goes back if it is not healthy afterwards.
+
+    roles: write files, prepare code ─► `roll_out`: masters, workers ─► add-ons, checks ─► `confirm_rollout`
+                                             └───────────── not healthy ─────────────┴─► all machines go back
+
+The roles start services that do not run, and leave all restarts to these procedures (`Machine.pending`). A deploy that
+ends with pending restarts fails. What has failed before the restarts is no reason to go back: `report_health` names it.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+
+from k8sfromscratch.machine_tool.layout import DROP_INS
+from k8sfromscratch.provisioning.check.decisions.deployments import judge_rotation
+from k8sfromscratch.provisioning.check.diagnosis import CRASHES_MAX, fail_with, list_causes
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.health_checks import list_checks
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.plan import Change
+from k8sfromscratch.provisioning.rollout import addon_pods, restarts
+from k8sfromscratch.provisioning.rollout.decisions.rollout import STOPPED, check_way_back, describe_effect
+
+
+def _plan(machine: Machine) -> Iterator[Change]:
+    pending, name = machine.pending, machine.name
+    for unit, reason in pending.reasons.items():
+        effect = describe_effect(unit, masters=len(machine.deployment.masters), is_drained=pending.needs_drain)
+        yield Change(name, "start", unit) if reason == STOPPED else Change(name, "restart", unit, f"{reason}; {effect}")
+    yield from (Change(name, "delete", unit, "the service stops") for unit, text in pending.units.items() if not text)
+    yield from (Change(name, "delete", path, f"a copy stays in {DROP_INS}") for path in pending.drop_ins)
+    if pending.has_work and not pending.units:
+        yield Change(name, "check", "the services that an interrupted deployment has restarted")
+
+
+def _roll(deployment: Deployment) -> None:
+    run_on_all(_record_health, [each for each in deployment.active if not each.is_new])
+    with suppress(StepFailed):  # then all add-ons must work afterwards
+        deployment.broken_addons = addon_pods.list_unavailable(deployment)
+    _go_back_on_failure(deployment, restarts.roll_forward)
+
+
+def _record_health(machine: Machine) -> None:
+    """A service that is new or stopped, or that an interrupted deployment has restarted, must work afterwards."""
+    pending = machine.pending
+    units = {unit for unit in machine.installation.release.units if pending.reasons.get(unit) != STOPPED}
+    if pending.unfinished is None and (
+        checks := [each for each in list_checks(machine).values() if each.unit in units]
+    ):
+        results = machine.remote.test_health(checks)
+        pending.failed_before = frozenset(
+            each for each, is_healthy in zip(checks, results, strict=True) if not is_healthy
+        )
+
+
+def _report_health(deployment: Deployment) -> None:
+    if keys := deployment.key_store.read():
+        for finding in () if keys.rotation else judge_rotation(keys):
+            deployment.report.notify(f"Warning: {finding}")
+    if deployment.old_failures:
+        title = "all changes are made, but the cluster has failures that it had before them:"
+        fail_with("\n  - ".join((title, *deployment.old_failures)), list_causes(deployment, with_pods=True))
+
+
+def _repeat_old_checks(machine: Machine) -> None:
+    if checks := [each for each in machine.pending.checks if each in machine.pending.failed_before]:
+        try:
+            machine.remote.wait_until_healthy(checks, crashes_max=CRASHES_MAX)
+        except StepFailed as error:
+            machine.deployment.old_failures.append(str(error).partition("; end of its log:")[0])
+
+
+def _check_cluster(deployment: Deployment) -> None:
+    run_on_all(lambda each: restarts.wait_until_healthy(each, each.pending.checks), deployment.active)
+    for master in deployment.active_masters[:1]:
+        with restarts.blaming(master):
+            addon_pods.settle(deployment)
+    run_on_all(_repeat_old_checks, deployment.active)
+
+
+def _confirm(deployment: Deployment) -> None:
+    if deployment.is_rolling and len(deployment.active) == len(deployment.machines):
+        _go_back_on_failure(deployment, _check_cluster)
+    elif deployment.is_rolling:
+        _check_cluster(deployment)  # the cause of a failure may be a machine that takes no part
+    deployment.forget_pending()
+    open_ = [each for each in deployment.active if deployment.has_changed or not each.installation.release.is_committed]
+    run_on_all(lambda each: each.remote.commit(), open_)
+
+
+def _go_back_on_failure(deployment: Deployment, work: Callable[[Deployment], None]) -> None:
+    try:
+        work(deployment)
+    except restarts.MachineBroken as error:
+        # The progress shows only the last lines, so the first one follows the service's log again.
+        headline = str(error).partition("\n")[0].removesuffix("; end of its log:")
+        repeated = f"{headline}\n" if "; end of its log:" in str(error) else ""
+        raise StepFailed(f"{error}\n{repeated}{_go_back(deployment, error.machine)}") from error
+
+
+def _go_back(deployment: Deployment, broken: str) -> str:
+    """Returns the result for the user."""
+    try:
+        histories = restarts.read_histories(deployment)
+        changed = {name: history for name, history in histories.items() if history.is_unfinished}
+        if problem := check_way_back(changed):
+            return f"The deployment cannot go back: {problem}"
+        restarts.roll_back(deployment, list(reversed(changed)), histories, first=broken)
+    except StepFailed as error:
+        return f"Going back has failed too: {error}\nRepair the cause. Then deploy again, or run `kfs cluster rollback`"
+    lasting = "; ".join(deployment.lasting_steps)
+    result = f"but these steps remain done: {lasting}" if lasting else "and the cluster runs as before"
+    return f"The deployment has gone back on {', '.join(changed) or 'no machine'}, {result}. Repair the cause and deploy again"
+
+
+roll_out = Procedure(
+    "Rollout | Restart one machine at a time",
+    _roll,
+    _plan,
+    needs_changes=True,
+)
+"""Restarts services and switches to new code. It follows the last role with a service."""
+confirm_rollout = Procedure("Rollout | The cluster is healthy", _confirm)
+"""Runs the checks that had to wait for the restarts, and records the state to which a later deployment goes back."""
+report_health = Procedure("Checks | Earlier failures", _report_health)
+"""Fails if the rollout has excused a failure that still exists. It is the last step, so that machines can leave before."""

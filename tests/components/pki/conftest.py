@@ -1,3 +1,0 @@
-from tests.components.apiserver.conftest import api_server
-
-__all__ = ["api_server"]

@@ -1,0 +1,356 @@
+"""Workloads with a configuration history, with the real apiserver, simulated pods, and virtual time."""
+
+import asyncio
+import base64
+from contextlib import asynccontextmanager
+
+import pytest
+
+from k8sfromscratch.api.errors import Forbidden, Invalid
+from k8sfromscratch.api.registry import (
+    CONFIG_MAPS,
+    CONTROLLER_REVISIONS,
+    DAEMON_SETS,
+    DEPLOYMENTS,
+    EVENTS,
+    PODS,
+    REPLICA_SETS,
+    RESOURCE_QUOTAS,
+    SECRETS,
+    STATEFUL_SETS,
+)
+from k8sfromscratch.components.controller_manager.app import run_controllers
+from k8sfromscratch.components.controller_manager.options import Options
+from k8sfromscratch.core.controllers.workloads import config_history
+from k8sfromscratch.core.controllers.workloads.deployment_revisions import normalize_template
+from k8sfromscratch.core.pods.config_copies import CONFIG_HISTORY, COPY_FOR
+from k8sfromscratch.core.pods.references import list_config_references
+from tests.fast.cluster.components.controller_manager.conftest import Cluster, workload
+from tests.fast.cluster.components.controller_manager.controllers.test_service_sla import (
+    OPTIONS,
+    STATUS,
+    agree,
+    has_requests,
+    install,
+)
+from tests.fast.cluster.components.controller_manager.controllers.test_start_order import grant, wait_for_event
+
+ENABLED = {"annotations": {CONFIG_HISTORY: "true"}}
+SETTLED_S = 10
+"""Virtual time after which every rollout of these tests has ended."""
+ALL_KINDS = pytest.mark.parametrize("resource", [DEPLOYMENTS, STATEFUL_SETS, DAEMON_SETS], ids=lambda each: each.kind)
+TWO_KINDS = pytest.mark.parametrize("resource", [DEPLOYMENTS, STATEFUL_SETS], ids=lambda each: each.kind)
+"""DaemonSets have the same kind of revisions as StatefulSets."""
+
+
+def encode(text: str) -> str:
+    return base64.b64encode(text.encode()).decode()
+
+
+def reading(*sources: dict, **spec: object) -> dict:
+    """Returns the spec of a workload that reads the ConfigMap `web`, or these sources of `envFrom`."""
+    result = workload(**spec)
+    container = result["template"]["spec"]["containers"][0]
+    container |= {"envFrom": list(sources) or [{"configMapRef": {"name": "web"}}], "ports": [{"containerPort": 80}]}
+    return result
+
+
+async def start(cluster: Cluster, resource=DEPLOYMENTS, spec: dict | None = None) -> None:
+    await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
+    await cluster.apply(resource, "web", spec or reading(), metadata=ENABLED)
+    await asyncio.sleep(SETTLED_S)
+
+
+async def change(cluster: Cluster, resource, patch: dict, name: str = "web") -> None:
+    await cluster.client.patch(resource, name, patch, "default")
+    await asyncio.sleep(SETTLED_S)
+
+
+async def read_values(cluster: Cluster) -> set[str]:
+    """Returns all values that the ready pods would read at a restart."""
+    values = set()
+    for pod in await cluster.ready_pods():
+        for resource, reference, field in list_config_references(pod["spec"]):
+            if reference[field] != "kube-root-ca.crt":
+                values |= set((await cluster.get(resource, reference[field]) or {}).get("data", {}).values())
+    return values
+
+
+async def list_revisions(cluster: Cluster, resource=DEPLOYMENTS) -> list[dict]:
+    listed = REPLICA_SETS if resource == DEPLOYMENTS else CONTROLLER_REVISIONS
+    return sorted(
+        ({**each, "kind": listed.kind} for each in await cluster.every(listed)), key=config_history.read_number
+    )
+
+
+async def undo(cluster: Cluster, resource=DEPLOYMENTS) -> None:
+    template = config_history.read_template((await list_revisions(cluster, resource))[-2])
+    patch = {"spec": {"template": {**normalize_template(template), "$patch": "replace"}}}
+    await cluster.client.patch(resource, "web", patch, "default", patch_type="strategic")
+    await asyncio.sleep(SETTLED_S)
+
+
+async def list_copies(cluster: Cluster) -> list[str]:
+    return sorted(copy["data"]["color"] for copy in await cluster.every(CONFIG_MAPS, labels=COPY_FOR))
+
+
+@ALL_KINDS
+def test_a_change_is_rolled_out_and_undone_and_copies_end_with_their_revisions(play, resource):
+    async def story(cluster):
+        await start(cluster, resource, reading(revisionHistoryLimit=1))
+        assert await read_values(cluster) == {"red"} and len(await list_revisions(cluster, resource)) == 1
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
+        assert await read_values(cluster) == {"green"}
+        await undo(cluster, resource)
+        await change(cluster, CONFIG_MAPS, {"metadata": {"labels": {"only": "metadata"}}})
+        for pod in await cluster.every(PODS):
+            await cluster.client.delete(PODS, pod["metadata"]["name"], "default")
+        await asyncio.sleep(SETTLED_S)
+        assert await read_values(cluster) == {"red"}
+        await wait_for_event(cluster, "ConfigRolledBack", "The pods use earlier values of ConfigMap web.")
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "blue"}})
+        assert await read_values(cluster) == {"blue"} and await list_copies(cluster) == ["blue", "red"]
+
+        await change(cluster, resource, {"metadata": {"annotations": {CONFIG_HISTORY: None}}})
+        assert not (await cluster.get(resource, "web"))["spec"]["template"]["metadata"].get("annotations")
+        assert await list_copies(cluster) == ["blue"]
+        await change(cluster, resource, {"spec": {"revisionHistoryLimit": 0}})
+        assert await read_values(cluster) == {"blue"} and await list_copies(cluster) == []
+
+    play(story)
+
+
+def test_an_update_that_omits_the_annotations_of_the_template_keeps_a_rollback(play):
+    async def story(cluster):
+        await start(cluster)
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
+        await undo(cluster)
+        generation = (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["generation"]
+        await change(cluster, DEPLOYMENTS, {"spec": {"template": {"metadata": {"annotations": None}}}})
+        assert await read_values(cluster) == {"red"}
+        assert (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["generation"] == generation
+
+    play(story)
+
+
+def test_all_references_lead_to_copies_and_nothing_else_contains_a_secret(play):
+    async def story(cluster):
+        key = {"name": "web", "key": "color"}
+        spec = reading({"secretRef": {"name": "web"}}, {"configMapRef": {"name": "later", "optional": True}})
+        pod = spec["template"]["spec"]
+        variables = [{"name": field, "valueFrom": {field: key}} for field in ("configMapKeyRef", "secretKeyRef")]
+        pod["initContainers"] = [{"name": "first", "image": "i:1", "env": variables}]
+        pod["imagePullSecrets"] = [{"name": "web"}]
+        pod["volumes"] = [
+            {"name": "a", "configMap": {"name": "web"}},
+            {"name": "b", "secret": {"secretName": "web"}},
+            {"name": "c", "projected": {"sources": [{"configMap": {"name": "web"}}, {"secret": {"name": "web"}}]}},
+        ]
+        metadata = {"labels": {"a": "b"}, "annotations": {"note": "hunter2"}}
+        await cluster.apply(SECRETS, "web", data={"color": encode("hunter2")}, type="example.com/a", metadata=metadata)
+        await start(cluster, spec=spec)
+        await change(cluster, DEPLOYMENTS, {"spec": {"paused": True}})
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
+        await change(cluster, SECRETS, {"data": {"color": encode("hunter3")}})
+        await cluster.apply(CONFIG_MAPS, "later", data={"color": "late"})
+        assert await read_values(cluster) == {"red", encode("hunter2")}
+        await change(cluster, DEPLOYMENTS, {"spec": {"paused": False}})
+        assert await read_values(cluster) == {"green", "late", encode("hunter3")}
+        assert (await cluster.ready_pods())[0]["spec"]["imagePullSecrets"] == [{"name": "web"}]
+
+        copies = await cluster.every(SECRETS, labels=COPY_FOR)
+        assert [(copy["type"], copy["immutable"]) for copy in copies] == [("Opaque", True)] * 2
+        others = [await cluster.every(each) for each in (DEPLOYMENTS, REPLICA_SETS, PODS, EVENTS, CONFIG_MAPS)]
+        visible = str([others, [copy["metadata"] for copy in copies]])
+        assert "hunter" not in visible and encode("hunter") not in visible
+        await cluster.client.delete(DEPLOYMENTS, "web", "default")
+        await asyncio.sleep(SETTLED_S)
+        assert await cluster.every(SECRETS, labels=COPY_FOR) == await list_copies(cluster) == []
+
+    play(story)
+
+
+@TWO_KINDS
+def test_a_new_image_and_new_values_are_one_revision_in_either_order(play, resource):
+    async def story(cluster):
+        await start(cluster, resource)
+        for number, step in ((2, 1), (3, -1)):
+            image = reading(image=f"i:{number}")["template"]["spec"]
+            patches = [
+                (CONFIG_MAPS, {"data": {"color": str(number)}}),
+                (resource, {"spec": {"template": {"spec": image}}}),
+            ]
+            for changed, patch in patches[::step]:
+                await cluster.client.patch(changed, "web", patch, "default")
+                await asyncio.sleep(0.5)
+                held = await cluster.get(resource, "web")
+                assert held["status"]["observedGeneration"] < held["metadata"]["generation"]  # clients keep waiting
+            await asyncio.sleep(SETTLED_S)
+            assert len(await list_revisions(cluster, resource)) == number
+            assert await read_values(cluster) == {str(number)}
+        await undo(cluster, resource)
+        assert await read_values(cluster) == {"2"}
+        await change(cluster, resource, {"spec": {"template": {"spec": reading(image="i:4")["template"]["spec"]}}})
+        assert await read_values(cluster) == {"3"}
+
+    play(story)
+
+
+def test_a_rollback_to_a_source_that_has_changed_meanwhile_stays(play):
+    async def story(cluster):
+        await start(cluster)
+        await cluster.apply(CONFIG_MAPS, "other", data={"color": "blue"})
+        await change(cluster, DEPLOYMENTS, {"spec": reading({"configMapRef": {"name": "other"}})})
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
+        await undo(cluster)
+        assert await read_values(cluster) == {"red"}
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "black"}})
+        assert await read_values(cluster) == {"black"}
+
+    play(story)
+
+
+@ALL_KINDS
+def test_the_first_pods_can_create_their_own_secret(play, resource):
+    async def list_references(cluster: Cluster) -> set[str]:
+        specs = [pod["spec"] for pod in await cluster.every(PODS)]
+        return {spec["containers"][0]["envFrom"][1]["secretRef"]["name"] for spec in specs}
+
+    async def story(cluster):
+        await start(cluster, resource, reading({"configMapRef": {"name": "web"}}, {"secretRef": {"name": "own"}}))
+        assert await list_references(cluster) == {"own"} and await list_copies(cluster) == ["red"]
+        await change(cluster, resource, {"spec": {"template": {"metadata": {"labels": {"init": "corrected"}}}}})
+        assert len(await list_revisions(cluster, resource)) == 2
+        await cluster.apply(SECRETS, "own", data={"password": encode("a")})
+        await asyncio.sleep(10 * SETTLED_S)
+        (copy,) = await cluster.every(SECRETS, labels=COPY_FOR)
+        assert await list_references(cluster) == {copy["metadata"]["name"]}
+        await undo(cluster, resource)
+        assert await list_references(cluster) == {"own"}
+        assert "ConfigRolledBack" not in [event["reason"] for event in await cluster.every(EVENTS)]
+        await change(cluster, SECRETS, {"data": {"password": encode("b")}}, "own")
+        assert "own" not in await list_references(cluster) and await read_values(cluster) == {"red", encode("b")}
+
+    play(story)
+
+
+def test_missing_sources_and_deleted_copies(play):
+    async def story(cluster):
+        await cluster.apply(DEPLOYMENTS, "web", workload(), metadata=ENABLED)
+        await cluster.until(cluster.ready_pods)
+        await change(cluster, DEPLOYMENTS, {"spec": reading()})
+        assert any("envFrom" in pod["spec"]["containers"][0] for pod in await cluster.every(PODS)), "it may create it"
+        await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
+        await asyncio.sleep(SETTLED_S)
+        (pod,) = await cluster.ready_pods()
+        (copy,) = await cluster.every(CONFIG_MAPS, labels=COPY_FOR)
+        for name in (copy["metadata"]["name"], "web"):
+            await cluster.client.delete(CONFIG_MAPS, name, "default")
+            await asyncio.sleep(SETTLED_S)
+            assert await read_values(cluster) == {"red"}
+        await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
+        await asyncio.sleep(SETTLED_S)
+        assert await cluster.ready_pods() == [pod]
+        await cluster.client.delete(CONFIG_MAPS, "web", "default")
+        await change(cluster, DEPLOYMENTS, {"spec": reading(image="i:4")})
+        await wait_for_event(cluster, "ConfigMissing", "ConfigMap web does not exist.")
+        assert await cluster.every(PODS) == [pod]
+
+    play(story)
+
+
+@TWO_KINDS
+def test_a_full_quota_delays_the_change_but_not_scaling(play, resource):
+    async def story(cluster):
+        await start(cluster, resource)
+        count = str(len(await cluster.every(CONFIG_MAPS)))
+        await cluster.apply(RESOURCE_QUOTAS, "web", {"hard": {"configmaps": count}})
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
+        await wait_for_event(cluster, "FailedConfigCopy", "exceeded quota")
+        await change(cluster, resource, {"spec": {"replicas": 2}})
+        assert len(await cluster.ready_pods()) == 2 and await read_values(cluster) == {"red"}
+        await change(cluster, RESOURCE_QUOTAS, {"spec": {"hard": {"configmaps": "99"}}})
+        assert await read_values(cluster) == {"green"}
+
+    play(story)
+
+
+def test_a_restarted_controller_keeps_a_rollback_and_finds_a_change(play):
+    @asynccontextmanager
+    async def run_controller(cluster):
+        async with asyncio.TaskGroup() as tasks:
+            options = Options(controllers=("config-history-controller",))
+            task = tasks.create_task(run_controllers(cluster.client, cluster.env, options))
+            yield
+            await asyncio.sleep(SETTLED_S)
+            task.cancel()
+
+    async def story(cluster):
+        async with run_controller(cluster):
+            await start(cluster)
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
+        async with run_controller(cluster):
+            assert await read_values(cluster) == {"red"}
+        assert await read_values(cluster) == {"green"}
+        await undo(cluster)
+        async with run_controller(cluster):
+            assert await read_values(cluster) == {"red"}
+        assert await read_values(cluster) == {"red"}
+
+    play(story, options=Options(controllers=("*", "-config-history-controller")))
+
+
+def test_a_service_sla_rolls_a_bad_value_back(play):
+    async def story(cluster):
+        await install(cluster)
+        await start(cluster, spec=reading(replicas=3))
+        await agree(cluster)
+        await cluster.until(lambda: has_requests(cluster, 20))
+        good = {pod["metadata"]["labels"]["pod-template-hash"] for pod in await cluster.ready_pods()}
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "bad"}})
+        for pod in await cluster.ready_pods(f"pod-template-hash notin ({good.pop()})"):  # simulated pods read no values
+            patch = {"metadata": {"annotations": {STATUS: "500"}}}
+            await cluster.client.patch(PODS, pod["metadata"]["name"], patch, "default")
+        await wait_for_event(cluster, "RolledBack", "back from revision 2 to revision 1")
+        await asyncio.sleep(60)
+        assert await read_values(cluster) == {"red"}
+
+    play(story, options=OPTIONS)
+
+
+def test_the_apiserver_rejects_a_wrong_annotation_and_copies_without_the_right_to_read(play):
+    async def story(cluster):
+        with pytest.raises(Invalid, match='supported values: "true", "false"'):
+            await cluster.apply(DEPLOYMENTS, "web", reading(), metadata={"annotations": {CONFIG_HISTORY: "yes"}})
+        await cluster.apply(SECRETS, "web", data={"color": encode("red")})
+        await start(cluster, spec=reading({"secretRef": {"name": "web"}}))
+        (copy,) = await cluster.every(SECRETS, labels=COPY_FOR)
+        kept = {field: copy["metadata"][field] for field in ("namespace", "labels", "annotations", "ownerReferences")}
+        guess = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "guess", **kept}, "data": copy["data"]}
+        ann = await grant(
+            cluster,
+            {"verbs": ["create"], "apiGroups": [""], "resources": ["secrets"]},
+            {"verbs": ["patch"], "apiGroups": ["apps"], "resources": ["deployments"]},
+        )
+        await ann.patch(DEPLOYMENTS, "web", {"spec": reading({"secretRef": {"name": "web"}}, image="i:2")}, "default")
+        with pytest.raises(Forbidden, match='user "ann" may not get secrets "other"'):
+            await ann.patch(DEPLOYMENTS, "web", {"spec": reading({"secretRef": {"name": "other"}})}, "default")
+        with pytest.raises(Forbidden, match='user "ann" may not get "web", of which it is a copy'):
+            await ann.create(SECRETS, guess)
+
+    play(story)
+
+
+def test_workloads_without_the_annotations_cause_no_work(play):
+    async def story(cluster):
+        await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
+        await cluster.apply(DEPLOYMENTS, "web", reading(replicas=3))
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
+        assert len(await cluster.ready_pods()) == 3
+
+        def count_keys(name):
+            return cluster.controller_metrics.get_sample_value("workqueue_adds_total", {"name": f"{name}-controller"})
+
+        assert count_keys("deployment") and not count_keys("start-order") and not count_keys("config-history")
+
+    play(story)

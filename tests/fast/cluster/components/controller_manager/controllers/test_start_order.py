@@ -1,0 +1,227 @@
+"""Pods that wait for their needs, with the real apiserver, simulated pods, and virtual time."""
+
+import asyncio
+
+import pytest
+
+from k8sfromscratch.api.errors import Forbidden, Invalid
+from k8sfromscratch.api.registry import (
+    CRON_JOBS,
+    CUSTOM_RESOURCE_DEFINITIONS,
+    DAEMON_SETS,
+    DEPLOYMENTS,
+    EVENTS,
+    JOBS,
+    PODS,
+    ROLE_BINDINGS,
+    ROLES,
+    SERVICES,
+    STATEFUL_SETS,
+)
+from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.core.pods.needs import NEEDS
+from tests.fast.cluster.components.controller_manager.conftest import Cluster, workload
+
+CERTIFICATES = Resource("example.com", "v1", "Certificate", "certificates")
+
+
+def needing(text: str | None) -> dict:
+    return {"annotations": {NEEDS: text}}
+
+
+def job(app: str, **behavior: str) -> dict:
+    template = workload(app=app, pod_spec={"restartPolicy": "Never"})["template"]
+    template["metadata"]["annotations"] = {PREFIX + name.replace("_", "-"): text for name, text in behavior.items()}
+    return {"template": template, "backoffLimit": 0}
+
+
+async def add_service(cluster: Cluster, name: str, **spec: object) -> None:
+    await cluster.apply(SERVICES, name, {"selector": {"app": name}, "ports": [{"port": 80}], **spec})
+
+
+async def add_pod(cluster: Cluster, name: str, needs: str = "", **spec: object) -> None:
+    metadata = {"labels": {"app": name}, **needing(needs)}
+    await cluster.apply(PODS, name, workload(pod_spec=spec)["template"]["spec"], metadata=metadata)
+
+
+async def wait_for_event(cluster: Cluster, reason: str, text: str) -> None:
+    async def is_reported() -> bool:
+        return any(event["reason"] == reason and text in event["message"] for event in await cluster.every(EVENTS))
+
+    await cluster.until(is_reported)
+
+
+async def list_placed(cluster: Cluster) -> set[str]:
+    return {pod["metadata"]["labels"]["app"] for pod in await cluster.every(PODS) if pod["spec"].get("nodeName")}
+
+
+async def grant(cluster: Cluster, *rules: dict):
+    """Returns a client of a user with these rules in the namespace `default`."""
+    await cluster.apply(ROLES, "ann", rules=list(rules))
+    reference = {"apiGroup": ROLES.group, "kind": "Role", "name": "ann"}
+    await cluster.apply(ROLE_BINDINGS, "ann", roleRef=reference, subjects=[{"kind": "User", "name": "ann"}])
+    await asyncio.sleep(1)
+    return cluster.acting_as(UserInfo("ann", ("system:authenticated",)))
+
+
+def test_pods_of_all_workloads_wait_start_at_once_and_are_never_stopped(play):
+    async def story(cluster):
+        declared = needing("svc/db,\n job/migration")
+        await cluster.apply(DEPLOYMENTS, "web", workload(2), metadata=declared)
+        await cluster.apply(STATEFUL_SETS, "queue", workload(1, app="queue"), metadata=declared)
+        await cluster.apply(DAEMON_SETS, "agent", workload(app="agent"), metadata=declared)
+        schedule = {"schedule": "* * * * *", "concurrencyPolicy": "Forbid", "jobTemplate": {"spec": job("report")}}
+        await cluster.apply(CRON_JOBS, "report", schedule, metadata=declared)
+        in_template = workload(1, app="cache")
+        in_template["template"]["metadata"] |= declared
+        await cluster.apply(DEPLOYMENTS, "cache", in_template)
+        await add_pod(cluster, "bare", "job/migration")
+        await add_pod(cluster, "foreign", "job/migration", schedulingGates=[{"name": "example.com/other"}])
+        await cluster.apply(JOBS, "migration", job("migration", run_s="20"), metadata=needing("service/db"))
+        await add_service(cluster, "db")
+        await asyncio.sleep(70)
+        assert len(await cluster.every(PODS)) == 10 and await list_placed(cluster) == set()
+        await wait_for_event(cluster, "WaitingForNeeds", "service/db has no ready endpoint and job/migration is not")
+
+        await add_pod(cluster, "db")
+        await cluster.until(lambda: cluster.ready_pods("app=migration"))
+        assert await list_placed(cluster) == {"db", "migration"}
+
+        async def is_complete():
+            return "completionTime" in (await cluster.get(JOBS, "migration"))["status"]
+
+        await cluster.until(is_complete)
+        await asyncio.sleep(0.1)
+        assert await list_placed(cluster) == {"db", "migration", "web", "queue", "agent", "report", "cache", "bare"}
+        assert (await cluster.get(PODS, "foreign"))["spec"]["schedulingGates"] == [{"name": "example.com/other"}]
+
+        await cluster.client.delete(PODS, "db", "default")
+        await asyncio.sleep(10)
+        await cluster.client.patch(DEPLOYMENTS, "web", {"spec": {"replicas": 3}}, "default")
+        await asyncio.sleep(10)
+        assert (len(await cluster.ready_pods()), len(await cluster.every(PODS, labels="app=web"))) == (2, 3)
+
+    play(story)
+
+
+def test_a_corrected_or_removed_annotation_releases_the_pods_that_wait(play):
+    async def story(cluster):
+        await add_service(cluster, "db")
+        await add_pod(cluster, "db")
+        await cluster.apply(DEPLOYMENTS, "web", workload(1), metadata=needing("service/bd"))
+        await cluster.apply(STATEFUL_SETS, "queue", workload(1, app="queue"), metadata=needing("service/bd"))
+        await wait_for_event(cluster, "NeedMissing", "The pod waits, because service/bd does not exist.")
+        await cluster.client.patch(STATEFUL_SETS, "queue", {"metadata": needing("service/db")}, "default")
+        await cluster.client.patch(DEPLOYMENTS, "web", {"metadata": needing(None)}, "default")
+        await cluster.until(cluster.ready_pods, 2)
+        await cluster.until(lambda: cluster.ready_pods("app=queue"), 2)
+
+    play(story)
+
+
+def test_cycles_and_failed_jobs_are_reported_once_and_again_before_the_event_expires(play):
+    async def story(cluster):
+        for name, other in ("ab", "ba"):
+            await add_service(cluster, name)
+            await cluster.apply(DEPLOYMENTS, name, workload(1, app=name), metadata=needing(f"service/{other}"))
+        await wait_for_event(cluster, "NeedsCycle", "Cycle: service/b → service/a → service/b.")
+        await cluster.apply(JOBS, "migration", job("migration", exit_code="1"))
+        await add_pod(cluster, "web", "job/migration")
+        await wait_for_event(cluster, "NeedFailed", "job/migration has failed")
+
+        async def count():
+            return [event["count"] for event in await cluster.every(EVENTS) if event["reason"] == "NeedFailed"]
+
+        await add_pod(cluster, "other", "service/a")
+        await asyncio.sleep(5)
+        assert await count() == [1]
+        await asyncio.sleep(620)
+        assert await count() == [2]
+
+    play(story, nodes=1)
+
+
+def test_an_address_that_is_only_published_is_not_ready(play):
+    async def story(cluster):
+        await add_service(cluster, "db", clusterIP="None", publishNotReadyAddresses=True)
+        metadata = {"labels": {"app": "db"}, "annotations": {f"{PREFIX}ready-s": "20"}}
+        await cluster.apply(PODS, "db", workload()["template"]["spec"], metadata=metadata)
+        await cluster.apply(SERVICES, "mail", {"type": "ExternalName", "externalName": "mail.example.com"})
+        await add_pod(cluster, "web", "service/db service/mail")
+        await asyncio.sleep(15)
+        assert await list_placed(cluster) == {"db"}
+        await cluster.until(cluster.ready_pods)
+
+    play(story)
+
+
+def test_a_condition_of_a_custom_resource_whose_definition_comes_later(play):
+    async def story(cluster):
+        await add_pod(cluster, "web", "certificates.example.com/shop=ready")
+        await add_pod(cluster, "singular", "certificate.example.com/shop=Ready")
+        await wait_for_event(cluster, "NeedUnknown", "certificates.example.com/shop has a type that cannot be read")
+        schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+        definition = {
+            "group": "example.com",
+            "scope": "Namespaced",
+            "names": {"plural": "certificates", "kind": "Certificate"},
+            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+        }
+        await cluster.apply(CUSTOM_RESOURCE_DEFINITIONS, "certificates.example.com", definition)
+        await wait_for_event(cluster, "NeedMissing", "certificates.example.com/shop does not exist")
+        await cluster.apply(CERTIFICATES, "shop", status="any text")
+        await wait_for_event(cluster, "WaitingForNeeds", "certificates.example.com/shop is not ready")
+
+        async def report(**condition):
+            status = {"conditions": [7, {"type": "Ready", "message": "hidden", **condition}]}
+            await cluster.client.patch(CERTIFICATES, "shop", {"status": status}, "default")
+            await asyncio.sleep(0.1)
+            return await list_placed(cluster)
+
+        assert await report(status="False") == set()
+        assert await report(status="True", observedGeneration=1) == set()
+        assert await report(status="True") == {"web"}
+        assert "hidden" not in str(await cluster.every(EVENTS))
+
+    play(story)
+
+
+def test_the_apiserver_rejects_wrong_needs_and_those_that_the_user_may_not_get(play):
+    async def story(cluster):
+        for text, message in {
+            "db": "not of the form service/NAME",
+            "service/Db": "not of the form service/NAME",
+            "deployment/db": "needs a condition",
+            "statefulset/db=Ready": "name their Service",
+            "secret/db=Ready": "a Secret has no conditions",
+            "node/a=Ready": "not in a namespace",
+            "certificate/shop=Ready": "PLURAL.GROUP",
+            "job/a " * 33: "at most 32",
+        }.items():
+            with pytest.raises(Invalid, match=message):
+                await cluster.apply(DEPLOYMENTS, "web", workload(1), metadata=needing(text))
+        with pytest.raises(Invalid, match="nodeName cannot wait"):
+            await add_pod(cluster, "placed", "service/db", nodeName="n1-1")
+
+        ann = await grant(
+            cluster,
+            {"verbs": ["*"], "apiGroups": ["", "apps"], "resources": ["pods", "pods/status", "deployments"]},
+            {"verbs": ["get"], "apiGroups": [""], "resources": ["services"], "resourceNames": ["db"]},
+        )
+        await cluster.apply(DEPLOYMENTS, "web", workload(1), metadata=needing("job/private"))
+        await add_pod(cluster, "bare", "service/db")
+        await ann.patch(DEPLOYMENTS, "web", {"spec": {"replicas": 2}}, "default")
+        await ann.patch(DEPLOYMENTS, "web", {"metadata": needing("service/db")}, "default")
+        forbidden = {"metadata": needing("service/private")}
+        for resource, name, patch, subresource in (
+            (DEPLOYMENTS, "web", forbidden, None),
+            (DEPLOYMENTS, "web", {"spec": {"template": forbidden}}, None),
+            (PODS, "bare", forbidden, None),
+            (PODS, "bare", forbidden, "status"),
+        ):
+            with pytest.raises(Forbidden, match='user "ann" may not get service/private'):
+                await ann.patch(resource, name, patch, "default", subresource=subresource)
+
+    play(story)

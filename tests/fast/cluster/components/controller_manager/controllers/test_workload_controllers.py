@@ -1,0 +1,408 @@
+"""Workload controllers with the real apiserver: typical actions of users and their results."""
+
+import asyncio
+from collections import Counter
+
+import pytest
+
+from k8sfromscratch.api.registry import (
+    CONTROLLER_REVISIONS,
+    CRON_JOBS,
+    DAEMON_SETS,
+    DEPLOYMENTS,
+    EVENTS,
+    JOBS,
+    NODES,
+    PERSISTENT_VOLUME_CLAIMS,
+    PODS,
+    REPLICA_SETS,
+    REPLICATION_CONTROLLERS,
+    STATEFUL_SETS,
+)
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+
+
+async def rolled_out(cluster, name="web"):
+    d = await cluster.get(DEPLOYMENTS, name)
+    status, wanted = d["status"], d["spec"]["replicas"]
+    done = all(status.get(field, 0) == wanted for field in ("replicas", "updatedReplicas", "availableReplicas"))
+    return d if done and status.get("observedGeneration") == d["metadata"]["generation"] else None
+
+
+def test_a_deployment_creates_its_pods_and_reports_them(play, make_workload):
+    async def story(cluster):
+        await cluster.apply(DEPLOYMENTS, "web", make_workload(3))
+        d = await cluster.until(lambda: rolled_out(cluster))
+        assert {c["type"]: c["reason"] for c in d["status"]["conditions"]} == {
+            "Progressing": "NewReplicaSetAvailable",
+            "Available": "MinimumReplicasAvailable",
+        }
+        assert d["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "1"
+        assert len(await cluster.ready_pods()) == 3
+        await cluster.until(lambda: cluster.reasons("web"))
+        assert set(await cluster.reasons("web")) >= {"ScalingReplicaSet", "SuccessfulCreate"}
+        version = (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["resourceVersion"]
+        await asyncio.sleep(3600)
+        assert (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["resourceVersion"] == version, (
+            "a settled deployment is written no more"
+        )
+
+    play(story, options=select_controllers("deployment", "replicaset", "nodelifecycle"))
+
+
+def test_scaling_up_and_down(play, make_workload):
+    async def story(cluster):
+        await cluster.apply(DEPLOYMENTS, "web", make_workload(1))
+        for replicas in (5, 2, 0, 3):
+            await cluster.client.patch(DEPLOYMENTS, "web", {"spec": {"replicas": replicas}}, "default")
+            await cluster.until(lambda: rolled_out(cluster))
+            assert len(await cluster.every(PODS)) == replicas
+
+    play(story)
+
+
+def test_a_replication_controller_maintains_its_pods_and_adopts_orphans(play, make_workload):
+    """ReplicationControllers are the predecessors of ReplicaSets. Their selector contains only labels."""
+
+    async def story(cluster):
+        await cluster.apply(
+            PODS, "orphan", {"containers": [{"name": "c", "image": "i"}]}, metadata={"labels": {"app": "web"}}
+        )
+        template = make_workload(1)["template"]
+        await cluster.apply(
+            REPLICATION_CONTROLLERS, "old", {"replicas": 3, "selector": {"app": "web"}, "template": template}
+        )
+        await cluster.until(lambda: settled(cluster, 3))
+        assert "orphan" in {pod["metadata"]["name"] for pod in await cluster.every(PODS)}
+        await cluster.client.patch(REPLICATION_CONTROLLERS, "old", {"spec": {"replicas": 1}}, "default")
+        await cluster.until(lambda: settled(cluster, 1))
+
+    async def settled(cluster, count):
+        status = (await cluster.get(REPLICATION_CONTROLLERS, "old"))["status"]
+        return (
+            all(status.get(field) == count for field in ("replicas", "availableReplicas"))
+            and len(await cluster.every(PODS)) == count
+        )
+
+    play(story)
+
+
+def test_a_rolling_update_and_its_rollback(play, make_workload):
+    async def story(cluster):
+        await cluster.apply(DEPLOYMENTS, "web", make_workload(4))
+        await cluster.until(lambda: rolled_out(cluster))
+        lowest = 4
+        for image, revision in (("i:2", "2"), ("i:1", "3")):
+            template = make_workload(4, image=image)["template"]
+            await cluster.client.patch(DEPLOYMENTS, "web", {"spec": {"template": template}}, "default")
+
+            async def watched():
+                nonlocal lowest
+                lowest = min(lowest, len(await cluster.ready_pods()))
+                assert len([p for p in await cluster.every(PODS) if not p["metadata"].get("deletionTimestamp")]) <= 5
+                return await rolled_out(cluster)
+
+            d = await cluster.until(watched)
+            assert {p["spec"]["containers"][0]["image"] for p in await cluster.ready_pods()} == {image}
+            assert d["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == revision
+        assert lowest >= 3, "maxUnavailable is 25%"
+        assert len(await cluster.every(REPLICA_SETS)) == 2, "going back uses the old set again"
+
+    play(story)
+
+
+def test_a_deleted_pod_is_replaced_and_a_relabeled_one_is_released(play, make_workload):
+    async def story(cluster):
+        await cluster.apply(DEPLOYMENTS, "web", make_workload(2))
+        await cluster.until(lambda: rolled_out(cluster))
+        first, second = sorted(p["metadata"]["name"] for p in await cluster.every(PODS))
+        await cluster.client.delete(PODS, first, "default")
+        await cluster.client.patch(PODS, second, {"metadata": {"labels": {"app": "debug"}}}, "default")
+        await cluster.until(lambda: two_new(cluster, {first, second}))
+        released = await cluster.get(PODS, second)
+        assert not released["metadata"].get("ownerReferences"), "it is nobody's now, and stays"
+
+    async def two_new(cluster, before):
+        names = {p["metadata"]["name"] for p in await cluster.ready_pods()}
+        return len(names) == 2 and not names & before
+
+    play(story)
+
+
+def test_an_orphan_that_matches_is_adopted(play, make_workload):
+    async def story(cluster):
+        await cluster.apply(
+            PODS, "loner", {"containers": [{"name": "c", "image": "i"}]}, metadata={"labels": {"app": "web"}}
+        )
+        await cluster.apply(REPLICA_SETS, "web", make_workload(1))
+        await cluster.until(lambda: adopted(cluster))
+        await asyncio.sleep(10)
+        assert [p["metadata"]["name"] for p in await cluster.every(PODS)] == ["loner"]
+
+    async def adopted(cluster):
+        return (await cluster.get(PODS, "loner"))["metadata"].get("ownerReferences")
+
+    play(story)
+
+
+def test_recreate_never_runs_pods_of_two_templates(play, make_workload):
+    async def story(cluster):
+        await cluster.apply(DEPLOYMENTS, "web", make_workload(3, strategy={"type": "Recreate"}))
+        await cluster.until(lambda: rolled_out(cluster))
+        await cluster.client.patch(
+            DEPLOYMENTS, "web", {"spec": {"template": make_workload(3, image="i:2")["template"]}}, "default"
+        )
+
+        async def alone():
+            images = {p["spec"]["containers"][0]["image"] for p in await cluster.every(PODS)}
+            assert len(images) <= 1
+            return images == {"i:2"} and await rolled_out(cluster)
+
+        await cluster.until(alone)
+
+    play(story)
+
+
+def test_a_rollout_without_progress_is_reported_at_its_deadline(play, make_workload):
+    async def story(cluster):
+        await cluster.apply(
+            DEPLOYMENTS, "web", make_workload(1, progressDeadlineSeconds=30, pod_spec={"nodeSelector": {"no": "such"}})
+        )
+        await cluster.until(lambda: timed_out(cluster), timeout_s=40)
+
+    async def timed_out(cluster):
+        conditions = (await cluster.get(DEPLOYMENTS, "web")).get("status", {}).get("conditions", ())
+        return [c for c in conditions if c.get("reason") == "ProgressDeadlineExceeded"]
+
+    play(story)
+
+
+def test_a_paused_rollout_does_not_continue(play, make_workload):
+    async def story(cluster):
+        await cluster.apply(DEPLOYMENTS, "web", make_workload(2))
+        await cluster.until(lambda: rolled_out(cluster))
+        await cluster.client.patch(
+            DEPLOYMENTS,
+            "web",
+            {"spec": {"paused": True, "template": make_workload(2, image="i:2")["template"]}},
+            "default",
+        )
+        await asyncio.sleep(30)
+        assert {p["spec"]["containers"][0]["image"] for p in await cluster.ready_pods()} == {"i:1"}
+        await cluster.client.patch(DEPLOYMENTS, "web", {"spec": {"paused": False}}, "default")
+        await cluster.until(lambda: rolled_out(cluster))
+        assert {p["spec"]["containers"][0]["image"] for p in await cluster.ready_pods()} == {"i:2"}
+
+    play(story)
+
+
+def test_rejected_pods_are_reported_and_retried_with_growing_delays(play, make_workload):
+    async def story(cluster):
+        refused = make_workload(3, pod_spec={"priorityClassName": "there-is-none"})
+        await cluster.apply(REPLICA_SETS, "web", refused)
+        await asyncio.sleep(60)
+        (condition,) = (await cluster.get(REPLICA_SETS, "web"))["status"]["conditions"]
+        assert (condition["type"], condition["reason"]) == (
+            "ReplicaFailure",
+            "FailedCreate",
+        ) and "there-is-none" in condition["message"]
+        (event,) = [event for event in await cluster.every(EVENTS) if event["reason"] == "FailedCreate"]
+        assert 'pods "web-" is forbidden' in event["message"]
+        assert 5 < event["count"] < 20, "the first of the three is refused, at 5 ms, 10 ms, 20 ms, … "
+
+    play(story)
+
+
+def test_a_daemon_set_creates_pods_on_new_nodes(play, make_workload):
+    async def story(cluster):
+        await cluster.apply(DAEMON_SETS, "agent", make_workload(app="agent"))
+        await cluster.until(lambda: on_nodes(cluster, {"n1-1", "n2-1"}))
+        cluster.power_on("n3")
+        await cluster.until(lambda: on_nodes(cluster, {"n1-1", "n2-1", "n3-1"}))
+        await cluster.client.patch(
+            DAEMON_SETS, "agent", {"spec": {"template": make_workload(image="i:2", app="agent")["template"]}}, "default"
+        )
+        await cluster.until(lambda: images(cluster, "app=agent", {"i:2"}))
+        await cluster.until(lambda: on_nodes(cluster, {"n1-1", "n2-1", "n3-1"}))
+        status = (await cluster.get(DAEMON_SETS, "agent"))["status"]
+        assert (status["desiredNumberScheduled"], status["numberAvailable"], status["updatedNumberScheduled"]) == (
+            3,
+            3,
+            3,
+        )
+        assert sorted(r["revision"] for r in await cluster.every(CONTROLLER_REVISIONS)) == [1, 2]
+
+    async def on_nodes(cluster, wanted):
+        status = (await cluster.get(DAEMON_SETS, "agent"))["status"]
+        pods = await cluster.ready_pods("app=agent")
+        return {p["spec"]["nodeName"] for p in pods} == wanted and len(pods) == len(wanted) == status.get(
+            "numberAvailable"
+        )
+
+    play(story)
+
+
+async def images(cluster, labels, wanted):
+    pods = await cluster.ready_pods(labels)
+    return pods and {p["spec"]["containers"][0]["image"] for p in pods} == wanted
+
+
+def test_a_stateful_set_keeps_names_and_claims(play, make_workload):
+    async def story(cluster):
+        claims = [
+            {
+                "metadata": {"name": "data"},
+                "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+            }
+        ]
+        spec = {**make_workload(2, app="db"), "serviceName": "db"}
+        await cluster.apply(STATEFUL_SETS, "plain", spec)
+        await cluster.until(lambda: names(cluster, ["plain-0", "plain-1"]))
+        await cluster.client.delete(PODS, "plain-0", "default")
+        await cluster.until(lambda: names(cluster, ["plain-0", "plain-1"]))
+        await cluster.client.patch(
+            STATEFUL_SETS, "plain", {"spec": {"template": make_workload(image="i:2", app="db")["template"]}}, "default"
+        )
+        await cluster.until(lambda: images(cluster, "app=db", {"i:2"}))
+        await cluster.apply(
+            STATEFUL_SETS,
+            "kept",
+            {**make_workload(1, app="kept"), "serviceName": "kept", "volumeClaimTemplates": claims},
+        )
+        await cluster.until(lambda: cluster.get(PERSISTENT_VOLUME_CLAIMS, "data-kept-0"))
+
+    async def names(cluster, wanted):
+        return sorted(p["metadata"]["name"] for p in await cluster.ready_pods("app=db")) == wanted
+
+    play(story)
+
+
+def test_a_job_completes_and_is_deleted(play, make_workload):
+    async def story(cluster):
+        template = {
+            "metadata": {"annotations": {"k8sfromscratch.io/simulated-run-s": "3"}},
+            "spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]},
+        }
+        await cluster.apply(
+            JOBS, "work", {"completions": 4, "parallelism": 2, "ttlSecondsAfterFinished": 60, "template": template}
+        )
+        job = await cluster.until(lambda: complete(cluster))
+        assert job["status"]["succeeded"] == 4 and job["status"]["completionTime"]
+        assert "Completed" in await cluster.reasons("work")
+        await cluster.until(lambda: gone(cluster), timeout_s=120)
+
+    async def complete(cluster):
+        job = await cluster.get(JOBS, "work")
+        done = any(c["type"] == "Complete" for c in job["status"].get("conditions", ()))
+        return job if done and "Completed" in await cluster.reasons("work") else None
+
+    async def gone(cluster):
+        return await cluster.get(JOBS, "work") is None and not await cluster.every(PODS)
+
+    play(story)
+
+
+@pytest.mark.parametrize(("policy", "left"), [("Background", 0), ("Foreground", 0), ("Orphan", 1)])
+def test_a_job_deleted_while_it_runs_leaves_no_pod_behind(play, make_workload, policy, left):
+    async def story(cluster):
+        template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}}
+        await cluster.apply(JOBS, "work", {"template": template})
+        await cluster.until(lambda: running(cluster))
+        await cluster.client.delete(JOBS, "work", "default", propagation_policy=policy)
+        await asyncio.sleep(60)
+        pods = await cluster.every(PODS)
+        assert await cluster.get(JOBS, "work") is None and len(pods) == left
+        assert not any(p["metadata"].get("finalizers") for p in pods)
+
+    async def running(cluster):
+        return [p for p in await cluster.every(PODS) if p["status"]["phase"] == "Running"]
+
+    play(story)
+
+
+def test_a_suspended_job_resumes_with_changed_resources(play, make_workload):
+    async def story(cluster):
+        template = make_workload(pod_spec={"restartPolicy": "Never"})["template"]
+        await cluster.apply(JOBS, "work", {"template": template})
+        await cluster.until(lambda: cluster.every(PODS))
+        await cluster.client.patch(JOBS, "work", {"spec": {"suspend": True}}, "default")
+        await asyncio.sleep(60)
+        assert await cluster.every(PODS) == []
+        smaller = {"requests": {"cpu": "100m"}}
+        containers = [{**template["spec"]["containers"][0], "resources": smaller}]
+        patch = {"spec": {"template": {"spec": {"containers": containers}}}}
+        await cluster.client.patch(JOBS, "work", patch, "default", patch_type="strategic")
+        await cluster.client.patch(JOBS, "work", {"spec": {"suspend": False}}, "default")
+        (pod,) = await cluster.until(lambda: cluster.every(PODS))
+        assert pod["spec"]["containers"][0]["resources"] == smaller
+
+    play(story)
+
+
+def test_a_job_adopts_orphans_and_releases_pods_that_do_not_match(play):
+    """Like the conformance test: first removes the owner reference, then the labels."""
+
+    async def story(cluster):
+        template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}}
+        await cluster.apply(JOBS, "work", {"template": template})
+        (pod,) = await cluster.until(lambda: cluster.every(PODS))
+        name, job = pod["metadata"]["name"], await cluster.get(JOBS, "work")
+        await cluster.client.patch(PODS, name, {"metadata": {"ownerReferences": None}}, "default")
+        await cluster.until(lambda: has_owner(cluster, name, job["metadata"]["uid"]))
+        await cluster.client.patch(PODS, name, {"metadata": {"labels": None}}, "default")
+        await cluster.until(lambda: is_free(cluster, name))
+        await cluster.until(lambda: is_replaced(cluster))
+
+    async def has_owner(cluster, name, uid):
+        return [ref["uid"] for ref in (await cluster.get(PODS, name))["metadata"].get("ownerReferences", ())] == [uid]
+
+    async def is_free(cluster, name):
+        metadata = (await cluster.get(PODS, name))["metadata"]
+        return not metadata.get("ownerReferences") and not metadata.get("finalizers")
+
+    async def is_replaced(cluster):
+        return len(await cluster.every(PODS)) == 2
+
+    play(story)
+
+
+def test_a_cron_job_creates_jobs_and_limits_its_history(play):
+    async def story(cluster):
+        pod = {
+            "metadata": {"annotations": {"k8sfromscratch.io/simulated-run-s": "3"}},
+            "spec": {"restartPolicy": "OnFailure", "containers": [{"name": "c", "image": "i"}]},
+        }
+        spec = {"schedule": "*/5 * * * *", "jobTemplate": {"spec": {"template": pod}}, "successfulJobsHistoryLimit": 2}
+        await cluster.apply(CRON_JOBS, "tick", spec)
+        await asyncio.sleep(3590)
+        jobs = await cluster.every(JOBS)
+        status = (await cluster.get(CRON_JOBS, "tick"))["status"]
+        assert len(jobs) == 2 and all(job["status"]["succeeded"] == 1 for job in jobs)
+        counts = Counter()
+        for event in await cluster.every(EVENTS):  # similar ones are combined
+            counts[event["involvedObject"]["kind"], event["reason"]] += event["count"]
+        assert counts["CronJob", "SuccessfulCreate"] == counts["CronJob", "SawCompletedJob"] == 11
+        assert (counts["Job", "SuccessfulCreate"], counts["CronJob", "SuccessfulDelete"]) == (11, 9)
+        assert (
+            status["lastScheduleTime"] == max(job["metadata"]["creationTimestamp"] for job in jobs)
+            and "active" not in status
+        )
+
+    play(story)
+
+
+def test_the_same_seed_causes_the_same_events(play, make_workload):
+    histories = []
+
+    async def story(cluster):
+        await cluster.apply(DEPLOYMENTS, "web", make_workload(3))
+        await cluster.until(lambda: rolled_out(cluster))
+        await cluster.client.delete(DEPLOYMENTS, "web", "default")
+        await asyncio.sleep(30)
+        await cluster.apply(DEPLOYMENTS, "web", make_workload(2))
+        await cluster.until(lambda: rolled_out(cluster))
+        histories.append((await cluster.every(PODS), await cluster.every(NODES), await cluster.get(DEPLOYMENTS, "web")))
+
+    play(story, seed=7)
+    play(story, seed=7)
+    assert histories[0] == histories[1]

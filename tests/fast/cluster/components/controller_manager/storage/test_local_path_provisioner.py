@@ -1,0 +1,267 @@
+"""The provisioner for local volumes with the real apiserver, scheduler and controllers.
+
+Each test runs with real directories and with simulated ones.
+"""
+
+import asyncio
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+from prometheus_client import CollectorRegistry
+
+from k8sfromscratch.api.errors import NotFound
+from k8sfromscratch.api.registry import (
+    EVENTS,
+    NODES,
+    PERSISTENT_VOLUME_CLAIMS,
+    PERSISTENT_VOLUMES,
+    PODS,
+    STATEFUL_SETS,
+    STORAGE_CLASSES,
+)
+from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
+from k8sfromscratch.components.local_volumes.backend import Directories, SimulatedDirectories
+from k8sfromscratch.components.local_volumes.provisioner import Provisioner
+from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS
+from tests.support.faults.killer import Killer
+
+NODE_NAMES = ("n1-1", "n2-1")
+
+
+class InlineDirectories(Directories):
+    """Deletes without a thread, which virtual time does not support."""
+
+    async def delete(self, name):
+        self._delete(name)
+
+
+@pytest.fixture(params=["real", "simulated"])
+def backends(request, tmp_path):
+    """Returns a function that creates the backends of a cluster with two nodes. Earlier storage remains."""
+    simulated = SimulatedDirectories(NODE_NAMES)
+
+    def create():
+        if request.param == "simulated":
+            return [simulated]
+        return [InlineDirectories(tmp_path / node, node) for node in NODE_NAMES]
+
+    return create
+
+
+def provisioner(cluster, backend, client=None):
+    return Provisioner(client or cluster.client, cluster.env, LOCAL_PROVISIONER, backend, CollectorRegistry())
+
+
+def start(cluster, backends):
+    return [cluster._tasks.create_task(provisioner(cluster, backend).run()) for backend in backends]
+
+
+async def apply_class(cluster, **more):
+    default = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
+    await cluster.apply(
+        STORAGE_CLASSES,
+        "local-path",
+        metadata=default,
+        provisioner=LOCAL_PROVISIONER,
+        **{"volumeBindingMode": "WaitForFirstConsumer", **more},
+    )
+
+
+def claim_spec(**more):
+    return {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, **more}
+
+
+async def apply_pod(cluster, name):
+    volume = {"name": "data", "persistentVolumeClaim": {"claimName": name}}
+    await cluster.apply(PODS, name, {"containers": [{"name": "c", "image": "i"}], "volumes": [volume]})
+
+
+async def running(cluster, name):
+    pod = await cluster.get(PODS, name)
+    return pod if pod and pod["status"]["phase"] == "Running" else None
+
+
+async def is_empty(cluster, backends):
+    return not await cluster.every(PERSISTENT_VOLUMES, None) and not any(backend.names() for backend in backends)
+
+
+def test_a_stateful_set_gets_new_volumes_and_finds_them_again(play, make_workload, backends):
+    async def story(cluster):
+        used = backends()
+        tasks = start(cluster, used)
+        await apply_class(cluster)
+        template = {"metadata": {"name": "data"}, "spec": claim_spec()}
+        spec = make_workload(3, serviceName="db", volumeClaimTemplates=[template])
+        await cluster.apply(STATEFUL_SETS, "db", spec)
+        before = await cluster.until(lambda: ready(cluster, 3))
+        await cluster.client.delete(STATEFUL_SETS, "db", "default")
+        await cluster.until(lambda: ready(cluster, 0))
+        await cluster.apply(STATEFUL_SETS, "db", spec)
+        assert await cluster.until(lambda: ready(cluster, 3)) == before, "each pod is on the node of its volume"
+        claim = await cluster.get(PERSISTENT_VOLUME_CLAIMS, "data-db-0")
+        volume = await cluster.get(PERSISTENT_VOLUMES, claim["spec"]["volumeName"])
+        if isinstance(used[0], Directories):
+            path = Path(volume["spec"]["local"]["path"])
+            assert path.stat().st_mode & 0o777 == 0o777 and path.parent.name == before["db-0"]
+        await cluster.client.delete(STATEFUL_SETS, "db", "default")
+        for number in range(3):
+            await cluster.client.delete(PERSISTENT_VOLUME_CLAIMS, f"data-db-{number}", "default")
+        await cluster.until(lambda: is_empty(cluster, used))
+        for task in tasks:
+            task.cancel()
+
+    async def ready(cluster, count):
+        pods = {pod["metadata"]["name"]: pod["spec"]["nodeName"] for pod in await cluster.ready_pods()}
+        return (pods or True) if len(pods) == count else None
+
+    play(story)
+
+
+class KilledBackend:
+    def __init__(self, inner, killer):
+        self.inner, self.killer = inner, killer
+        self.nodes, self.exists, self.names = inner.nodes, inner.exists, inner.names
+
+    def __getattr__(self, name):
+        async def run(volume):
+            await self.killer.step()
+            result = await getattr(self.inner, name)(volume)
+            await self.killer.step()
+            return result
+
+        return run
+
+
+@pytest.mark.parametrize("deletes_claim", [False, True])
+def test_a_provisioner_that_is_killed_leaves_no_storage(play, backends, deletes_claim):
+    """Kills the first process after each of its steps.
+
+    With `deletes_claim`, the claim is gone before the next start.
+    """
+
+    async def story(cluster):
+        await apply_class(cluster)
+        for steps in range(1, 100):
+            name, killer, used = f"c{steps}", Killer(steps), backends()
+            await cluster.apply(PERSISTENT_VOLUME_CLAIMS, name, claim_spec())
+            await apply_pod(cluster, name)
+            killed = [
+                cluster._tasks.create_task(
+                    provisioner(cluster, KilledBackend(backend, killer), cluster.client.through(killer.transport)).run()
+                )
+                for backend in used
+            ]
+            life = cluster._tasks.create_task(live(cluster, name))
+            waits = [asyncio.ensure_future(killer.killed.wait()), asyncio.ensure_future(gone(cluster, used))]
+            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+            was_killed = killer.killed.is_set()
+            for task in (*killed, *waits):
+                task.cancel()
+            await asyncio.gather(*killed, return_exceptions=True)
+            if deletes_claim:
+                life.cancel()
+                for resource, grace_s in ((PODS, 0), (PERSISTENT_VOLUME_CLAIMS, None)):
+                    with suppress(NotFound):
+                        await cluster.client.delete(resource, name, "default", grace_period_s=grace_s)
+                await cluster.until(lambda name=name: is_missing(cluster, name))
+            restarted = start(cluster, used)
+            await gone(cluster, used)
+            for task in restarted:
+                task.cancel()
+            if not was_killed:
+                assert steps > 8
+                return
+        raise AssertionError("the provisioner never finishes")
+
+    async def live(cluster, name):
+        await cluster.until(lambda: running(cluster, name), timeout_s=900)
+        await cluster.client.delete(PODS, name, "default")
+        await cluster.client.delete(PERSISTENT_VOLUME_CLAIMS, name, "default")
+
+    async def gone(cluster, used):
+        await cluster.until(lambda: no_claims(cluster), timeout_s=900)
+        await cluster.until(lambda: is_empty(cluster, used), timeout_s=900)
+
+    async def no_claims(cluster):
+        return not await cluster.every(PERSISTENT_VOLUME_CLAIMS)
+
+    async def is_missing(cluster, name):
+        return await cluster.get(PERSISTENT_VOLUME_CLAIMS, name) is None
+
+    play(story, options=VOLUME_CONTROLLERS)
+
+
+def test_retained_data_survives_its_volume_object(play, tmp_path):
+    async def story(cluster):
+        used = [InlineDirectories(tmp_path / node, node) for node in NODE_NAMES]
+        tasks = start(cluster, used)
+        await apply_class(cluster, reclaimPolicy="Retain", volumeBindingMode="Immediate")
+        await cluster.apply(PERSISTENT_VOLUME_CLAIMS, "data", claim_spec())
+        (volume,) = await cluster.until(lambda: cluster.every(PERSISTENT_VOLUMES, None))
+        path = Path(volume["spec"]["local"]["path"])
+        (path / "precious").write_text("data")
+        await cluster.until(lambda: bound(cluster))
+        await cluster.client.delete(PERSISTENT_VOLUME_CLAIMS, "data", "default")
+        await cluster.client.delete(PERSISTENT_VOLUMES, volume["metadata"]["name"])
+        await cluster.until(lambda: no_volumes(cluster))
+        for task in tasks:
+            task.cancel()
+        tasks = start(cluster, used)
+        await asyncio.sleep(100)
+        assert (path / "precious").read_text() == "data"
+        for task in tasks:
+            task.cancel()
+
+    async def bound(cluster):
+        return (await cluster.get(PERSISTENT_VOLUME_CLAIMS, "data"))["status"]["phase"] == "Bound"
+
+    async def no_volumes(cluster):
+        return not await cluster.every(PERSISTENT_VOLUMES, None)
+
+    play(story)
+
+
+def test_the_volume_of_a_removed_node_can_be_deleted(play, tmp_path):
+    async def story(cluster):
+        used = [InlineDirectories(tmp_path / node, node) for node in NODE_NAMES]
+        tasks = start(cluster, used)
+        await apply_class(cluster)
+        await cluster.apply(PERSISTENT_VOLUME_CLAIMS, "data", claim_spec())
+        await apply_pod(cluster, "data")
+        node = (await cluster.until(lambda: running(cluster, "data")))["spec"]["nodeName"]
+        tasks[NODE_NAMES.index(node)].cancel()
+        cluster.power_off(node.removesuffix("-1"))
+        await cluster.client.delete(NODES, node)
+        await cluster.client.delete(PODS, "data", "default", grace_period_s=0)
+        await cluster.client.delete(PERSISTENT_VOLUME_CLAIMS, "data", "default")
+        await cluster.until(lambda: is_empty(cluster, []), timeout_s=300)
+        for task in tasks:
+            task.cancel()
+
+    play(story)
+
+
+@pytest.mark.parametrize(
+    "spec, reason",
+    [
+        ({"accessModes": ["ReadWriteMany"]}, "only one node reaches the volume; accessMode ReadWriteMany"),
+        ({"volumeMode": "Block"}, "volumes are directories; volumeMode Block is not supported"),
+    ],
+)
+def test_an_unsupported_claim_is_reported(play, tmp_path, spec, reason):
+    async def story(cluster):
+        tasks = start(cluster, [InlineDirectories(tmp_path / node, node) for node in NODE_NAMES])
+        await apply_class(cluster)
+        await cluster.apply(PERSISTENT_VOLUME_CLAIMS, "data", claim_spec(**spec))
+        await apply_pod(cluster, "data")
+        message = await cluster.until(lambda: problem(cluster))
+        assert message.startswith(f'failed to provision volume with StorageClass "local-path": {reason}')
+        for task in tasks:
+            task.cancel()
+
+    async def problem(cluster):
+        events = await cluster.every(EVENTS)
+        return next((event["message"] for event in events if event["reason"] == "ProvisioningFailed"), None)
+
+    play(story, options=VOLUME_CONTROLLERS)

@@ -1,0 +1,204 @@
+"""Debian's packages are downloaded from a mirror, checked and unpacked without apt, dpkg or root."""
+
+import hashlib
+import io
+import itertools
+import json
+import lzma
+import subprocess
+import tarfile
+from collections.abc import Callable
+from pathlib import Path
+
+import pysequoia
+import pytest
+
+from k8sfromscratch.native_runtime.image_archive import read_images
+from k8sfromscratch.provisioning.artifacts import debian, images
+from k8sfromscratch.provisioning.artifacts.debian_formats import Index, compare_versions
+from k8sfromscratch.provisioning.artifacts.environment import Environment
+from k8sfromscratch.provisioning.artifacts.images import Recipe, build_base
+from k8sfromscratch.provisioning.artifacts.tree import Tree, make_file, make_link
+from k8sfromscratch.provisioning.errors import ProvisioningError
+
+ASCENDING = (
+    *("0.9", "1.0~~", "1.0~rc1", "1.0", "1.0-1~deb12u1", "1.0-1", "1.0-1+b1", "1.0-1+deb12u2", "1.0-1+deb12u10"),
+    *("1.0-2", "1.0a", "1.0+ds-1", "1.0-beta-1", "1.0.0", "1.2", "1.10", "1:0.1"),
+)
+
+
+def make_deb(files: dict[str, bytes | str]) -> bytes:
+    """Returns a package with these files. A text is the target of a link."""
+    tree = Tree()
+    for path, content in files.items():
+        tree.add(path, make_link(content) if isinstance(content, str) else make_file(content, 0o755))
+    members = {"debian-binary": b"2.0\n", "control.tar": b"odd", "data.tar.xz": lzma.compress(tree.pack())}
+    return b"!<arch>\n" + b"".join(
+        f"{name:<48}{len(content):<10}`\n".encode() + content + b"\n" * (len(content) % 2)
+        for name, content in members.items()
+    )
+
+
+class Mirror:
+    def __init__(self, directory: Path) -> None:
+        self.directory, self.key = directory, pysequoia.Tsk.generate("Archive <archive@example.org>")
+
+    def publish(self, suffix: str, packages: dict[str, dict[str, bytes | str]], fields: str = "") -> None:
+        """`packages` contains the files of each package by the first lines of its paragraph."""
+        root, index = self.directory / f"debian{suffix}", ""
+        lists = root / f"dists/bookworm{suffix}/main/binary-arm64"
+        lists.mkdir(parents=True, exist_ok=True)
+        for paragraph, files in packages.items():
+            name, deb = f"{paragraph.split()[1]}.deb", make_deb(files)
+            (root / name).write_bytes(deb)
+            index += (
+                f"{paragraph}\nArchitecture: arm64\nFilename: {name}\nSHA256: {hashlib.sha256(deb).hexdigest()}\n\n"
+            )
+        packed = lzma.compress(index.encode())
+        (lists / "Packages.xz").write_bytes(packed)
+        release = (
+            f"Codename: bookworm{suffix}\n{fields}SHA256:\n"
+            f" {hashlib.sha256(packed).hexdigest()} {len(packed)} main/binary-arm64/Packages.xz\n"
+        )
+        signed = pysequoia.sign(self.key.signer(), release.encode(), mode=pysequoia.SignatureMode.CLEAR)
+        (lists.parents[1] / "InRelease").write_bytes(signed)
+
+
+@pytest.fixture
+def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Mirror:
+    made = Mirror(tmp_path)
+    (tmp_path / "key.asc").write_text(str(made.key.extract_certificate()))
+    monkeypatch.setattr(debian, "KEYS", tmp_path)
+    monkeypatch.setattr(debian, "CACHE_DIR", tmp_path / "cache")
+    monkeypatch.setenv("KFS_DEBIAN_MIRROR", (tmp_path / "debian").as_uri())
+    made.publish(
+        "",
+        {
+            "Package: tool\nVersion: 1\nDepends: libc (>= 1)": {
+                "bin/tool": b"tool",
+                "usr/bin/tool": "/bin/tool",
+                "usr/share/doc/tool": b"",
+                "usr/share/lua/A": b"upper",
+                "usr/share/lua/a": b"lower",
+            },
+            "Package: libc\nVersion: 1": {"lib/libc.so": b"old"},
+        },
+    )
+    made.publish("-security", {"Package: libc\nVersion: 1+deb12u1": {"lib/libc.so": b"fixed"}})
+    return made
+
+
+def test_an_image_has_the_dependencies_with_security_updates_below_usr(mirror: Mirror) -> None:
+    recipe = Recipe(reference="x", packages=["tool"], drop=["usr/share/[!l]*"], directories=["tmp"])
+    with tarfile.open(fileobj=io.BytesIO(build_base(recipe, debian.Archive("bookworm", "arm64"))[0].pack())) as tar:
+        assert {each.name: tar.extractfile(each).read() for each in tar if each.isreg()} == {
+            "usr/bin/tool": b"tool",
+            "usr/lib/libc.so": b"fixed",
+            "usr/share/lua/A": b"upper",
+            "usr/share/lua/a": b"lower",
+        }
+        assert {each.name: each.linkname for each in tar if each.issym()} == {"bin": "usr/bin", "lib": "usr/lib"}
+        assert tar.getmember("tmp").mode == 0o1777 and "usr/share/doc" not in tar.getnames()
+
+
+@pytest.fixture
+def environment(mirror: Mirror, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Environment:
+    """Lets `images.ensure` build the recipes in `tmp_path`."""
+    for name, path in {"RECIPES": ".", "LOCK": "lock", "SHIPPED": "shipped", "CACHE_DIR": "cache"}.items():
+        monkeypatch.setattr(images, name, tmp_path / path)
+    return Environment("3.11", tmp_path, tmp_path, "", tmp_path, "", True, architecture="arm64")
+
+
+def test_an_image_has_a_published_name_only_in_labs(environment: Environment, tmp_path: Path) -> None:
+    (tmp_path / "a.yaml").write_text("{reference: a.example/own:1, lab_reference: a.example/known:1, packages: [tool]}")
+    images.LOCK.write_text('{"a": {}}')
+    archives = [images.ensure(environment, is_lab=is_lab)[0].archive for is_lab in (False, True)]
+    assert [read_images(each, "", "arm64")[0].reference for each in archives] == [
+        "a.example/own:1",
+        "a.example/known:1",
+    ]
+
+
+def test_a_fix_in_the_lock_gives_a_new_image_that_names_its_packages(
+    mirror: Mirror, environment: Environment, tmp_path: Path
+) -> None:
+    (tmp_path / "a.yaml").write_text("{reference: 'example.org/a:{hash}', packages: [tool], keep: [lib/libc.so]}")
+
+    def build(lowest: str) -> tuple[str, str]:
+        images.LOCK.write_text(json.dumps({"a": {"libc": lowest}}))
+        (image,) = images.ensure(environment)
+        with tarfile.open(image.archive) as tar:
+            config = json.load(tar.extractfile(f"blobs/{image.config_digest.replace(':', '/')}"))
+        return image.reference, config["comment"]
+
+    first = build("1")
+    with pytest.raises(ProvisioningError, match=r"the mirror has libc 1\+deb12u1, but .* requires 2: try again later"):
+        build("2")
+    mirror.publish("-security", {"Package: libc\nVersion: 2+b1\nSource: libc (2)": {"lib/libc.so": b"fixed again"}})
+    assert build("1") == first
+    reference, comment = build("2")
+    assert reference != first[0]
+    assert comment == "pkg:deb/debian/libc@2%2Bb1?arch=arm64&distro=debian-12&upstream=libc%402"
+
+
+@pytest.mark.parametrize(
+    ("file", "message"),
+    [
+        ("debian/tool.deb", "tool.deb differs from the file that Debian signed"),
+        ("debian/dists/bookworm/main/binary-arm64/Packages.xz", "Packages.xz differs from the file that Debian signed"),
+        ("debian/dists/bookworm/InRelease", "InRelease has no valid signature"),
+    ],
+)
+def test_a_changed_file_is_rejected(mirror: Mirror, file: str, message: str) -> None:
+    path = mirror.directory / file
+    path.write_bytes(path.read_bytes().replace(b"Codename", b"codename") + b"\n")
+    with pytest.raises(ProvisioningError, match=message):
+        debian.Archive("bookworm", "arm64").extract(["tool"])
+
+
+def test_releases_that_are_expired_misplaced_or_signed_by_others_are_rejected(mirror: Mirror) -> None:
+    def refuse(message: str) -> None:
+        with pytest.raises(ProvisioningError, match=message):
+            debian.Archive("bookworm", "arm64").extract(["tool"])
+
+    mirror.publish("-security", {}, "Valid-Until: Thu, 31 Dec 2020 15:42:51 UTC\n")
+    refuse("expired on Thu, 31 Dec 2020")
+    security = mirror.directory / "debian-security/dists/bookworm-security/InRelease"
+    security.write_bytes((mirror.directory / "debian/dists/bookworm/InRelease").read_bytes())
+    refuse("describes bookworm, not bookworm-security")
+    Mirror(mirror.directory).publish("-security", {})
+    refuse("no valid signature")
+    security.unlink()
+    refuse("cannot download .* or use a bundle")
+
+
+def test_a_damaged_file_in_the_cache_is_downloaded_again(mirror: Mirror) -> None:
+    (file,) = debian.Archive("bookworm", "arm64").download(["libc"])
+    file.write_bytes(b"")
+    assert debian.Archive("bookworm", "arm64").extract(["libc"]).entries["usr/lib/libc.so"].content == b"fixed"
+
+
+def test_dependencies_prefer_packages_that_are_needed_anyway() -> None:
+    index = Index(
+        [
+            "Package: a\nVersion: 1\nPre-Depends: awk\nDepends: big | small,\n b:any, old (<< 1) | new\n\n"
+            "Package: b\nVersion: 1\nDepends: small, a\n\nPackage: mawk\nVersion: 1\nProvides: awk\n\n"
+            "Package: broken\nVersion: 1\nDepends: gone\n\n"
+            + "".join(f"Package: {name}\nVersion: 1\n\n" for name in ("big", "small", "old", "new"))
+        ]
+    )
+    assert [each["Package"] for each in index.resolve(["a"])] == ["a", "b", "mawk", "new", "small"]
+    with pytest.raises(ProvisioningError, match="Debian has no package gone, which broken needs"):
+        index.resolve(["broken"])
+
+
+def test_versions_have_debians_order() -> None:
+    for earlier, later in itertools.combinations(ASCENDING, 2):
+        assert (compare_versions(earlier, later), compare_versions(later, earlier)) == (-1, 1), (earlier, later)
+    assert compare_versions("0:1.00-0", "1.0") == 0
+
+
+def test_dpkg_has_the_same_order(needs: Callable[..., None]) -> None:
+    needs("dpkg")
+    for earlier, later in itertools.pairwise(ASCENDING):
+        subprocess.run(["dpkg", "--compare-versions", earlier, "lt", later], check=True)

@@ -1,0 +1,157 @@
+"""Environments are built from the installed package, for the machines' Python and architecture."""
+
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+import tarfile
+import zipfile
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch.provisioning.artifacts import build, bytecode, environment, wheelhouse
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.artifacts.project import HOST_ONLY, Project, read_project
+from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
+from k8sfromscratch.provisioning.errors import ProvisioningError
+
+THIS = f"{sys.version_info.major}.{sys.version_info.minor}"
+OTHER = f"{sys.version_info.major}.{sys.version_info.minor + 20}"
+"""A Python version that this host does not have."""
+
+
+def write_wheel(directory: Path, name: str, answer: int = 42) -> str:
+    """Returns its entry for the lock."""
+    file = directory / f"{name}-1.0-py3-none-manylinux_2_28_x86_64.whl"
+    described = {
+        "METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: 1.0\n",
+        "WHEEL": "Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: false\n",
+        "RECORD": "",
+    }
+    with zipfile.ZipFile(file, "w") as wheel:
+        wheel.writestr(f"{name}.py", f"answer = {answer}\n")
+        for part, text in described.items():
+            wheel.writestr(f"{name}-1.0.dist-info/{part}", text)
+    return f"{name}==1.0 \\\n    --hash=sha256:{hashlib.sha256(file.read_bytes()).hexdigest()}\n"
+
+
+def use_cache(folder: Path, index: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(environment, "CACHE_DIR", folder)
+    monkeypatch.setattr(environment, "SHIPPED", folder / "shipped")
+    monkeypatch.setattr(wheelhouse, "CACHE_DIR", folder)
+    for python in (THIS, OTHER):
+        shutil.copytree(index, Wheelhouse(python).directory)
+
+
+@pytest.fixture
+def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A cache that has only two small wheels. pip finds them in its folder `index`."""
+    (index := tmp_path / "index").mkdir()
+    monkeypatch.setenv("PIP_NO_INDEX", "1")
+    monkeypatch.setenv("PIP_FIND_LINKS", str(index))
+    monkeypatch.setattr(wheelhouse, "LOCK", tmp_path / "nodes.lock")
+    wheelhouse.LOCK.write_text(write_wheel(index, "common") + write_wheel(index, "numpy"))
+    use_cache(tmp_path, index, monkeypatch)
+    return tmp_path
+
+
+def test_a_host_without_the_machines_python_sends_sources_that_everyone_can_read(cache: Path) -> None:
+    umask = os.umask(0o077)
+    try:
+        made = environment.ensure(Wheelhouse(OTHER), Project({"k8sfromscratch/a.py": b""}))
+    finally:
+        os.umask(umask)
+    assert not made.compiled
+    with tarfile.open(made.dependencies) as dependencies, tarfile.open(made.project) as project:
+        assert [name for name in dependencies.getnames() if name.endswith(".py")] == ["./common.py"]
+        assert project.getnames() == [".", "./k8sfromscratch", "./k8sfromscratch/a.py"]
+        found = {(entry.isdir(), entry.mode, entry.uid) for entry in (*dependencies, *project)}
+    assert found == {(True, 0o755, 0), (False, 0o644, 0)}
+
+
+def test_only_changed_files_are_compiled_again(cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    files = {"p/a.py": b"x = 1\n", "p/b.py": b"x = 2\n", "p/removed.py": b""}
+    first = environment.ensure(Wheelhouse(THIS), Project(files))
+    compiled: list[str] = []
+    compile_files = bytecode.compile_files
+
+    def record(compiler: str, root: Path, sources: list[Path]) -> None:
+        compiled.extend(source.name for source in sources)
+        compile_files(compiler, root, sources)
+
+    monkeypatch.setattr(environment, "compile_files", record)
+    second = environment.ensure(Wheelhouse(THIS), Project({"p/a.py": b"x = 1\n", "p/b.py": b"x = 3\n"}))
+    site = second.trees[0] / second.site[1:]
+    assert compiled == ["b.py"] and len(list(site.rglob("*.pyc"))) == 2
+    program = [sys.executable, "-B", "-c", "from p import a, b; print(a.x, b.x)"]
+    assert subprocess.run(program, cwd=site, capture_output=True, text=True, check=True).stdout == "1 3\n"
+    assert first.identity != second.identity and not first.project.exists() and not first.trees[0].exists()
+
+
+def test_code_of_the_control_host_and_files_of_editors_do_not_change_the_hash(tmp_path: Path) -> None:
+    def hash_with(name: str) -> str:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text("x = 1\n")
+        return read_project(tmp_path).hash
+
+    before = hash_with("core/a.py")
+    unimportant = ["core/.a.py.swp", "core/a.py~", "core/__pycache__/a.pyc", *(f"{name}/a.py" for name in HOST_ONLY)]
+    assert {hash_with(name) for name in unimportant} == {before}
+    assert hash_with("core/lab/a.py") != before
+
+
+def test_the_machines_get_the_components_and_the_schemas() -> None:
+    files = read_project().files
+    assert "k8sfromscratch/components/kubelet/__main__.py" in files
+    assert any(name.startswith("k8sfromscratch/api/data/schemas-") for name in files)
+
+
+def test_a_changed_pin_is_new_code_for_the_machines() -> None:
+    assert read_project().files["k8sfromscratch/nodes.lock"] == wheelhouse.LOCK.read_bytes()
+
+
+def test_conditions_of_the_lock_are_evaluated_for_the_nodes(cache: Path) -> None:
+    conditions = {"old": "python_version < '3.12'", "arm": "platform_machine == 'aarch64'", "mac": "os_name == 'nt'"}
+    wheelhouse.LOCK.write_text("".join(f"{name}==1 ; {each} --hash=sha256:0\n" for name, each in conditions.items()))
+    assert [str(pin) for pin in Wheelhouse("3.11", "amd64").pins] == ["old==1 --hash=sha256:0"]
+    assert [pin.name for pin in Wheelhouse("3.13", "arm64").pins] == ["arm"]
+
+
+@pytest.mark.parametrize("line", ["a==1", "a>=1 --hash=sha256:0", "<<<<<<< HEAD"])
+def test_each_entry_of_the_lock_needs_a_release_and_a_hash(cache: Path, line: str) -> None:
+    wheelhouse.LOCK.write_text(line)
+    with pytest.raises(ProvisioningError, match="make lock"):
+        Wheelhouse().ensure()
+
+
+def test_a_file_with_another_hash_is_used_only_after_the_lock_has_changed(cache: Path) -> None:
+    wheels = Wheelhouse(THIS)
+    write_wheel(wheels.directory, "common", answer=43)
+    with pytest.raises(ProvisioningError, match="lacks the locked file of common"):
+        wheels.ensure()
+    shutil.rmtree(wheels.directory)
+    entry = write_wheel(cache / "index", "common", answer=43)
+    with pytest.raises(ProvisioningError, match="DO NOT MATCH THE HASHES"):
+        wheels.ensure()
+    wheelhouse.LOCK.write_text(entry)
+    assert list(Wheelhouse(THIS).ensure()) == ["common"] and Wheelhouse(THIS).hash != wheels.hash
+
+
+def test_builds_in_two_directories_have_the_same_bytes(cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    first = environment.ensure(Wheelhouse(THIS), code := Project({"p/a.py": b"x = 1\n"}))
+    use_cache(cache / "elsewhere", cache / "index", monkeypatch)
+    second = environment.ensure(Wheelhouse(THIS), code)
+    assert [file.read_bytes() for file in first.archives] == [file.read_bytes() for file in second.archives]
+
+
+def test_another_version_removes_no_file_of_a_running_deployment(cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(build, "cache_lock", partial(cache_lock, directory=cache))
+    monkeypatch.setattr(build, "read_project", lambda: Project({"p/a.py": b"x = 1\n"}))
+    running = build._ensure_environment.__wrapped__(Wheelhouse(OTHER))
+    ended = environment.ensure(Wheelhouse(OTHER), Project({"p/a.py": b"x = 2\n"}))
+    environment.ensure(Wheelhouse(OTHER), Project({"p/a.py": b"x = 3\n"}))
+    assert running.project.exists() and running.trees[0].exists()
+    assert not ended.project.exists() and not ended.trees[0].exists()

@@ -1,0 +1,114 @@
+"""Retention of backups, and the conditions of a restore and of a move to an external etcd."""
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from k8sfromscratch.core.lifecycle.backups import (
+    Restore,
+    Target,
+    choose_bump,
+    find_restore_problems,
+    name_backup,
+    select_expired,
+    sort_backups,
+)
+from k8sfromscratch.core.lifecycle.keys import KeySet
+from k8sfromscratch.provisioning.backups.decisions.restored_keys import IDENTITY, list_other_keys, select_restored_keys
+from k8sfromscratch.provisioning.members.decisions.external_etcd import Content, check_store
+
+NOW = datetime(2027, 1, 10, 3, tzinfo=UTC)
+
+
+def name(days_ago: int, master: str = "m1", cluster: str = "shop") -> str:
+    return name_backup(cluster, NOW - timedelta(days=days_ago), master)
+
+
+def test_only_the_oldest_backups_of_the_same_master_and_cluster_expire() -> None:
+    others = [name(9, "m10"), name(9, cluster="shop-2"), name(9, ""), "notes.txt", f".{name(8, 'm2')}.partial"]
+    own = [name(days) for days in range(4)]
+    assert select_expired([*own, *others, f".{name(8)}.partial"], own[0], 2) == [f".{name(8)}.partial", own[3], own[2]]
+    assert sort_backups([*own, *others], "shop")[-2:] == [own[1], own[0]]
+
+
+def test_the_new_backup_remains_if_the_clock_went_backwards() -> None:
+    assert select_expired([name(0), name(5)], name(5), 1) == [name(0)]
+
+
+def test_a_second_restore_of_the_same_backup_exceeds_the_revisions_of_the_first() -> None:
+    first = 500 + choose_bump(500, NOW)
+    written = first + 60 * 10_000
+    assert 500 + choose_bump(500, NOW + timedelta(minutes=1)) > written
+    assert choose_bump(written, NOW) == 1_000_000_000, "the clock is behind"
+    assert written < 2**53
+
+
+MASTER = Target("m1", True, free_bytes=2**30)
+GOOD = Restore([MASTER, Target("w1", False, is_reached=False)], 2**20, "0.9.0", "0.10.0", {"a": "1"}, {"a": "1"})
+
+
+def test_an_unreachable_worker_does_not_prevent_a_restore() -> None:
+    assert find_restore_problems(GOOD) == []
+    assert not find_restore_problems(replace(GOOD, targets=[replace(MASTER, other_keys=["a"])], may_replace_keys=True))
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ({"targets": [replace(MASTER, is_reached=False)]}, "m1 is not reached"),
+        ({"data_bytes": 2**30}, "m1 has 1024 MiB for etcd's data, but needs 1280 MiB"),
+        ({"targets": [replace(MASTER, other_keys=["sa.key"])]}, "other keys than the backup (sa.key)"),
+        ({"serving": ["192.0.2.1"]}, "192.0.2.1 still serves"),
+        ({"settings": {"a": "2"}}, "a is 1 in the backup"),
+        ({"backup_version": "0.11.0"}, "release 0.11.0 wrote the backup"),
+        ({"backup_version": "0.8.0"}, "release 0.8.0 wrote the backup"),
+        ({"has_external_etcd": True}, "external_etcd"),
+    ],
+)
+def test_a_restore_is_refused(change: dict, expected: str) -> None:
+    (problem,) = find_restore_problems(replace(GOOD, **change))
+    assert expected in problem
+
+
+SAVED = KeySet("c", 0, 3, files={**dict.fromkeys(IDENTITY, "old"), "encryption.secret": "e1", "spec.json": "{}"})
+
+
+def test_a_restore_keeps_the_keys_of_later_nodes() -> None:
+    used = replace(SAVED, revision=5, files={**SAVED.files, "kubelet-w2.key": "k"})
+    restored = select_restored_keys(SAVED, [None, used, KeySet("another", 9, 9)])
+    assert (restored.step, restored.revision) == (0, 6)
+    assert "kubelet-w2.key" in restored.files and "spec.json" not in restored.files
+
+
+def test_keys_from_before_a_rotation_are_newer_than_the_rotated_ones() -> None:
+    used = replace(SAVED, step=4, files={**SAVED.files, "encryption.secret": "e2", "encryption.name": "key2"})
+    assert list_other_keys(used, SAVED) == ["encryption.secret"]
+    restored = select_restored_keys(SAVED, [used])
+    assert restored.step == 5 and restored.files["encryption.secret"] == "e1"
+
+
+OURS, COPY, EMPTY = Content(1, 50, "a"), Content(2, 50, "a"), Content(2, 0, "")
+
+
+@pytest.mark.parametrize(
+    ("wanted", "previous", "traits", "expected"),
+    [
+        (EMPTY, None, "", ""),
+        (EMPTY, None, "has_run", "it is empty"),
+        (EMPTY, OURS, "is_changed", "it is empty"),
+        (replace(COPY, is_foreign=True), None, "", "another CA"),
+        (COPY, None, "has_run", ""),
+        (COPY, OURS, "is_changed has_run", ""),
+        (COPY, OURS, "is_changed has_run is_serving", "still write"),
+        (COPY, None, "is_changed has_run is_serving", "still write"),
+        (COPY, None, "is_changed has_run", ""),
+        (replace(COPY, digest="b"), OURS, "is_changed has_run", "writes would be lost"),
+        (replace(OURS, digest="b"), OURS, "is_changed has_run is_serving", ""),
+    ],
+)
+def test_external_store(wanted: Content, previous: Content | None, traits: str, expected: str) -> None:
+    problem = check_store(
+        wanted, previous, **{name: name in traits for name in ("is_changed", "has_run", "is_serving")}
+    )
+    assert expected in problem and bool(problem) == bool(expected)

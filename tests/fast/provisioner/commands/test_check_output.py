@@ -1,0 +1,31 @@
+"""The formats of `kfs cluster check`."""
+
+from pathlib import Path
+
+from junitparser import JUnitXml
+
+from k8sfromscratch.provisioning.check.commands.check import format_lines, write_junit
+from k8sfromscratch.provisioning.check.decisions.findings import TOPICS, Diagnosis, Finding
+from k8sfromscratch.provisioning.check.decisions.pod_tests import list_unjudged_topics
+
+WARNING = Finding("certificates", "master-1", "a certificate expires", "renew it", is_warning=True)
+FAILURE = Finding("services", "worker-1", "kubelet ends (\x1b[31m<red>)", "restart it")
+FOUND = Diagnosis((WARNING, FAILURE), {"nodes": "the API does not respond"})
+
+
+def test_the_text_has_each_remedy_and_failures_first() -> None:
+    *topics, failure, warning, result = format_lines("shop", FOUND)
+    assert {"FAILED   services", "warning  certificates", "skipped  nodes (the API does not respond)"} < {*topics}
+    assert failure.endswith("What to do: restart it") and warning.endswith("What to do: renew it")
+    assert result == "\nThe cluster shop is not healthy."
+
+
+def test_a_warning_does_not_fail_the_junit_report_and_a_colored_log_does_not_damage_it(tmp_path: Path) -> None:
+    write_junit(tmp_path / "report.xml", "shop", FOUND)
+    report = JUnitXml.fromfile(str(tmp_path / "report.xml"))
+    assert (report.tests, report.failures, report.skipped) == (len(TOPICS), 1, 1)
+
+
+def test_no_topic_passes_without_a_pod() -> None:
+    result = {"refused": "a policy denies it", "pods": {"worker-1": {}}}
+    assert {"logs and exec", "pod network", "DNS", "metrics"} < {*list_unjudged_topics(result, [])}

@@ -1,0 +1,72 @@
+"""Each cluster has its own home, in the state directory or behind a link."""
+
+import argparse
+import os
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.home import ClusterHome, list_names
+from k8sfromscratch.provisioning.commands import selection, sources
+from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
+from k8sfromscratch.provisioning.providers.spec import parse_spec
+
+
+@pytest.fixture(autouse=True)
+def _state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(paths, "CLUSTERS_DIR", tmp_path / "clusters")
+    monkeypatch.setenv("LAB_WORKERS", "7")
+
+
+def create(home: ClusterHome, name: str, machine: str = "master-1") -> ClusterHome:
+    ClusterFile(home.applied_file).save(home.applied_file, {"name": name, "workers": 1})
+    LabRecord(machines={machine: MachineRecord(root="/nowhere")}).save(home)
+    home.register(name)
+    return home
+
+
+def test_one_process_manages_two_clusters(tmp_path: Path) -> None:
+    homes = create(ClusterHome.find("a"), "a"), create(ClusterHome(tmp_path / ".lab"), "b", "worker-1")
+    before = dict(os.environ)
+    clusters = [selection.select(argparse.Namespace(name=name, file=None)) for name in list_names()]
+    assert [list(vars(each)["provider"].names()) for each in clusters] == [["master-1"], ["worker-1"]]
+    for cluster, home in zip(clusters, homes, strict=True):
+        variables = cluster.build_pyinfra().build_environment()
+        assert ClusterHome.of_lab(variables) == home and "LAB_WORKERS" not in variables
+    assert os.environ == before
+    homes[1].remove()
+    assert os.listdir(paths.CLUSTERS_DIR) == ["a"]
+
+
+def test_a_name_belongs_to_one_home_until_that_is_gone(tmp_path: Path) -> None:
+    first = create(ClusterHome(tmp_path / "first"), "a")
+    with pytest.raises(ProvisioningError, match="the name a belongs to the cluster in"):
+        create(ClusterHome(tmp_path / "second"), "a")
+    first.path.rename(tmp_path / "deleted")
+    assert list_names() == [] and ClusterHome.find("a").is_in_state_directory
+
+
+def test_a_file_with_the_name_of_a_checkouts_lab_does_not_select_it_silently(tmp_path: Path) -> None:
+    home = create(ClusterHome(tmp_path / ".lab"), "a")
+    assert sources.find_other_file(sources.find_by_name("a")) is None
+    file = ClusterFile(tmp_path / "cluster.yaml", values={"name": "a"})
+    assert sources.find_other_file(file) == home.applied_file
+    with pytest.raises(SpecError, match="use --name a"):
+        sources.refuse_namesake(file)
+
+
+def test_the_applied_cluster_has_the_machines_of_both_files_and_the_old_sizes(tmp_path: Path) -> None:
+    def build_file(**pools: dict[str, int]) -> ClusterFile:
+        return ClusterFile(
+            tmp_path / "cluster.yaml", values={"name": "a", "provider": "libvirt", "workers": 0, "pools": pools}
+        )
+
+    home, old = create(ClusterHome.find("a"), "a"), build_file(more={"count": 1, "cpus": 3}, less={"count": 2}, gone={})
+    old.save(home.applied_file, dict(old.values))
+    new = build_file(more={"count": 2, "cpus": 4}, less={"count": 1}, new={})
+    cpus = {each.name: each.cpus for each in parse_spec(sources.build_applied(new, "a"), {}).machines}
+    assert cpus.keys() == {"master-1", "more-1", "more-2", "less-1", "less-2", "gone-1", "new-1"}
+    assert cpus["more-1"] == 3

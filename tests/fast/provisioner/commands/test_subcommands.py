@@ -1,0 +1,219 @@
+"""The subcommands that need no machine, and the errors that come before any connection."""
+
+import argparse
+import json
+import os
+import pty
+import subprocess
+import sys
+from pkgutil import resolve_name
+
+import pytest
+import yaml
+
+from k8sfromscratch.cli.main import build_parser
+from k8sfromscratch.provisioning import kubectl
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.commands import subcommands
+from k8sfromscratch.provisioning.commands.selection import drop_separator
+from k8sfromscratch.provisioning.errors import MissingTool
+from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.shell import require_programs
+from tests.fast.provisioner.commands.conftest import User
+
+OWN = "name: mine\nmasters: [{name: m, address: 192.0.2.1}]\nssh: {host: 127.0.0.1, port: 1}\n"
+ADMIN = {
+    "clusters": [{"name": "mine", "cluster": {"server": "https://127.0.0.1:1"}}],
+    "users": [{"name": "kubernetes-admin", "user": {"client-key-data": "first"}}],
+}
+OTHER = {
+    "current-context": "work",
+    "clusters": [{"name": "work", "cluster": {"server": "https://work"}}],
+    "users": [{"name": "kubernetes-admin", "user": {"token": "theirs"}}],
+    "contexts": [{"name": "work", "context": {"cluster": "work", "user": "kubernetes-admin"}}],
+}
+
+
+def pretend_applied(user: User, text: str = OWN, name: str = "mine") -> None:
+    (user.home / "cluster.yaml").write_text(text)
+    ClusterFile.read(user.home / "cluster.yaml").save(user.clusters / name / "cluster.yaml")
+    (user.clusters / name / "admin.kubeconfig").write_text(yaml.safe_dump(ADMIN))
+
+
+def test_init_chooses_a_free_name_and_free_addresses_and_replaces_no_file(user: User) -> None:
+    pretend_applied(user, "name: kfs\n", "kfs")
+    assert "exists" in user.kfs("init", status=1).stderr
+    user.kfs("init", "--force", "--provider=libvirt", "--workers=1")
+    written = yaml.safe_load((user.home / "cluster.yaml").read_text())
+    assert written == {
+        "name": "kfs2",
+        "provider": "libvirt",
+        "masters": 1,
+        "workers": 1,
+        "machine_cidr": "10.89.1.0/24",
+    }
+    assert json.loads((user.home / "cluster.schema.json").read_text())["$defs"]
+
+
+def test_init_writes_no_invalid_file(user: User) -> None:
+    assert "choose an odd number" in user.kfs("init", "--masters=192.0.2.1,192.0.2.2", status=2).stderr
+    assert list(user.home.iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("text", "words", "message"),
+    [
+        (None, [], "there is no cluster.yaml here: write one with `kfs cluster init`"),
+        (None, ["--name=../x"], "there is no cluster '../x'"),
+        ("name: ../x\n", [], "cluster.yaml:1: name: must be a text of lowercase letters"),
+        ("\nprovider: xen\n", [], "cluster.yaml:2: provider: 'xen' is none of "),
+        ("name: a\nworkers: two\n", [], "cluster.yaml:2: workers: Input should be a valid integer"),
+        (OWN, ["--limit=w"], "--limit: no machine matches 'w'; the file has m"),
+    ],
+)
+def test_invalid_input_changes_nothing(user: User, text: str | None, words: list[str], message: str) -> None:
+    if text is not None:
+        (user.home / "cluster.yaml").write_text(text)
+    done = user.kfs("apply", "--json", *words, status=2)
+    assert message in done.stderr and message in json.loads(done.stdout)["error"]
+    assert not user.clusters.exists()
+
+
+def test_another_provider_cannot_take_the_name_of_a_cluster(user: User) -> None:
+    pretend_applied(user)
+    (user.home / "cluster.yaml").write_text("name: mine\n")
+    assert "the cluster mine exists with ssh" in user.kfs("apply", status=2).stderr
+
+
+def test_a_second_file_with_the_name_of_a_cluster_needs_a_confirmation(user: User) -> None:
+    pretend_applied(user)
+    (user.home / "second.yaml").write_text(OWN.replace("192.0.2.1", "192.0.2.2"))
+    said = user.kfs("apply", "--file=second.yaml", status=3).stderr
+    assert f"was last applied from another file, {user.home / 'cluster.yaml'}" in said
+    assert (user.clusters / "mine" / "cluster.yaml").read_text() == OWN
+
+
+def test_list_shows_each_cluster_also_if_a_file_is_damaged(user: User) -> None:
+    pretend_applied(user, "name: bad\n", "bad")
+    (user.clusters / "bad" / "cluster.yaml").write_text("{")
+    pretend_applied(user)
+    bad, mine = json.loads(user.kfs("list", "--json").stdout)
+    assert (bad["name"], bad["status"]) == ("bad", "damaged")
+    assert [mine[key] for key in ("provider", "masters", "workers", "status")] == ["ssh", 1, 0, "unreachable"]
+    assert mine["file"] == str(user.home / "cluster.yaml")
+
+
+def test_a_merged_context_leaves_the_others_and_ends_with_the_cluster(user: User, needs) -> None:
+    needs("ssh")
+    pretend_applied(user, OWN + "scheduler_config: deleted.yaml\n")
+    real, link = user.home / "real", user.home / "link"
+    real.write_text(yaml.safe_dump(OTHER))
+    link.symlink_to(real)
+    user.environment["KUBECONFIG"] = str(link)
+    user.kfs("kubeconfig", "--merge")
+    user.kfs("kubeconfig", "--merge")
+    merged = yaml.safe_load(link.read_text())
+    assert merged["current-context"] == "kfs-mine" and link.is_symlink() and real.stat().st_mode & 0o077 == 0
+    assert merged["users"] == [*OTHER["users"], {"name": "kfs-mine", "user": {"client-key-data": "first"}}]
+
+    del user.environment["KUBECONFIG"]
+    (user.home / "cluster.yaml").unlink()
+    refused = json.loads(user.kfs("destroy", "--name=mine", "--yes", "--json", status=1).stdout)
+    assert [each["machine"] for each in refused["failures"]] == ["m"]
+    assert yaml.safe_load(real.read_text()) == merged and (user.clusters / "mine" / "admin.kubeconfig").exists()
+
+    user.kfs("destroy", "--name=mine", "--yes", "--skip-unreachable")
+    assert yaml.safe_load(real.read_text()) == {"apiVersion": "v1", "kind": "Config", **OTHER, "current-context": ""}
+    assert list(user.clusters.iterdir()) == []
+
+
+def test_a_damaged_kubeconfig_of_the_user_is_not_replaced(user: User) -> None:
+    pretend_applied(user)
+    (user.home / "config").write_text("users: [secret")
+    user.environment["KUBECONFIG"] = "config"
+    said = user.kfs("kubeconfig", "--merge", status=1).stderr
+    assert "is not valid YAML" in said and "secret" not in said
+    assert (user.home / "config").read_text() == "users: [secret"
+
+
+def test_destroy_asks_about_the_machines_of_both_the_file_and_its_last_copy(user: User) -> None:
+    pretend_applied(user, OWN + "workers: [{name: old, address: 192.0.2.2}]\n")
+    (user.home / "cluster.yaml").write_text(OWN + "workers: [{name: new, address: 192.0.2.3}]\n")
+    keyboard, terminal = pty.openpty()
+    try:
+        os.write(keyboard, b"\n")
+        assert "cluster mine on m, new, old, with its keys" in user.kfs("destroy", stdin=terminal, status=3).stderr
+    finally:
+        os.close(keyboard)
+        os.close(terminal)
+    assert (user.clusters / "mine" / "admin.kubeconfig").exists()
+
+
+def test_an_empty_name_does_not_select_the_file_in_the_directory(user: User) -> None:
+    pretend_applied(user)
+    for command in (("destroy", "--yes"), ("init",), ("restore", "backup.age"), ("snapshot", "restore", "first")):
+        assert "--name: the name is empty" in user.kfs(*command, "--name=", status=2).stderr
+
+
+def test_a_plan_names_the_machines_that_it_cannot_reach(user: User, needs) -> None:
+    needs("ssh")
+    (user.home / "cluster.yaml").write_text(OWN)
+    heading, reason = user.kfs("plan", status=1).stderr.splitlines()
+    assert heading == "kfs: no machine can be read:" and reason.startswith("  m: ") and "Connection refused" in reason
+
+
+def test_own_machines_cannot_be_stopped(user: User) -> None:
+    pretend_applied(user)
+    assert "runs on your own machines" in user.kfs("stop", status=1).stderr
+
+
+def test_without_the_extra_the_help_works_and_a_subcommand_names_the_remedy() -> None:
+    command = [sys.executable, "-S", "-m", "k8sfromscratch.cli", "cluster"]
+    assert subprocess.run([*command, "apply", "--help"], cwd=ROOT, capture_output=True, check=False).returncode == 0
+    done = subprocess.run([*command, "list"], cwd=ROOT, capture_output=True, text=True, check=False)
+    remedy = f"uv pip install --python {sys.executable} 'k8sfromscratch[provisioner]'\n"  # -S also hides pip
+    assert done.returncode == 1 and done.stderr.endswith(remedy)
+
+
+@pytest.mark.parametrize("name", kubectl.GUIDES)
+def test_a_missing_client_is_not_downloaded(name: kubectl.Program, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", "")
+    with pytest.raises(MissingTool, match=f"^{name} is not on PATH: install it as https://"):
+        kubectl.find(name)
+
+
+def test_missing_programs_are_reported_with_their_packages() -> None:
+    with pytest.raises(MissingTool, match=r"lacks no-a, no-b\. .*: sudo apt-get install one$"):
+        require_programs({"no-a": "one", "sh": "dash", "no-b": "one"})
+
+
+@pytest.mark.parametrize("own", [[], ["--name", "mine"], ["-fcluster.yaml"], ["--name=mine", "--"]])
+@pytest.mark.parametrize("words", ["-n kube-system get pods", "--namespace=a apply -f b", "exec p -- ls -h"])
+def test_kubectl_gets_all_words_after_our_options(own: list[str], words: str) -> None:
+    arguments = build_parser(["cluster"]).parse_args(["cluster", "kubectl", *own, *words.split()])
+    assert drop_separator(arguments.words) == words.split() and bool(arguments.name or arguments.file) == bool(own)
+
+
+def test_bash_completes_subcommands_and_options(needs) -> None:
+    needs("bash")
+    script = f"""
+    eval "$({sys.executable} -m k8sfromscratch.cli completion bash)"
+    try() {{ COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); _shtab_kfs 2>/dev/null; echo "${{COMPREPLY[@]}}"; }}
+    try kfs cluster des; try kfs cluster apply --pr
+    """
+    assert (
+        subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=True).stdout
+        == "destroy\n--prune\n"
+    )
+
+
+def test_each_subcommand_names_a_function_that_exists(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The names are texts, so no type checker finds a wrong one."""
+    monkeypatch.setattr(subcommands, "resolve_name", lambda name: lambda _arguments: resolve_name(name))
+    parsers = [build_parser(["cluster"])._actions[-1].choices["cluster"]]
+    for parser in parsers:
+        if groups := [action for action in parser._actions if isinstance(action, argparse._SubParsersAction)]:
+            parsers += groups[0].choices.values()
+        else:
+            assert callable(parser.get_default("run_subcommand")(None)), parser.prog
+    assert len(parsers) > 20

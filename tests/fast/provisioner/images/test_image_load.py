@@ -1,0 +1,281 @@
+"""`kfs image load`: archives of images, and their transfer to a real containerd."""
+
+import asyncio
+import gzip
+import io
+import json
+import os
+import subprocess
+import sys
+import tarfile
+from pathlib import Path
+
+import pytest
+from rich.console import Console
+
+from k8sfromscratch.native_runtime.cluster_lock import hold_cluster_lock
+from k8sfromscratch.native_runtime.image_archive import InvalidArchive, read_images
+from k8sfromscratch.native_runtime.images import ImageStore
+from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
+from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.images import sources as image_sources
+from k8sfromscratch.provisioning.images.commands import commands as image_commands
+from k8sfromscratch.provisioning.images.commands.targets import NATIVE, Machine, find_targets
+from k8sfromscratch.provisioning.images.sources import find_images
+from k8sfromscratch.provisioning.images.transfer import list_images, send_images
+from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainerd
+
+APP = "docker.io/library/app:1"
+
+
+@pytest.fixture
+def make_archive(tmp_path):
+    """Returns a function that writes an OCI archive with one layer for each text."""
+
+    def make(*texts, name=APP, file="app.tar"):
+        layers = []
+        for text in texts:
+            tree = tmp_path / f"tree-{text}"
+            tree.mkdir(exist_ok=True)
+            (tree / text).write_text(text * 10_000)
+            layers.append(make_layer(tree, tmp_path / f"{text}.tar.gz"))
+        write_archive(tmp_path / file, name, layers, ImageConfig(cmd=["sh"]))
+        return tmp_path / file
+
+    return make
+
+
+def convert_to_docker(archive: Path, *tags: str) -> Path:
+    """Writes the format of `docker save` and `podman save`: uncompressed layers, and links from their old paths."""
+    image = read_images(archive)[0]
+    target = archive.with_suffix(".docker.tar")
+    with tarfile.open(archive) as source, tarfile.open(target, "w") as sink:
+
+        def add(name, content):
+            entry = tarfile.TarInfo(name)
+            entry.size = len(content)
+            sink.addfile(entry, io.BytesIO(content))
+
+        layers = []
+        for number, layer in enumerate(image.layers):
+            add(f"layer{number}.tar", gzip.decompress(source.extractfile(layer.member).read()))
+            link = tarfile.TarInfo(f"old{number}/layer.tar")
+            link.type, link.linkname = tarfile.SYMTYPE, f"../layer{number}.tar"
+            sink.addfile(link)
+            layers.append(link.name)
+        add("config.json", source.extractfile(image.config.member).read())
+        add("manifest.json", json.dumps([{"Config": "config.json", "RepoTags": tags, "Layers": layers}]).encode())
+    return target
+
+
+def rewrite(archive: Path, change) -> Path:
+    """Copies an archive. `change(name, content)` returns the new content of a member, or None to omit it."""
+    target = archive.with_suffix(".changed.tar")
+    with tarfile.open(archive) as source, tarfile.open(target, "w") as sink:
+        for member in source.getmembers():
+            content = change(member.name, source.extractfile(member).read())
+            if content is not None:
+                member.size = len(content)
+                sink.addfile(member, io.BytesIO(content))
+    return target
+
+
+def test_both_formats_contain_the_same_image(make_archive):
+    oci = make_archive("a", "b")
+    (image,) = read_images(oci)
+    first, second = read_images(convert_to_docker(oci, "app:1", "example.com/app:2"))
+    assert (image.reference, first.reference, second.reference) == (APP, APP, "example.com/app:2")
+    assert image.config.digest == first.config.digest
+    assert json.loads(image.manifest.content)["config"] == json.loads(first.manifest.content)["config"]
+    assert read_images(oci, "mine:3")[0].reference == "docker.io/library/mine:3"
+
+
+@pytest.mark.parametrize(
+    ("change", "problem"),
+    [
+        (lambda name, content: None if len(content) > 300 and "blobs" in name else content, "is missing"),
+        (lambda name, content: content[:-1] + b"x" if "blobs" in name else content, "does not match its digest"),
+        (lambda name, content: None if "blobs" not in name else content, "neither index.json nor manifest.json"),
+        (lambda name, content: b"[]" if name == "index.json" else content, "is damaged"),
+        (lambda name, content: content.replace(APP.encode(), b"1") if name == "index.json" else content, "the name of"),
+    ],
+)
+def test_damaged_archives(make_archive, change, problem):
+    with pytest.raises(InvalidArchive, match=problem):
+        read_images(rewrite(make_archive("a"), change))
+
+
+@pytest.mark.parametrize("kind", ["no name", "only a tag", "docker"])
+def test_an_archive_without_a_name_needs_a_tag(make_archive, tmp_path, kind):
+    if kind == "docker":
+        archive = convert_to_docker(make_archive("a"))
+    else:
+        left = b"" if kind == "no name" else b"latest"
+        archive = rewrite(make_archive("a"), lambda name, content: content.replace(APP.encode(), left))
+    with pytest.raises(ProvisioningError, match="kfs image load --tag"):
+        find_images([str(archive)], tmp_path)
+    assert [image.reference for image in find_images([str(archive)], tmp_path, tag="app:1")] == [APP]
+    with pytest.raises(ProvisioningError, match="--tag names one image"):
+        find_images([str(archive)] * 2, tmp_path, tag="app:1")
+    with pytest.raises(ProvisioningError, match="No:such:name"):
+        find_images([str(archive)], tmp_path, tag="No:such:name")
+
+
+def test_a_directory_with_an_oci_layout(make_archive, tmp_path, monkeypatch):
+    monkeypatch.setattr(image_sources, "ENGINES", ())
+    layout = tmp_path / "layout"
+    layout.mkdir()
+    with pytest.raises(ProvisioningError, match="a directory without an OCI layout"):
+        find_images([str(layout)], tmp_path)
+    subprocess.run(["tar", "-xf", make_archive("a"), "-C", layout], check=True)
+    assert [image.reference for image in find_images([str(layout)], tmp_path)] == [APP]
+    (layout / "index.json").unlink()
+    with pytest.raises(ProvisioningError, match="cannot read the OCI layout"):
+        find_images([str(layout)], tmp_path)
+
+
+def test_an_image_for_another_architecture(make_archive):
+    docker = convert_to_docker(make_archive("a"), "app:1")
+
+    def change(name, content):
+        return content.replace(b"amd64", b"arm64")
+
+    with tarfile.open(docker) as source, tarfile.open(docker.with_suffix(".arm"), "w") as sink:
+        for member in source.getmembers():
+            content = change(member.name, source.extractfile(member).read()) if member.isreg() else b""
+            sink.addfile(member, io.BytesIO(content))
+    with pytest.raises(InvalidArchive, match="app:1 is for linux/arm64, and the machines are linux/amd64"):
+        read_images(docker.with_suffix(".arm"))
+
+
+def test_a_text_file_and_an_unknown_name(tmp_path, monkeypatch):
+    (tmp_path / "notes").write_text("no archive")
+    with pytest.raises(ProvisioningError, match="is not an archive of images"):
+        find_images([str(tmp_path / "notes")], tmp_path)
+    monkeypatch.setattr(image_sources, "ENGINES", ())
+    with pytest.raises(ProvisioningError, match="none is neither a file nor an image on this host"):
+        find_images(["none"], tmp_path)
+
+
+@pytest.fixture(scope="module")
+def containerd(needs):
+    needs(*PROGRAMS, root=True)
+    daemon = PrivateContainerd()
+    try:
+        daemon.start()
+        yield daemon
+    finally:
+        daemon.stop()
+
+
+def test_only_missing_layers_are_sent(containerd, make_archive, tmp_path):
+    def command(line):
+        return ["sh", "-c", f"export CONTAINERD_ADDRESS={containerd.base}/containerd.sock; {line}"]
+
+    def send(archive):
+        sent = send_images(command, read_images(archive), lambda sent, total: progress.append((sent, total)))
+        return None if sent is None else sent.layers
+
+    progress = []
+    assert send(make_archive("a", "b")) == 2
+    assert progress[0][0] == 0 and progress[-1][0] == progress[-1][1] > 0
+    assert send(make_archive("a", "b")) is None
+    assert send(make_archive("a", "b", "c", name="docker.io/library/app:2")) == 1
+    assert {APP, "docker.io/library/app:2"} <= {image.reference for image in list_images(command)}
+
+    async def find(name):
+        runtime = CriRuntime(containerd.endpoint)
+        try:
+            return await runtime.image(name)
+        finally:
+            await runtime.close()
+
+    assert asyncio.run(find("docker.io/library/app:2")).tags == ("docker.io/library/app:2",)
+    mounted = tmp_path / "mounted"
+    subprocess.run(
+        command(f"mkdir {mounted}; ctr -n k8s.io images mount docker.io/library/app:2 {mounted}"), check=True
+    )
+    try:
+        assert sorted(path.name for path in mounted.iterdir()) == ["a", "b", "c"]
+    finally:
+        subprocess.run(command(f"ctr -n k8s.io images unmount {mounted}"), check=True)
+
+
+def test_the_commands_print_what_each_node_has(containerd, make_archive):
+    def command(line):
+        return ["sh", "-c", f"export CONTAINERD_ADDRESS={containerd.base}/containerd.sock; {line}"]
+
+    output = io.StringIO()
+    console = Console(file=output)
+    nodes = {"n1": Machine(command), "n2": Machine(lambda line: ["sh", "-c", "echo no route to n2 >&2; exit 255"])}
+    archive = make_archive("d", name="docker.io/library/late:latest", file="late.tar")
+    assert image_commands.load([str(archive)], nodes, console) == 1
+    assert "n1  received 1 layer, " in output.getvalue() and "no route to n2" in output.getvalue()
+    assert "late:latest; set imagePullPolicy: IfNotPresent" in output.getvalue()
+    output.truncate(0)
+    assert image_commands.show_list({"n1": Machine(command)}, console) == 0
+    lines = [line.split() for line in output.getvalue().strip("\0").splitlines()]
+    assert lines[0] == ["IMAGE", "SIZE", "NODES"]
+    assert [line[-1] for line in lines if line[0] == "docker.io/library/late:latest"] == ["all"]
+
+
+def test_a_cluster_of_kfs_cluster_gets_images(containerd, make_archive, tmp_path):
+    """The program `ssh` runs the command on this host, after the greeting of a shell's start file."""
+    (tmp_path / "ssh").write_text(
+        '#!/bin/sh\n[ "$1" = -G ] && exit\nfor last; do :; done; echo Hello; exec sh -c "$last"\n'
+    )
+    (tmp_path / "ssh").chmod(0o755)
+    (tmp_path / "cluster.yaml").write_text("name: mine\nmasters: [{name: m, address: 192.0.2.1}]\n")
+    ClusterFile.read(tmp_path / "cluster.yaml").save(tmp_path / "clusters" / "mine" / "cluster.yaml")
+    variables = {"KFS_STATE_DIR": str(tmp_path), "PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    variables["CONTAINERD_ADDRESS"] = f"{containerd.base}/containerd.sock"
+
+    def kfs_image(*words, cwd):
+        command = [sys.executable, "-m", "k8sfromscratch.cli", "image", *words]
+        return subprocess.check_output(command, env=os.environ | variables, cwd=cwd, text=True)
+
+    archive = make_archive("e", name="docker.io/library/own:1")
+    assert "m  received 1 layer" in kfs_image("load", str(archive), cwd=tmp_path)
+    assert "docker.io/library/own:1" in kfs_image("list", "--name=mine", cwd=tmp_path / "clusters")
+
+
+def test_the_processor_of_the_nodes_selects_the_images(make_archive):
+    def machine(architecture):
+        return Machine(lambda line: ["sh", "-c", f"dpkg() {{ echo {architecture}; }}; {line}"])
+
+    names = [str(make_archive("a"))]
+    with pytest.raises(ProvisioningError, match="linux/arm64"):
+        image_commands.load(names, {"n1": machine("arm64")}, Console())
+    with pytest.raises(ProvisioningError, match=r"different processors \(n1 has arm64, n2 has amd64\)"):
+        image_commands.load(names, {"n1": machine("arm64"), "n2": machine("amd64")}, Console())
+
+
+def test_a_native_cluster_gets_images_while_it_runs(needs, make_archive, tmp_path):
+    needs(root=True)
+    root = tmp_path / "containers"
+    root.mkdir()
+    output = io.StringIO()
+    with hold_cluster_lock(root):
+        targets = {name: target for name, target in find_targets(root).items() if name == NATIVE}
+        for _ in range(2):
+            assert image_commands.load([str(make_archive("a", "b"))], targets, Console(file=output)) == 0
+        assert [image.reference for image in targets[NATIVE].list_images()] == [APP]
+    assert "kfs up  received 2 layers" in output.getvalue() and "kfs up  is up to date" in output.getvalue()
+    assert ImageStore(root).find("app:1").is_pinned
+
+
+def test_without_a_lab_the_command_explains_how_to_create_one(tmp_path):
+    done = subprocess.run(
+        [sys.executable, "-m", "k8sfromscratch.cli", "image", "--root", str(tmp_path), "list"],
+        env={**os.environ, "KFS_LAB_DIR": str(tmp_path)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert (done.returncode, done.stderr) == (
+        1,
+        "kfs: no cluster with containers runs: start one with `make lab` or `sudo kfs up --runtime native`, or select"
+        " one of `kfs cluster list` with --name\n",
+    )

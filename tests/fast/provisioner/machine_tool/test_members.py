@@ -1,0 +1,307 @@
+"""The steps that change etcd's members, with real members on loopback addresses. Each run is killed after its first
+effect, so every step and every half of a step is followed by a new run.
+"""
+
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+from unittest.mock import Mock, patch
+
+import pytest
+
+from k8sfromscratch.components.backup.etcd_tool import EtcdError
+from k8sfromscratch.components.pki.app import ensure
+from k8sfromscratch.components.pki.config import PkiSpec
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.machine_tool import etcd_file, members
+from k8sfromscratch.provisioning.cluster.clock import Clock
+from k8sfromscratch.provisioning.connections.installation import parse_etcd
+from k8sfromscratch.provisioning.files import render
+from k8sfromscratch.provisioning.members import etcd_steps
+from k8sfromscratch.provisioning.members.decisions.membership import plan_members
+from k8sfromscratch.provisioning.members.decisions.topology import (
+    Action,
+    Etcd,
+    EtcdData,
+    Machine,
+    Refused,
+    Role,
+    Topology,
+)
+from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend
+from tests.support.programs.etcd_cluster import until
+
+NETWORK = f"127.{64 + os.getpid() // 256 % 128}.{os.getpid() % 256}"
+"""The ports are fixed, so each test process has its own addresses."""
+PATIENCE = 3
+
+
+class Killed(Exception):
+    pass
+
+
+@dataclass
+class Box:
+    address: str
+    data: Path
+    role: Role = Role.MASTER
+    process: subprocess.Popen[bytes] | None = None
+    listens: str = ""
+
+    def stop(self) -> None:
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+        self.process = None
+
+
+class Processes:
+    """The members, and the parts of a `Survey` that the steps use."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.boxes, self.effects = folder, {}, []
+        self.survivors = 0
+        """Number of effects after which the run is not killed."""
+        peer = {"name": "peer", "authority": "ca", "common_name": "peer", "usages": ["server", "client"]}
+        peer["ip_addresses"] = [f"{NETWORK}.{number}" for number in range(1, 10)]
+        spec = {"authorities": [{"name": "ca", "common_name": "ca"}], "certificates": [peer]}
+        ensure(folder / "pki", PkiSpec.model_validate(spec), datetime.now(UTC))
+
+    def add(self, *numbers: int) -> None:
+        self.boxes |= {f"m{number}": Box(f"{NETWORK}.{number}", self.folder / f"m{number}") for number in numbers}
+
+    def enter(self, box: Box) -> AbstractContextManager[object]:
+        """Lets the machine tool run as on the member's machine."""
+        return patch.multiple(
+            members, CERTIFICATES=self.folder / "pki", DATA=box.data, LOCAL=box.listens or box.address
+        )
+
+    def call(self, box: Box, method: str, request: Any, response: Any) -> Any:
+        """Returns None if the member rejects the request."""
+        try:
+            with self.enter(box):
+                return members._call(method, request, response, PATIENCE)
+        except EtcdError:
+            return None
+
+    def converge(self, *, with_removals: bool) -> None:
+        masters = [
+            SimpleNamespace(name=name, remote=MemberRemote(self, name), member_files=(), pending=Mock())
+            for name in self.boxes
+        ]
+        deployment = Mock(masters=masters, clock=Clock(), data=Mock(patience=PATIENCE))
+        remotes = {(each.name, self.boxes[each.name].address): each.remote for each in masters}
+
+        def read_again(*, with_nodes: bool) -> SimpleNamespace:
+            return SimpleNamespace(deployment=deployment, topology=self.observe(), remotes=remotes)
+
+        with patch.object(etcd_steps, "record_departure"):
+            etcd_steps.converge(Mock(deployment=deployment, read_again=read_again), with_removals=with_removals)
+
+    def observe(self) -> Topology:
+        machines, views = [], []
+        for name, box in self.boxes.items():
+            with self.enter(box):
+                described = members.describe(PATIENCE)
+            data, view = EtcdData(*described.get("identity", (0, 0))), parse_etcd(described)
+            views += [view] if view else []
+            held = data if (box.data / "db").exists() else None
+            found = {"is_read": True, "is_usable": True, "data": held, "is_etcd_started": box.process is not None}
+            machines.append(Machine(name, box.address, box.role, **found))
+        return Topology(tuple(machines), views[0] if views else None, may_prune=True)
+
+    def end(self, effect: str) -> None:
+        self.effects.append(effect)
+        self.survivors -= 1
+        if self.survivors < 0:
+            raise Killed
+
+    def launch(self, name: str, variables: Mapping[str, str]) -> None:
+        """Starts the member with the variables of the real unit."""
+        box, pki = self.boxes[name], self.folder / "pki"
+        box.stop()
+        unit = render("systemd/etcd.service.j2", **dict.fromkeys(UNIT_VALUES, ""))
+        (defaults,) = (
+            line.split("=", 1)[1] for line in unit.splitlines() if line.startswith("Environment=ETCD_INITIAL")
+        )
+        flags = [f"--name={name}", f"--data-dir={box.data}", "--election-timeout=2000", "--unsafe-no-fsync"]
+        flags += [f"--{flag}-client-urls=https://{box.address}:2379" for flag in ("listen", "advertise")]
+        flags += [f"--{flag}-peer-urls=https://{box.address}:2380" for flag in ("listen", "initial-advertise")]
+        for prefix in ("--", "--peer-"):
+            flags += [f"{prefix}cert-file={pki}/peer.crt", f"{prefix}key-file={pki}/peer.key"]
+            flags += [f"{prefix}trusted-ca-file={pki}/ca.crt", f"{prefix}client-cert-auth"]
+        environment = os.environ | dict(word.split("=", 1) for word in defaults.split()) | dict(variables)
+        with (self.folder / f"{name}.log").open("ab") as log:
+            command = [sys.executable, "-m", "k8sfromscratch.components.etcd", *flags]
+            box.process, box.listens = subprocess.Popen(command, env=environment, stderr=log), box.address
+
+    def deploy(self) -> list[str]:
+        """Repeats the run until one ends. Returns the effects."""
+        self.effects = []
+        while True:
+            # A step with two effects is killed between them at its first attempt.
+            is_retry = self.effects[-2:] == ["add", "remove"] or (self.effects[-1:] == ["start"] and self._is_moving())
+            self.survivors = int(is_retry)
+            try:
+                self.converge(with_removals=True)
+                return self.effects
+            except Killed:
+                until(lambda: self.observe().etcd, f"a quorum after {self.effects}")
+
+    def _is_moving(self) -> bool:
+        addresses = {member.address for member in self.observe().etcd.members}
+        return any(box.process and box.address not in addresses for box in self.boxes.values())
+
+    def wait_for_voters(self, *names: str) -> Etcd:
+        def find() -> Etcd | None:
+            etcd = self.observe().etcd
+            found = etcd and {(each.name, each.address, each.is_healthy, each.is_learner) for each in etcd.members}
+            return etcd if found == {(name, self.boxes[name].address, True, False) for name in names} else None
+
+        return until(find, f"the voters {names}")
+
+
+class MemberRemote:
+    """The calls of `Remote` for etcd, on one member's process."""
+
+    def __init__(self, processes: Processes, name: str) -> None:
+        self._processes, self._name, self._box = processes, name, processes.boxes[name]
+
+    def _change(self, function: Callable[..., Any], *arguments: object) -> Any:
+        with self._processes.enter(self._box):
+            result = function(*arguments, PATIENCE)
+        self._processes.end(function.__name__)
+        return result
+
+    def add_member(self, address: str) -> str:
+        return self._change(members.add, address)
+
+    def promote_member(self, member: int) -> None:
+        self._change(members.promote, member)
+
+    def move_member(self, member: int, address: str) -> None:
+        self._change(members.move, member, address)
+
+    def elect_member(self, member: int, leader_address: str) -> None:
+        self._change(members.elect, member, leader_address)
+
+    def remove_member(self, member: int) -> None:
+        self._change(members.remove, member)
+
+    def start_member(self, files: object, variables: Mapping[str, str]) -> None:
+        self._processes.launch(self._name, variables)
+        if variables:
+            self.wait_for_member()  # the test's next run does not expect a member that is still loading
+        self._processes.end("start")
+
+    def wait_for_member(self) -> None:
+        with self._processes.enter(self._box):
+            members.wait(PATIENCE, str(self._box.process.pid))
+
+    def discard_member(self) -> None:
+        self._box.stop()
+        shutil.rmtree(self._box.data)
+        self._processes.end("discard")
+
+
+UNIT_VALUES = ("description", "inputs", "command", "is_upstream", "argv", "start_s", "stop_s", "watchdog_s")
+JOIN = ["add", "remove", "add", "start", "promote"]
+"""The first learner never starts, because its run is killed. The next run removes it."""
+KEY = b"kept"
+
+
+@pytest.fixture
+def masters(tmp_path: Path) -> Iterator[Processes]:
+    processes = Processes(tmp_path)
+    yield processes
+    for box in processes.boxes.values():
+        box.stop()
+
+
+@pytest.mark.timeout(900)
+def test_masters_join_are_replaced_move_and_leave(masters: Processes) -> None:
+    masters.add(1)
+    assert masters.deploy() == ["start"]
+    until(lambda: masters.call(masters.boxes["m1"], "KV/Put", m.PutRequest(key=KEY), m.PutResponse), "a write")
+
+    masters.add(2, 3)
+    assert masters.deploy() == JOIN * 2
+    before = masters.wait_for_voters("m1", "m2", "m3")
+
+    # The founder loses its disk. Its unit must not create a cluster again.
+    first = masters.boxes["m1"]
+    first.stop()
+    shutil.rmtree(first.data)
+    masters.launch("m1", {})
+    assert first.process.wait() != 0 and not (first.data / "db").exists()
+    first.process = None
+    assert masters.deploy() == ["remove", *JOIN]
+    after = masters.wait_for_voters("m1", "m2", "m3")
+    assert after.cluster_id == before.cluster_id and len({each.id for each in (*before.members, *after.members)}) == 4
+
+    masters.boxes["m2"].address = f"{NETWORK}.4"
+    assert [effect for effect in masters.deploy() if effect != "elect"] == ["start", "start", "move"]
+    leader = next(each.name for each in masters.wait_for_voters("m1", "m2", "m3").members if each.is_leader)
+
+    staying, *leaving = sorted(masters.boxes, key=lambda name: name == leader)
+    for name in leaving:
+        masters.boxes[name].role = Role.FORMER
+    masters.boxes[staying].stop()
+    with pytest.raises(Refused, match=f"would lose its quorum.*repair {staying} first"):
+        plan_members(until(lambda: (found := masters.observe()).etcd and found, "a quorum"))
+    masters.launch(staying, {})
+    masters.wait_for_voters("m1", "m2", "m3")
+    assert [effect for effect in masters.deploy() if effect != "elect"] == ["remove", "remove"]
+    masters.wait_for_voters(staying)
+
+    # A removed member returns with its old data.
+    masters.boxes[leader].role = Role.MASTER
+    assert [step.action for step in plan_members(masters.observe()).joins] == [
+        Action.DISCARD,
+        Action.JOIN,
+        Action.PROMOTE,
+    ]
+    assert masters.deploy() == ["discard", *JOIN]
+    # The member rejects this request until it has applied its own promotion.
+    response = until(
+        lambda: masters.call(masters.boxes[leader], "KV/Range", m.RangeRequest(key=KEY), m.RangeResponse), "a response"
+    )
+    assert [pair.key for pair in response.kvs] == [KEY]
+
+
+def test_a_new_cluster_is_created_once(masters: Processes) -> None:
+    masters.add(1, 2)
+    masters.survivors = 100
+    masters.converge(with_removals=False)
+    assert masters.effects == ["start", "add", "start", "promote"]
+
+
+def test_an_interrupted_first_start_leaves_no_data(masters: Processes) -> None:
+    masters.add(1)
+    box = masters.boxes["m1"]
+    box.data.mkdir()
+    LmdbBackend(box.data / "db", 1 << 20).close()
+    with masters.enter(box):
+        assert members.describe(PATIENCE) == {"is_blank": True}
+    backend = LmdbBackend(box.data / "db", 1 << 20)
+    backend.identify(Identity(10, 11))
+    backend.close()
+    with masters.enter(box):
+        assert members.describe(PATIENCE) == {"identity": [10, 11]}
+    (box.data / "db/data.mdb").write_bytes(b"damaged" * 4096)
+    with masters.enter(box):
+        assert members.describe(PATIENCE) == {"is_damaged": True}
+
+
+def test_the_tool_survives_a_library_that_ends_its_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "lmdb.py").write_text("import signal; signal.raise_signal(signal.SIGTERM)")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert etcd_file.describe(tmp_path / "lmdb.py") == {"is_damaged": True}

@@ -1,0 +1,88 @@
+"""Deployments on an etcd that has more data than its quota allows."""
+
+import pytest
+
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
+from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET
+from tests.fast.provisioner.on_fakes.conftest import THREE, back_up, build_restore, refuse, require_data
+from tests.support.fake_machines.site import Site
+
+
+def fill(site: Site, *, needs_larger_quota: bool = False) -> None:
+    site.store.history_bytes = QUOTA_BYTES
+    site.world.settle()
+    if needs_larger_quota:
+        site.store.objects_bytes = QUOTA_BYTES
+        site.settings["etcd_flags"] = f"--quota-backend-bytes={3 * QUOTA_BYTES}"
+
+
+@pytest.mark.parametrize("is_full", [False, True])
+def test_the_plan_names_a_compaction_only_for_a_full_etcd(site: Site, is_full: bool) -> None:
+    if is_full:
+        fill(site)
+    site.apply(is_dry=True)
+    assert [each.action for each in site.deployment.report.changes["master-1"]] == ["compact"] * is_full
+    assert site.list_calls() == []
+
+
+def test_a_stopped_full_etcd_is_repaired_even_if_its_file_cannot_shrink(site: Site) -> None:
+    fill(site)
+    site["master-1"].stop(ETCD)
+    site.apply(failing=("master-1 defragment_member",))
+    assert "etcd's file keeps its size" in site.notes and "accepts writes again" in site.notes
+    require_data(site)
+
+
+def test_an_etcd_with_room_keeps_its_history(site: Site) -> None:
+    site.store.history_bytes = 1000
+    site.apply()
+    assert site.store.history_bytes == 1000
+
+
+def test_only_a_restore_accepts_a_quota_below_the_present_data(site: Site) -> None:
+    file, site.store.objects_bytes = back_up(site), QUOTA_BYTES // 2
+    site.settings["etcd_flags"] = f"--quota-backend-bytes={QUOTA_BYTES // 4}"
+    refuse(site, "more data than the quota of master-1 allows")
+    build_restore(site, file)()
+    site.apply()
+    require_data(site)
+
+
+@pytest.mark.parametrize(("names", "advice"), [(THREE, "start master-3"), (THREE[:2], "add a third master")])
+def test_no_member_restarts_for_a_larger_quota_if_that_ends_the_quorum(site: Site, advice: str) -> None:
+    fill(site, needs_larger_quota=True)
+    with pytest.raises(StepFailed, match=f"lose its quorum while master-1 gets the larger quota: {advice}"):
+        site.apply(after={"master-3 defragment_member": lambda: site["master-3"].stop(ETCD)})
+    assert site.list_calls("start_member", "clear_space_alarm") == []
+
+
+@pytest.mark.parametrize("names", [THREE[:2]])
+def test_a_third_master_lets_two_get_the_larger_quota(site: Site) -> None:
+    fill(site, needs_larger_quota=True)
+    site.list_machines(*THREE)
+    site.apply()
+    assert len(site.store.voters) == 3 and not site.store.has_alarm
+    require_data(site)
+
+
+def test_a_member_that_fails_with_the_larger_quota_is_the_last_to_restart(three: Site) -> None:
+    fill(three, needs_larger_quota=True)
+    with pytest.raises(StepFailed, match="its member on master-1 has no quorum"):
+        three.apply(after={"master-1 start_member": lambda: three["master-1"].stop(ETCD)})
+    assert three.list_calls("start_member", "clear_space_alarm") == ["master-1 start_member"]
+
+
+def test_a_repair_needs_a_working_member_in_the_run(three: Site) -> None:
+    fill(three)
+    three["master-1"].crashes[ETCD] = ""
+    with pytest.raises(StepFailed, match="no master of this run has a working member"):
+        three.apply(without=THREE[1:])
+
+
+def test_a_deployment_that_goes_back_reports_that_the_repair_remains(site: Site) -> None:
+    fill(site, needs_larger_quota=True)
+    site.flags[KUBELET], site["worker-1"].crashes[KUBELET] = ("--wrong",), "--wrong"
+    with pytest.raises(StepFailed, match=f"remain done: master-1: restart {ETCD}; compact etcd"):
+        site.apply()
+    assert site.list_calls("start_member") == ["master-1 start_member"] and not site.store.has_alarm

@@ -1,0 +1,88 @@
+"""The fake machines themselves: they fulfill the contract of `Remote`, and notice violated invariants."""
+
+import inspect
+
+import pytest
+
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.errors import Unreachable
+from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET
+from tests.fast.provisioner.on_fakes.conftest import THREE, both_shapes
+from tests.support.fake_machines.contract import Machines, RemoteContract
+from tests.support.fake_machines.remote import FakeRemote
+from tests.support.fake_machines.site import NEXT_RELEASE, Site
+
+
+@pytest.fixture
+def machines(site: Site) -> Machines:
+    return Machines(site.connect("master-1"), "master-1", "192.0.2.11", site.connect("worker-1"), "worker-1")
+
+
+@both_shapes
+class TestFakeMachines(RemoteContract):
+    pass
+
+
+def test_the_fake_overrides_each_call_with_the_same_signature() -> None:
+    def describe(value: object) -> inspect.Signature:
+        return inspect.signature(value.fget if isinstance(value, property) else value)
+
+    names = [name for name in dir(Remote) if not name.startswith("_")]
+    assert [name for name in names if getattr(FakeRemote, name) is getattr(Remote, name)] == []
+    assert {name: describe(getattr(FakeRemote, name)) for name in dir(FakeRemote) if not name.startswith("_")} == {
+        name: describe(getattr(Remote, name)) for name in names
+    }
+
+
+def test_a_machine_that_hangs_costs_its_time_limit(site: Site) -> None:
+    site["worker-1"].hangs, before_s = True, site.network.clock.monotonic()
+    with pytest.raises(Unreachable, match="does not respond"):
+        site.connect("worker-1").read_release()
+    assert site.network.clock.monotonic() == before_s + 300
+
+
+def restart_two_members(site: Site) -> None:
+    for name in THREE[:2]:
+        site.connect(name).restart_service("etcd")
+
+
+def upgrade_the_worker(site: Site) -> None:
+    site["worker-1"].next_code = NEXT_RELEASE
+    site.connect("worker-1").switch(
+        {KUBELET: site["worker-1"].config[KUBELET]}, [], [], has_code=True, is_drained=False
+    )
+
+
+def delete_all_data(site: Site) -> None:
+    for name in THREE[:3]:
+        site.connect(name).remove_control_plane([ETCD])
+
+
+def lose_the_key(site: Site) -> None:
+    site.store.secret_key = "a key that no file has"
+    site.connect("worker-1").commit()
+
+
+def change_without_lock(site: Site) -> None:
+    site.release_locks()
+    site.connect("worker-1").commit()
+
+
+@pytest.mark.parametrize(
+    ("damage", "violation"),
+    [
+        (restart_two_members, "etcd has lost its quorum"),
+        (upgrade_the_worker, "the worker is newer than a master"),
+        (delete_all_data, "the last copy of etcd's data is gone"),
+        (lose_the_key, "the key of the Secrets is lost"),
+        (lose_the_key, "cannot decrypt the Secrets"),
+        (change_without_lock, "without the lock"),
+        (lambda site: site.connect("master-1").set_data_aside("old"), "replaced under a running etcd"),
+        (lambda site: site.connect("master-1").delete_node("worker-1"), "deleted without a drain"),
+    ],
+)
+def test_each_invariant_notices_its_violation(three: Site, damage, violation: str) -> None:
+    for name in THREE:
+        three.connect(name).lock("a test")
+    damage(three)
+    assert violation in "\n".join(three.network.violations)

@@ -1,0 +1,351 @@
+"""Upgrades and changed settings: one machine at a time, with the quorum check and drains, and back after a failure."""
+
+import shlex
+from functools import partial
+from types import SimpleNamespace
+
+import pytest
+
+from k8sfromscratch import tasks
+from k8sfromscratch.machine_tool.layout import PKI
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.files import render
+from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.roles import addons
+from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
+from tests.support.fake_machines.host import ADDONS
+from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site, build_release
+
+WAITS = ("switch", "undo", "wait_until_healthy", "drain", "uncordon")
+
+
+def upgrade(site: Site, **options) -> None:
+    site.release = NEXT_RELEASE
+    site.apply(**options)
+
+
+def list_steps(site: Site, first: str) -> list[str]:
+    """Returns the restarts, waits and drains, from the first call of this method."""
+    calls = site.list_calls(*WAITS)
+    return calls[next(place for place, call in enumerate(calls) if call.endswith(first)) :]
+
+
+@both_shapes
+def test_each_machine_is_healthy_before_the_next_one_restarts(site: Site, names: tuple[str, ...]) -> None:
+    upgrade(site)
+    restarts = [f"{name} {step}" for name in names for step in ("switch", "wait_until_healthy")]
+    assert list_steps(site, "switch") == [*restarts, *(f"{name} wait_until_healthy" for name in names)]
+    require_data(site)
+
+
+def test_a_changed_flag_restarts_only_its_service(three: Site) -> None:
+    three.flags[APISERVER] = ("--v=2",)
+    three.apply()
+    assert [(call.machine, [*call.arguments[0]]) for call in three.network.calls if call.method == "switch"] == [
+        (name, [APISERVER]) for name in THREE[:3]
+    ]
+    (change,) = three.deployment.report.changes["master-2"]
+    assert (change.action, change.subject) == ("restart", APISERVER) and "other masters serve" in change.detail
+    require_data(three)
+
+
+# The quorum
+
+
+@pytest.mark.parametrize("damage", [{"is_on": False}, {"crashes": {ETCD: ""}}], ids=["off", "crashes"])
+def test_no_member_restarts_while_another_one_is_down(three: Site, damage: dict) -> None:
+    vars(three["master-3"]).update(damage)
+    with pytest.raises(
+        StepFailed, match="lose its quorum while master-1 restarts, because it is not healthy on master-3"
+    ):
+        upgrade(three, without=["master-3"])
+    assert three.list_calls("switch") == []
+
+
+def test_other_services_restart_while_a_member_is_down(three: Site) -> None:
+    three["master-3"].is_on, three.flags[APISERVER] = False, ("--v=2",)
+    three.apply(without=["master-3"])
+    assert three.list_calls("switch") == ["master-1 switch", "master-2 switch"]
+
+
+def test_a_member_that_is_starting_is_awaited(three: Site) -> None:
+    upgrade(three, after={"worker-1 role base": lambda: three["master-3"].start(ETCD)}, without=["master-3"])
+    assert three["master-1"].code == NEXT_RELEASE
+
+
+def test_the_broken_member_restarts_first(three: Site) -> None:
+    three["master-3"].crashes[ETCD] = RELEASE.version
+    upgrade(three)
+    assert three.list_calls("switch")[0] == "master-3 switch"
+    require_data(three)
+
+
+@pytest.mark.parametrize("listed", [ONE, ("master-1", "master-2", "worker-1")])
+def test_masters_that_have_left_the_file_count_for_the_quorum(three: Site, listed: tuple[str, ...]) -> None:
+    three.list_machines(*listed)
+    three["master-3"].is_on = False
+    with pytest.raises(StepFailed, match=r"would lose its quorum .* not healthy on 192\.0\.2\.13"):
+        upgrade(three)
+    three["master-3"].is_on = True
+    three.apply()
+    assert three["master-1"].code == NEXT_RELEASE
+
+
+def test_a_dead_learner_that_has_left_the_file_does_not_count_for_the_quorum(three: Site) -> None:
+    three.list_machines(*THREE, "master-4")
+    with pytest.raises(StepFailed, match="promote_member has failed"):
+        three.apply(failing=("master-1 promote_member",))
+    three["master-4"].is_on = False
+    three.list_machines(*THREE)
+    upgrade(three)
+    assert three["master-1"].code == NEXT_RELEASE
+
+
+# Machines that fail or take no part
+
+
+def test_changed_flags_reach_the_others_if_a_machine_has_failed(site: Site) -> None:
+    site.flags[KUBELET] = ("--v=2",)
+    del site["worker-1"].files[f"{PKI}/ca.crt"]
+    with pytest.raises(StepFailed, match="worker-1: role pki has failed"):
+        site.apply(failing=("worker-1 role pki",))
+    assert site.list_calls("switch") == ["master-1 switch"]
+
+
+@pytest.mark.parametrize("name", ["master-1", "worker-1"])
+def test_an_upgrade_stops_if_a_machine_has_failed(three: Site, name: str) -> None:
+    with pytest.raises(StepFailed, match=f"before any restart, because it has failed on {name}"):
+        upgrade(three, failing=(f"{name} role base",))
+    assert three.list_calls("switch") == []
+
+
+def test_an_upgrade_continues_without_an_excluded_machine(site: Site) -> None:
+    upgrade(site, without=["worker-1"])
+    assert site.list_calls("switch") == ["master-1 switch"]
+    site.apply()
+    require_data(site)
+    site.run(tasks.rollback)
+    require_data(site, RELEASE)
+
+
+@pytest.mark.parametrize(
+    ("code", "image", "is_partial"),
+    [(RELEASE, "addons:1", True), (NEXT_RELEASE, "addons:0", True), (NEXT_RELEASE, "addons:1", False)],
+)
+def test_the_addons_wait_for_all_machines(site: Site, monkeypatch, code, image: str, is_partial: bool) -> None:
+    """This is the real role's decision. The master has the `code`, and manifests with the `image`."""
+    manifest = render("manifests/agent.yaml.j2", image=image, python="python")
+    monkeypatch.setattr(addons, "host", SimpleNamespace(get_fact=lambda _, check: shlex.split(check)[-2] in manifest))
+    site.release, site["master-1"].code = NEXT_RELEASE, code
+    for without, expected in (([], False), (["worker-1"], is_partial)):
+        site.apply(is_dry=True, without=without)
+        master = site.deployment.masters[0]
+        master.artifacts = SimpleNamespace(image=lambda name: SimpleNamespace(reference="addons:1"))
+        assert addons._is_partial_upgrade(master) == expected
+
+
+def test_a_limited_upgrade_does_not_go_back_for_its_last_check(site: Site) -> None:
+    breaking = {"master-1 switch": lambda: setattr(site.world, "broken_addons", RELEASE.version)}
+    with pytest.raises(StepFailed, match="add-ons' pods are not available"):
+        upgrade(site, without=["worker-1"], after=breaking)
+    assert site.list_calls("undo", "commit") == []
+
+
+# Drains
+
+
+@both_shapes
+def test_a_node_is_drained_if_its_containers_must_restart(site: Site, names: tuple[str, ...]) -> None:
+    site.settings["cgroup_driver"] = "systemd"
+    site.apply()
+    steps = ("master-1 drain", "{} switch", "{} wait_until_healthy", "master-1 uncordon")
+    assert list_steps(site, "drain")[: 4 * len(names)] == [step.format(name) for name in names for step in steps]
+    assert sum(len(node.pods) for node in site.store.nodes.values()) == len(names)
+    require_data(site)
+
+
+@pytest.mark.parametrize(
+    ("pods", "problem"),
+    [("unmanaged_pods", "no controller would replace its pods default/db"), ("protected_pods", "cannot be drained")],
+)
+def test_pods_that_may_not_end_stop_the_rollout(site: Site, pods: str, problem: str) -> None:
+    setattr(site.store.nodes["worker-1"], pods, ("default/db",))
+    site.settings["cgroup_driver"] = "systemd"
+    with pytest.raises(StepFailed, match=problem):
+        site.apply()
+    assert site.list_calls("switch") == ["master-1 switch"] and not site.store.nodes["worker-1"].cordoned_by
+
+
+def test_a_drain_needs_a_master(site: Site) -> None:
+    site.settings["cgroup_driver"] = "systemd"
+    refuse(site, "worker-1 must be drained, which needs a master", without=["master-1"])
+
+
+def test_going_back_drains_all_nodes_but_the_broken_one(site: Site) -> None:
+    site.settings["cgroup_driver"] = "systemd"
+    site["worker-1"].crashes[KUBELET] = "--cgroup-driver=systemd"
+    with pytest.raises(StepFailed, match="has gone back on master-1, worker-1"):
+        site.apply()
+    drained = [call.arguments[0] for call in site.network.calls if call.method == "drain"]
+    assert drained == [("master-1",), ("worker-1",), ("master-1",)]
+    assert list_steps(site, "undo") == [
+        *("worker-1 undo", "worker-1 wait_until_healthy", "master-1 uncordon"),
+        *("master-1 drain", "master-1 undo", "master-1 wait_until_healthy", "master-1 uncordon"),
+    ]
+    require_data(site)
+
+
+# Going back
+
+
+@pytest.mark.parametrize(
+    ("broken", "unit", "order"),
+    [
+        ("master-1", APISERVER, ["master-1"]),
+        ("master-2", ETCD, ["master-2", "master-1"]),
+        ("worker-1", KUBELET, ["worker-1", "master-3", "master-2", "master-1"]),
+    ],
+)
+def test_a_broken_upgrade_goes_back(three: Site, broken: str, unit: str, order: list[str]) -> None:
+    three[broken].crashes[unit] = NEXT_RELEASE.version
+    with pytest.raises(StepFailed, match=f"(?s){unit} has ended 3 times.*the cluster runs as before"):
+        upgrade(three)
+    others = [f"{name} undo" for name in THREE if name not in order]
+    steps = [f"{name} {step}" for name in order for step in ("undo", "wait_until_healthy")]
+    assert list_steps(three, "undo") == [*steps, *others]
+    require_data(three, RELEASE)
+
+
+@both_shapes
+def test_broken_addons_take_the_whole_upgrade_back(site: Site) -> None:
+    site.world.broken_addons = NEXT_RELEASE.version
+    with pytest.raises(StepFailed, match=r"(?s)add-ons' pods are not available.*has gone back"):
+        upgrade(site)
+    assert site.list_calls("undo")[0] == "master-1 undo"
+    require_data(site, RELEASE)
+
+
+def test_a_service_that_breaks_later_takes_the_upgrade_back(site: Site) -> None:
+    with pytest.raises(StepFailed, match="has gone back on master-1, worker-1"):
+        upgrade(
+            site, after={"worker-1 switch": lambda: site["master-1"].crashes.update({KUBELET: NEXT_RELEASE.version})}
+        )
+    require_data(site, RELEASE)
+
+
+def test_a_failed_switch_goes_back(site: Site) -> None:
+    with pytest.raises(StepFailed, match="has gone back on master-1,"):
+        upgrade(site, failing=("worker-1 switch",))
+    require_data(site, RELEASE)
+
+
+def test_going_back_keeps_the_quorum(three: Site) -> None:
+    three["master-2"].crashes[APISERVER] = NEXT_RELEASE.version
+    with pytest.raises(StepFailed, match="Going back has failed too: etcd would lose its quorum while master-2"):
+        upgrade(three, after={"master-2 switch": lambda: three["master-3"].stop(ETCD)})
+    assert three.list_calls("undo") == []
+
+
+def test_data_in_a_new_format_prevent_going_back(site: Site) -> None:
+    site.release, site["worker-1"].crashes = build_release(1, RELEASE.data_format + 1), {KUBELET: NEXT_RELEASE.version}
+    with pytest.raises(StepFailed, match="cannot go back: master-1 has run"):
+        site.apply()
+    assert site.list_calls("undo") == []
+
+
+def test_going_back_names_the_steps_that_remain(site: Site) -> None:
+    site.list_machines(*THREE)
+    site.flags[KUBELET], site["worker-1"].crashes = ("--v=2",), {KUBELET: "--v=2"}
+    with pytest.raises(StepFailed, match="remain done: master-2: add etcd member; master-2: promote") as raised:
+        site.apply()
+    assert "runs as before" not in str(raised.value)
+
+
+def test_only_the_first_master_restores_the_addons(three: Site) -> None:
+    three.flags[KUBELET], three["worker-1"].crashes = ("--v=2",), {KUBELET: "--v=2"}
+    for without, calls in (([], ["master-1 restore_objects"]), (["master-1"], [])):
+        with pytest.raises(StepFailed, match="has gone back"):
+            three.apply(without=without)
+        assert three.list_calls("restore_objects") == calls
+
+
+def interrupt_upgrade(site: Site, call: str) -> None:
+    states = []
+    upgrade(site, after={call: lambda: states.append(site.save())})
+    site.load(states[0])
+
+
+def test_the_next_run_checks_what_a_killed_one_has_restarted(site: Site) -> None:
+    interrupt_upgrade(site, "worker-1 switch")
+    site["worker-1"].crashes[KUBELET] = NEXT_RELEASE.version
+    with pytest.raises(StepFailed, match="has gone back on master-1, worker-1"):
+        site.apply()
+    require_data(site, RELEASE)
+
+
+def test_no_other_master_restarts_before_that_of_a_killed_run_is_healthy(three: Site) -> None:
+    interrupt_upgrade(three, "master-1 switch")
+    three["master-1"].crashes[APISERVER] = NEXT_RELEASE.version
+    with pytest.raises(StepFailed, match="has gone back on master-1,"):
+        three.apply()
+    assert three.list_calls("switch") == ["master-1 switch"]
+
+
+def test_the_node_of_a_killed_run_accepts_pods_before_the_next_drain(site: Site) -> None:
+    site.settings["cgroup_driver"] = "systemd"
+    interrupt_upgrade(site, "master-1 switch")
+    site.apply()
+    assert site.list_calls("uncordon", "drain")[:2] == ["master-1 uncordon", "master-1 drain"]
+
+
+# Rollbacks
+
+
+@both_shapes
+def test_a_rollback_begins_with_the_workers_and_works_once(site: Site, names: tuple[str, ...]) -> None:
+    upgrade(site)
+    site.run(tasks.rollback)
+    assert list_steps(site, "undo") == [
+        f"{name} {step}" for name in names[::-1] for step in ("undo", "wait_until_healthy")
+    ]
+    assert f"The cluster runs {RELEASE} again" in site.notes
+    assert [change.action for name in names for change in site.deployment.report.changes[name]] == ["restore"] * len(
+        names
+    )
+    require_data(site, RELEASE)
+    refuse(site, "no machine has an earlier version", partial(site.run, tasks.rollback))
+
+
+def test_a_rollback_takes_back_the_files_of_machines_that_have_not_restarted(three: Site) -> None:
+    interrupt_upgrade(three, "master-1 switch")
+    three["master-2"].config[ADDONS] = NEXT_RELEASE.version
+    three.run(tasks.rollback)
+    assert three.list_calls("undo", "commit") == [f"{name} {step}" for step in ("undo", "commit") for name in THREE]
+    assert three["master-2"].config[ADDONS] == RELEASE.version
+    require_data(three, RELEASE)
+
+
+def test_a_rollback_needs_all_machines(site: Site) -> None:
+    upgrade(site)
+    refuse(site, "needs all machines.*start worker-1", partial(site.run, tasks.rollback), without=["worker-1"])
+
+
+def test_a_rollback_loses_no_later_change(site: Site) -> None:
+    upgrade(site)
+    site.flags[KUBELET] = ("--v=2",)
+    site.apply()
+    refuse(site, "other changes since the upgrade", partial(site.run, tasks.rollback))
+
+
+def test_a_rollback_keeps_data_in_a_new_format_readable(site: Site) -> None:
+    site.release = build_release(1, RELEASE.data_format + 1)
+    site.apply()
+    refuse(site, "cannot read the data that it has stored", partial(site.run, tasks.rollback))
+
+
+def test_a_rollback_keeps_the_quorum(three: Site) -> None:
+    upgrade(three)
+    three["master-1"].crashes[ETCD] = ""
+    with pytest.raises(StepFailed, match="lose its quorum while master-3 restarts"):
+        three.run(tasks.rollback)
+    assert three.list_calls("undo") == ["worker-1 undo"]

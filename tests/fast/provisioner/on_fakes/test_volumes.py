@@ -1,0 +1,179 @@
+"""The data of local volumes: they move from a node that leaves, and a backup restores them."""
+
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch import tasks
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
+from tests.fast.provisioner.on_fakes.conftest import RECIPIENT, build_restore, install, refuse, require_data
+from tests.support.fake_machines.interruptions import interrupt
+from tests.support.fake_machines.site import Site
+
+ROWS = b"17 rows"
+
+
+@pytest.fixture
+def site(empty: Site) -> Site:
+    site = install(empty, ("master-1", "worker-1", "worker-2"))
+    site.store.volumes["db"], site["worker-1"].volumes["db"] = "worker-1", ROWS
+    return site
+
+
+def require_rows(site: Site, node: str) -> None:
+    require_data(site)
+    assert (site.store.volumes, site.store.moves, site[node].volumes) == ({"db": node}, {}, {"db": ROWS})
+
+
+def back_up(site: Site, name: str = "backup", **arguments: bool) -> Path:
+    file = site.directory.with_name(name)
+    site.run(lambda: tasks.backup(str(file), RECIPIENT, **arguments))
+    return file
+
+
+def test_a_volume_moves_to_a_machine_that_joins_in_the_same_run(site: Site) -> None:
+    site.list_machines("master-1", "worker-3")
+    site.apply(is_dry=True)
+    assert "to worker-3" in str(site.deployment.report.changes)
+    site.apply(prune=True)
+    require_rows(site, "worker-3")
+
+
+def test_no_volume_moves_without_the_confirmation(site: Site) -> None:
+    site.list_machines("master-1", "worker-2")
+    site.apply()
+    assert site.store.volumes == {"db": "worker-1"} and site.list_calls("drain") == []
+
+
+def test_an_interrupted_move_continues(site: Site) -> None:
+    site.list_machines("master-1", "worker-2")
+    for _ in interrupt(site, partial(site.apply, prune=True)):
+        site.apply(prune=True)
+        require_rows(site, "worker-2")
+
+
+def test_the_volume_of_the_last_worker_moves_to_the_master(site: Site) -> None:
+    site.list_machines("master-1")
+    site.apply(prune=True)
+    require_rows(site, "master-1")
+
+
+def test_a_volume_without_a_place_keeps_its_node(site: Site) -> None:
+    site.settings["masters_run_pods"] = False
+    site.list_machines("master-1")
+    refuse(site, "(?s)would be lost.*no other node accepts its pods", prune=True)
+    site.list_machines("master-1", "worker-2")
+    site["worker-2"].free_bytes = 400 * 2**20
+    refuse(site, "no node that accepts its pods has 512 MiB free", prune=True)
+
+
+@pytest.mark.parametrize("cause", ["differs", "still uses"])
+def test_the_source_serves_again_after_a_failed_copy(site: Site, cause: str) -> None:
+    site.list_machines("master-1", "worker-2")
+    site["worker-1"].pinned_volumes = ("db",) * (cause == "still uses")
+    damage = {"worker-2 upload_volume": lambda: site["worker-2"].uploaded.update(db=b"16 rows")}
+    with pytest.raises(StepFailed, match=f"(?s){cause}.*No volume has moved"):
+        site.apply(prune=True, discard_volumes=True, after=damage)
+    assert site["worker-1"].volumes == {"db": ROWS} and site.store.volumes == {"db": "worker-1"}
+    assert KUBELET in site["worker-1"].running and not site.store.nodes["worker-1"].cordoned_by
+
+
+def test_a_volume_that_is_created_during_the_run_keeps_its_node(site: Site) -> None:
+    site.list_machines("master-1", "worker-2")
+    with pytest.raises(StepFailed, match=r"volume late .* would be lost"):
+        site.apply(prune=True, after={"master-1 drain": lambda: site.store.volumes.update(late="worker-1")})
+    assert "worker-1" in site.store.nodes
+
+
+def test_a_backup_states_its_consistency(site: Site) -> None:
+    back_up(site, "live", volumes=True)
+    assert "from different moments" in site.notes and site.list_calls() == []
+    back_up(site, volumes=True, stop_pods=True)
+    assert "different moments" not in site.notes and site.list_calls() == ["master-1 drain", "master-1 uncordon"]
+
+
+def test_a_backup_needs_the_nodes_of_its_volumes(site: Site) -> None:
+    site["worker-1"].is_on = False
+    refuse(site, "would lack the volumes of worker-1", partial(back_up, site, volumes=True))
+    refuse(site, "--stop-pods needs --volumes", partial(back_up, site, stop_pods=True))
+    assert not site.directory.with_name("backup").exists()
+
+
+def test_a_restore_keeps_the_present_files_aside(site: Site) -> None:
+    file, site["worker-1"].volumes["db"] = back_up(site, volumes=True), b"later"
+    build_restore(site, file, keep_volumes=True)()
+    assert site["worker-1"].volumes == {"db": b"later"}
+    build_restore(site, file)()
+    site.apply()
+    require_rows(site, "worker-1")
+    assert site["worker-1"].volumes_aside == (b"later",)
+
+
+def test_a_restore_finds_a_new_node_or_refuses(site: Site) -> None:
+    file = back_up(site, volumes=True)
+    site["worker-1"].is_on = False
+    refuse(site, "worker-1 is not reached, and has volumes", build_restore(site, file))
+    site.settings["masters_run_pods"] = False
+    site.list_machines("master-1")
+    refuse(site, "has no place", build_restore(site, file))
+    site.list_machines("master-1", "worker-2")
+    build_restore(site, file)()
+    site.apply(prune=True)
+    require_rows(site, "worker-2")
+
+
+def test_a_restore_of_only_the_objects_finds_a_volume_that_has_moved(site: Site) -> None:
+    file = back_up(site)
+    site.list_machines("master-1", "worker-2")
+    site.apply(prune=True)
+    build_restore(site, file)()
+    site.apply()
+    require_rows(site, "worker-2")
+
+
+def test_a_restore_does_not_return_to_the_source_of_a_move(site: Site) -> None:
+    file = back_up(site)
+    for workers in (["worker-2"], ["worker-1", "worker-2"]):
+        site.list_machines("master-1", *workers)
+        site.apply(prune=True)
+    build_restore(site, file)()
+    site.apply()
+    require_rows(site, "worker-2")
+    site["worker-1"].volumes["db"] = b"outdated"
+    refuse(site, "worker-1 and worker-2 have files of the volume db", build_restore(site, file))
+
+
+def test_volumes_stay_together_if_their_node_returns_after_an_interrupted_move(site: Site) -> None:
+    site.store.volumes["log"], site["worker-1"].volumes["log"] = "worker-1", b"log"
+    site.list_machines("master-1", "worker-2")
+    for _ in interrupt(site, partial(site.apply, prune=True)):
+        site.list_machines("master-1", "worker-1", "worker-2")
+        site.apply()
+        (node,) = set(site.store.volumes.values())
+        assert {name: site[name].volumes for name in site.listed if site[name].volumes} == {
+            node: {"db": ROWS, "log": b"log"}
+        }
+        site.list_machines("master-1", "worker-2")
+
+
+def test_a_backup_does_not_omit_the_volumes_of_a_node_that_is_only_unlisted(site: Site) -> None:
+    site.list_machines("master-1", "worker-2")
+    refuse(site, "list worker-1 in the file", partial(back_up, site, volumes=True))
+
+
+def test_a_volume_survives_the_loss_of_its_target_during_the_move(site: Site) -> None:
+    site.list_machines("master-1", "worker-2")
+    places = set()
+    for _ in interrupt(site, partial(site.apply, prune=True)):
+        if site.store.moves and site["worker-1"].volumes:
+            places.add(site.store.volumes["db"])
+            site["worker-2"].is_on = False
+            site.list_machines("master-1", "worker-3")
+            with pytest.raises(StepFailed, match="db is on worker-1 again"):
+                site.apply(prune=True, discard_volumes=site.store.volumes["db"] == "worker-2")
+            site.apply(prune=True)
+            require_rows(site, "worker-3")
+            site.list_machines("master-1", "worker-2")
+    assert places == {"worker-1", "worker-2"}

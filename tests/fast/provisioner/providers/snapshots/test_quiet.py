@@ -1,0 +1,80 @@
+"""Snapshots reach the machines without the program `ssh`, because a lab in Docker needs only Python and Docker."""
+
+import json
+import socket
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+import paramiko
+import pytest
+
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.providers import keys
+from k8sfromscratch.provisioning.providers.base import Access, Provider
+from k8sfromscratch.provisioning.providers.snapshots import quiet
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+from k8sfromscratch.provisioning.providers.table import provider_for
+
+TIMEOUT_S = 60
+
+
+class Server(paramiko.ServerInterface):
+    """Answers one command with an exit code, and keeps its standard input."""
+
+    def __init__(self, listener: socket.socket, host_key: Path) -> None:
+        self.listener, self.key = listener, paramiko.Ed25519Key.from_private_key_file(str(host_key))
+        self.status, self.stdin = 0, b""
+
+    def check_auth_publickey(self, username: str, key: paramiko.PKey) -> int:
+        return paramiko.common.AUTH_SUCCESSFUL
+
+    def check_channel_request(self, kind: str, chanid: int) -> int:
+        return paramiko.common.OPEN_SUCCEEDED
+
+    def check_channel_exec_request(self, channel: paramiko.Channel, command: bytes) -> bool:
+        return True
+
+    def answer(self) -> None:
+        with paramiko.Transport(self.listener.accept()[0]) as transport:
+            transport.add_server_key(self.key)
+            transport.start_server(server=self)
+            channel = transport.accept(TIMEOUT_S)
+            self.stdin = channel.makefile("rb").read()
+            channel.sendall(b"null\n")
+            channel.sendall_stderr(b"the reason\n")
+            channel.send_exit_status(self.status)
+            channel.shutdown_write()
+            transport.join(TIMEOUT_S)
+
+
+@pytest.fixture
+def lab(home: ClusterHome, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Provider, Server]]:
+    monkeypatch.setenv("PATH", str(home.path))
+    provider = provider_for(ClusterSpec(workers=1), home)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(TIMEOUT_S)
+        access = Access("127.0.0.1", home.ssh_key, home.known_hosts, port=listener.getsockname()[1])
+        monkeypatch.setattr(provider, "access", lambda _machine: access)
+        keys.ensure(home, {"worker-1": access.known_name})
+        server = Server(listener, home.locate_host_key("worker-1"))
+        thread = threading.Thread(target=server.answer)
+        thread.start()
+        yield provider, server
+        thread.join()
+
+
+@pytest.mark.parametrize(("status", "has_dns"), [(0, True), (1, False)])
+def test_a_probe_gets_its_checks(lab: tuple[Provider, Server], status: int, has_dns: bool) -> None:
+    provider, server = lab
+    server.status = status
+    assert quiet.has_dns(provider, provider.spec.machine("worker-1")) == has_dns
+    assert json.loads(server.stdin)["checks"][0][1].startswith("dns 10.96.0.10 ")
+
+
+def test_services_that_cannot_be_stopped_are_reported(lab: tuple[Provider, Server]) -> None:
+    provider, server = lab
+    server.status = 1
+    with pytest.raises(ProvisioningError, match="the services cannot be stopped on worker-1: null\nthe reason"):
+        quiet.stop_cluster(provider, [provider.spec.machine("worker-1")])

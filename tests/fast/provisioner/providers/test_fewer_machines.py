@@ -1,0 +1,45 @@
+"""A lab with fewer machines than before. They are deleted only after a deployment has removed them from the cluster."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.providers.cluster import LabCluster
+from k8sfromscratch.provisioning.providers.record import LabRecord
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+from k8sfromscratch.provisioning.runner.run import Outcome
+
+SURPLUS = ["master-2", "master-3", "worker-2"]
+
+
+@pytest.mark.parametrize(
+    ("prune", "status", "has_limit", "deleted", "pending"),
+    [
+        (True, 0, False, SURPLUS, []),
+        (False, 0, False, [], SURPLUS),
+        (True, 1, False, [], []),
+        (True, 0, True, [], []),
+    ],
+    ids=["confirmed", "not confirmed", "the deployment fails", "with --limit"],
+)
+def test_surplus_machines(
+    home: ClusterHome, prune: bool, status: int, has_limit: bool, deleted: list[str], pending: list[str]
+) -> None:
+    LabRecord(made_with={"masters": "3"}).save(home)
+    removed: list[str] = []
+    provider = SimpleNamespace(
+        spec=ClusterSpec(workers=1),
+        needs_image_build=lambda: False,
+        names=lambda: dict.fromkeys(("master-1", "worker-1", *SURPLUS), True),
+        check_changes=lambda: None,
+        list_warnings=list,
+        home=home,
+        variables={},
+        has_state=lambda: True,
+        remove=removed.append,
+    )
+    pyinfra = SimpleNamespace(run=lambda *_: Outcome(status), has_limit=has_limit, console=SimpleNamespace(print=print))
+    outcome = LabCluster(ClusterFile(home.applied_file), provider)._deploy(pyinfra, {"prune": prune})
+    assert (removed, outcome.removals) == (deleted, [f"machine {name}" for name in pending])

@@ -1,0 +1,91 @@
+"""Compares the files and units that deploy.py installs with the record in `installed/`.
+
+A changed file can restart services in each existing cluster, so it must be intended. `KFS_UPDATE_RECORDS=1` writes the
+record again. `default.txt` has the lines of all files, but only the names of the add-ons' objects. The other files have the
+differences from it. Comments, keys, certificates and hashes are left out.
+"""
+
+import difflib
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch import KUBERNETES_VERSION
+from k8sfromscratch.machine_tool.api import read_manifests
+from k8sfromscratch.machine_tool.layout import KEYS, MANIFESTS
+from tests.fast.provisioner.roles.configurations import CONFIGURATIONS, configure
+from tests.support.deploys.run import run_cluster
+
+RECORDS = Path(__file__).with_name("installed")
+MASKS = {
+    r"(?s)-----BEGIN ([A-Z ]+)-----.*?-----END \1-----": r"<\1>",
+    r"(-data: |secret: |KFS_INPUTS=)\S+": r"\1<masked>",
+    r"registries-[0-9a-f]{12}": "registries-<hash>",
+    r"(?m)^\s*(#.*)?\n": "",
+    re.escape(KUBERNETES_VERSION): "<version>",
+}
+Files = dict[str, list[str]]
+Cluster = dict[str, Files]
+
+
+def install(name: str, folder: Path) -> Cluster:
+    """Returns the lines of each file, after one with its mode and owner, for a master, a worker and the control host."""
+    hosts = configure(name, folder)
+    run_cluster(hosts)
+    cluster = {
+        host.name: {
+            mask(path)[0]: [
+                " ".join(host.modes.get(path, ["program"])),
+                *mask("" if path == KEYS else content.decode()),
+            ]
+            for path, content in sorted(host.contents.items())
+            if not path.startswith("/opt")
+        }
+        for host in (hosts[0], hosts[-1])
+    }
+    specification = re.sub(r"\s+", " ", next(folder.glob("pki/spec*")).read_text()).replace("}, {", "},\n{")
+    own = {"admin.kubeconfig": mask((folder / "admin.kubeconfig").read_text()), "pki/spec": mask(specification)}
+    return cluster | {"control host": own}
+
+
+def mask(text: str) -> list[str]:
+    for pattern, replacement in MASKS.items():
+        text = re.sub(pattern, replacement, text)
+    return text.splitlines()
+
+
+def describe(path: str, lines: list[str]) -> list[str]:
+    if not path.startswith(MANIFESTS):
+        return lines
+    objects = read_manifests("\n".join(lines[1:]))
+    return [lines[0], *(f"{each['kind']}/{each['metadata']['name']}" for each in objects)]
+
+
+def list_differences(cluster: Cluster, default: Cluster) -> Iterator[str]:
+    for host, files in cluster.items():
+        usual = default.get(host, {})
+        for path in sorted({*files, *usual}):
+            if path not in files:
+                yield f"=== {host} {path} is absent"
+            elif path not in usual:
+                yield from (f"=== {host} {path}", *describe(path, files[path]))
+            elif files[path] != usual[path]:
+                lines = list(difflib.unified_diff(usual[path], files[path], n=0, lineterm=""))[2:]
+                yield from (f"=== {host} {path} differs", *(line for line in lines if not line.startswith("@@")))
+
+
+@pytest.fixture(scope="module")
+def default(tmp_path_factory: pytest.TempPathFactory) -> Cluster:
+    return install("default", tmp_path_factory.mktemp("default"))
+
+
+@pytest.mark.parametrize("name", CONFIGURATIONS)
+def test_the_files_are_as_recorded(name: str, default: Cluster, tmp_path: Path) -> None:
+    pair = (default, {}) if name == "default" else (install(name, tmp_path), default)
+    text, record = "".join(f"{line.rstrip()}\n" for line in list_differences(*pair)), RECORDS / f"{name}.txt"
+    if os.environ.get("KFS_UPDATE_RECORDS"):
+        record.write_text(text)
+    assert text == record.read_text()

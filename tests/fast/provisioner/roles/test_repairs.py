@@ -1,0 +1,347 @@
+"""Changes one thing of a deployed cluster, and checks exactly what the next deployment does."""
+
+import copy
+import re
+import subprocess
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from pyinfra.api.exceptions import PyinfraError
+
+from k8sfromscratch.machine_tool.layout import NEXT_VENV, PKI, VENV
+from k8sfromscratch.provisioning.cluster.health_checks import HAS_CRI
+from k8sfromscratch.provisioning.operations.packages import FINISH_DPKG, UPDATE
+from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
+from k8sfromscratch.roles.addons import addons
+from k8sfromscratch.roles.api_address import api_address
+from k8sfromscratch.roles.backup import backup
+from k8sfromscratch.roles.base import base
+from k8sfromscratch.roles.base.kernel import WritableSysctls
+from k8sfromscratch.roles.checks import checks, node_ready
+from k8sfromscratch.roles.control_plane import control_plane
+from k8sfromscratch.roles.etcd import etcd
+from k8sfromscratch.roles.log_collector import log_collector
+from k8sfromscratch.roles.node import node
+from k8sfromscratch.roles.pki import pki
+from k8sfromscratch.roles.registry import registry
+from k8sfromscratch.roles.renewal import renewal
+from k8sfromscratch.roles.runtime import runtime
+from tests.fast.provisioner.roles.configurations import FILES, RECIPIENT
+from tests.support.deploys.run import build_artifacts, build_hosts, cluster_data, run_cluster, run_role
+from tests.support.deploys.simulated_host import SYSTEMD, SimulatedHost
+
+Role = Callable[[], None]
+Change = Callable[[SimulatedHost], object]
+RELOAD, ENABLE = "systemctl daemon-reload", "systemctl --quiet --no-reload enable"
+INOTIFY = "fs.inotify.max_user_instances"
+LOGS = "http://192.0.2.1:3100/loki/api/v1/push"
+
+
+@pytest.fixture(scope="module")
+def deployed(tmp_path_factory: pytest.TempPathFactory) -> SimulatedHost:
+    hosts = build_hosts(cluster_data(tmp_path_factory.mktemp("cluster")), workers=0)
+    run_cluster(hosts)
+    return hosts[0]
+
+
+@pytest.fixture
+def master(deployed: SimulatedHost) -> SimulatedHost:
+    return copy.deepcopy(deployed)
+
+
+@pytest.fixture
+def fresh(tmp_path: Path) -> SimulatedHost:
+    return build_hosts(cluster_data(tmp_path))[0]
+
+
+def unit(name: str, **changes: Any) -> Change:
+    return lambda host: host.units.update({name: replace(host.units[name], **changes)})
+
+
+def edit(path: str) -> Change:
+    return lambda host: host.contents.update({path: host.contents[path] + b"# edited\n"})
+
+
+def setting(**changes: object) -> Change:
+    return lambda host: host.data.update(changes)
+
+
+def chmod(path: str, mode: str, owner: str = "root") -> Change:
+    return lambda host: host.modes.update({path: (mode, owner, owner)})
+
+
+def restarts(*names: str) -> list[str]:
+    return [f"rollout: restart {name}.service" for name in names]
+
+
+def shorten(commands: list[str]) -> list[str]:
+    return [re.sub(r"DEBIAN_FRONTEND=\S+ apt-get .*Timeout=\d+", "install", command) for command in commands]
+
+
+REPAIRS: dict[str, tuple[Role, Change, list[str]]] = {
+    "stopped": (etcd, unit("etcd.service", is_active=False), ["systemctl restart etcd.service"]),
+    "disabled": (etcd, unit("etcd.service", is_enabled=False), [f"{ENABLE} etcd.service", RELOAD]),
+    "not reloaded": (etcd, lambda host: host.loaded.pop("etcd.service"), [RELOAD]),
+    "interrupted before the restart": (etcd, unit("etcd.service", inputs="earlier"), restarts("etcd")),
+    "a process with other flags": (etcd, unit("etcd.service", command=("other",)), restarts("etcd")),
+    "drop-in": (etcd, unit("etcd.service", drop_ins=(("/a.conf", False),)), restarts("etcd")),
+    "harmless drop-in of containerd": (runtime, unit("containerd.service", drop_ins=(("/a.conf", False),)), []),
+    "edited unit": (etcd, edit(f"{SYSTEMD}etcd.service"), restarts("etcd")),
+    "user's flag": (etcd, setting(etcd_flags="--quota-backend-bytes=4000000000"), restarts("etcd")),
+    "readable key": (etcd, chmod(f"{PKI}/etcd/server.key", "644", "etcd"), [f"write {PKI}/etcd/server.key"]),
+    "wrong owner": (pki, chmod(f"{PKI}/ca.crt", "644", "nobody"), [f"write {PKI}/ca.crt"]),
+    "readable unit": (
+        control_plane,
+        chmod(f"{SYSTEMD}kube-apiserver.service", "644"),
+        [f"write {SYSTEMD}kube-apiserver.service", RELOAD],
+    ),
+    "node ports": (control_plane, setting(node_port_range="31000-31999"), restarts("kube-apiserver")),
+    "one of two services stopped": (
+        control_plane,
+        unit("kube-scheduler.service", is_active=False),
+        ["systemctl restart kube-scheduler.service"],
+    ),
+    "one process": (
+        control_plane,
+        setting(control_plane="single"),
+        [
+            f"write {PKI}/signer-ca.key",
+            "write /etc/kubernetes/controller-manager.kubeconfig",
+            "write /etc/kubernetes/scheduler.kubeconfig",
+            "rollout: remove kube-controller-manager.service",
+            "rollout: remove kube-scheduler.service",
+            *restarts("kube-apiserver"),
+        ],
+    ),
+    "compact node": (
+        node,
+        setting(control_plane="compact"),
+        [
+            f"write {PROTECTED_MEMORY}",
+            "rollout: remove kube-proxy.service",
+            "rollout: remove flanneld.service",
+            *restarts("kubelet"),
+        ],
+    ),
+    "kubelet's flag": (node, setting(kubelet_flags="--max-pods=9"), restarts("kubelet")),
+    "dead proxy": (node, unit("kube-proxy.service", is_active=False), ["systemctl restart kube-proxy.service"]),
+    "lost kubeconfig": (
+        node,
+        lambda host: host.contents.pop("/etc/kubernetes/kube-proxy.kubeconfig"),
+        ["write /etc/kubernetes/kube-proxy.kubeconfig"],
+    ),
+    "edited configuration": (runtime, edit("/etc/containerd/config.toml"), ["write /etc/containerd/config.toml"]),
+    "started by its package": (
+        runtime,
+        unit("containerd.service", inputs=""),
+        ["systemctl restart containerd.service"],
+    ),
+    "stopped timer": (
+        renewal,
+        unit("renew-certificates.timer", is_active=False),
+        [f"{ENABLE} renew-certificates.timer", RELOAD, "systemctl restart renew-certificates.timer"],
+    ),
+    "deleted object": (addons, lambda host: host.objects.pop(), ["apply the objects"]),
+    "removed package": (
+        base,
+        lambda host: host.packages.remove("conntrack"),
+        [FINISH_DPKG, UPDATE, "install conntrack"],
+    ),
+    "Docker's own containerd": (
+        runtime,
+        lambda host: host.packages.symmetric_difference_update({"containerd", "runc", "containerd.io"}),
+        [],
+    ),
+    "module not loaded": (base, lambda host: host.modules.remove("vxlan"), ["modprobe -a vxlan"]),
+    "no forwarding": (
+        base,
+        lambda host: host.sysctls.update({"net.ipv4.ip_forward": "0"}),
+        ["sysctl net.ipv4.ip_forward=1"],
+    ),
+    "a low and a high limit": (
+        base,
+        lambda host: host.sysctls.update({INOTIFY: "128", "fs.inotify.max_user_watches": "4000000"}),
+        [
+            "echo /proc/sys/fs/inotify/max_user_instances 128 8192 >>/var/lib/limits-before-k8sfromscratch"
+            " && echo 8192 >/proc/sys/fs/inotify/max_user_instances"
+        ],
+    ),
+    "wireguard": (
+        base,
+        setting(backend="wireguard"),
+        [
+            *(FINISH_DPKG, UPDATE, "install wireguard-tools"),
+            *("write /etc/modules-load.d/k8sfromscratch.conf", "modprobe -a wireguard"),
+        ],
+    ),
+}
+
+
+@pytest.mark.parametrize("name", REPAIRS)
+def test_a_role_repairs_only_what_differs(name: str, master: SimulatedHost) -> None:
+    role, change, commands = REPAIRS[name]
+    change(master)
+    assert shorten(run_role(role, master)) == commands
+
+
+def test_new_code_restarts_every_component(master: SimulatedHost) -> None:
+    assert run_role(node, master, artifacts=build_artifacts("p2")) == restarts("kubelet", "kube-proxy", "flanneld")
+
+
+def test_a_new_file_restarts_the_service_that_reads_it(master: SimulatedHost, tmp_path: Path) -> None:
+    file = tmp_path / "authentication.yaml"
+    master.data["authentication_config"] = str(file)
+    for comment in ("# first\n", "# second\n"):
+        file.write_text(comment + FILES[file.name])
+        assert run_role(control_plane, master) == [f"write /etc/kubernetes/{file.name}", *restarts("kube-apiserver")]
+
+
+def test_a_new_key_restarts_the_service_that_reads_it(fresh: SimulatedHost) -> None:
+    run_role(control_plane, fresh)
+    Path(fresh.data["pki_directory"], "scheduler.key").unlink()
+    assert run_role(control_plane, fresh) == ["write /etc/kubernetes/scheduler.kubeconfig", *restarts("kube-scheduler")]
+
+
+@pytest.mark.parametrize(("dependencies", "is_new_venv"), [("d1", False), ("d2", True)])
+def test_new_code_is_prepared_beside_the_running_one(
+    master: SimulatedHost, dependencies: str, is_new_venv: bool
+) -> None:
+    *preparing, last = run_role(base, master, artifacts=build_artifacts("p2", dependencies))
+    assert (preparing[-1], last) == (f"echo p2 > {NEXT_VENV}/project.stamp", "rollout: switch to the new code")
+    assert any("-m venv" in command for command in preparing) == is_new_venv
+    assert not any(re.search(rf"(rm -rf|-C|>) {VENV}[/ ]", command) for command in preparing)
+    assert master.read_release().current.identity == f"{dependencies} p2"
+
+
+def test_only_the_changed_parts_of_unused_code_are_installed(fresh: SimulatedHost) -> None:
+    def list_uploads(*hashes: str) -> list[str]:
+        commands = run_role(base, fresh, artifacts=build_artifacts(*hashes))
+        assert not any(NEXT_VENV in command or "compileall" in command for command in commands)
+        return re.findall(r"upload /var/tmp/(\S+).tar.gz", "\n".join(commands))
+
+    everything = ["dependencies-d2", "masters-d2", "project-p2"]
+    assert list_uploads("p1", "d1") == ["dependencies-d1", "masters-d1", "project-p1"]
+    assert list_uploads("p2", "d1") == ["project-p2"]
+    assert list_uploads("p2", "d2") == everything
+    del fresh.contents[f"{VENV}/project.stamp"]
+    assert list_uploads("p2", "d2") == everything, "an interrupted installation begins again"
+
+
+def test_a_worker_gets_the_packages_of_masters_only_when_it_becomes_one(tmp_path: Path) -> None:
+    master, worker = build_hosts(cluster_data(tmp_path))
+    run_cluster([master, worker])
+    upload = "upload /var/tmp/masters-d1.tar.gz"
+    assert upload in master.ran and upload not in worker.ran
+    worker.groups = ["masters"]
+    commands = run_role(base, worker)
+    assert [each for each in commands if each.startswith(("upload", "rollout"))] == [upload]
+    assert run_role(base, worker) == []
+
+
+def test_a_machine_compiles_the_bytecode_that_the_control_host_could_not(fresh: SimulatedHost) -> None:
+    commands = run_role(base, fresh, artifacts=build_artifacts(python="3.13", is_compiled=False))
+    site = f"{VENV}/lib/python3.13/site-packages"
+    compiled = re.findall(r"/usr/bin/python3.13 -m compileall -q -j 0 (.+)", "\n".join(commands))
+    assert compiled == [site, f"{VENV}/masters", f"{site}/k8sfromscratch"]
+    assert "python3.13" in fresh.packages
+
+
+@pytest.mark.parametrize(
+    ("release", "added"), [("debian 12", {"docker.io"}), ("debian 13", {"docker.io", "docker-cli"})]
+)
+def test_docker_needs_the_packages_of_the_release(master: SimulatedHost, release: str, added: set[str]) -> None:
+    before, master.facts["release"], master.data["runtime"] = set(master.packages), release, "docker"
+    master.images.clear()
+    commands = run_role(runtime, master)
+    assert master.packages - before == added
+    assert "systemctl restart docker.service cri-dockerd.service" in commands and "docker load" in commands[-1]
+
+
+@pytest.mark.parametrize(
+    ("role", "settings", "name"),
+    [
+        (log_collector, {"log_endpoint": LOGS}, "log-collector.service"),
+        (registry, {"registry": True}, "docker-registry.service"),
+        (api_address, {"api_virtual_address": "192.0.2.10"}, "api-address.service"),
+        (backup, {"backups": {"recipients": [RECIPIENT]}}, "kfs-backup.timer"),
+    ],
+)
+def test_an_optional_service_comes_and_goes_with_its_setting(
+    fresh: SimulatedHost, role: Role, settings: dict[str, Any], name: str
+) -> None:
+    usual = fresh.data
+    assert run_role(role, fresh) == []
+    fresh.data = usual | settings
+    run_role(role, fresh)
+    assert fresh.units[name].is_active and fresh.units[name].is_enabled
+    fresh.data = usual
+    run_role(role, fresh)
+    assert not fresh.units and not any(path.startswith(SYSTEMD) for path in fresh.contents)
+
+
+@pytest.mark.parametrize(
+    ("role", "settings", "awaited"),
+    [
+        (node_ready, {}, ["node master-1"]),
+        (node_ready, {"cni": "none"}, ["node master-1 /etc/cni/net.d"]),
+        (checks, {"cluster_domain": "a.lan"}, ["dns 10.96.0.10 kubernetes.default.svc.a.lan 10.96.0.1"]),
+        (checks, {"cni": "none"}, []),
+        (runtime, {}, [HAS_CRI]),
+        (control_plane, {}, ["http http://127.0.0.1:2381/health", f"http https://127.0.0.1:6443/readyz {PKI}/ca.crt"]),
+        (node, {}, [f"http http://127.0.0.1:{end}" for end in ("10248/healthz", "10247/healthz", "10256/livez")]),
+    ],
+)
+def test_a_role_waits_until_its_services_are_healthy(
+    master: SimulatedHost, role: Role, settings: dict[str, Any], awaited: list[str]
+) -> None:
+    master.data |= settings
+    assert run_role(role, master) == []
+    assert [check.words for check in master.waited] == awaited
+
+
+def test_a_deployment_waits_for_a_scheduler_that_it_has_started(master: SimulatedHost) -> None:
+    master.units["kube-scheduler.service"].is_active = False
+    run_role(lambda: (control_plane(), runtime(), node_ready()), master)
+    assert [check.unit for check in master.waited].count("kube-scheduler.service") == 1
+
+
+def test_health_is_not_awaited_before_a_pending_restart(master: SimulatedHost) -> None:
+    master.data["kubelet_flags"] = "--max-pods=9"
+    run_role(node, master)
+    assert master.waited == []
+
+
+@pytest.mark.parametrize(
+    ("role", "settings", "failing", "error"),
+    [
+        (api_address, {"api_virtual_address": "192.0.2.10"}, "ip route", "192.0.2.10 is in no network of master-1"),
+        (backup, {"backups": {"recipients": [RECIPIENT]}}, "calendar", "systemd does not understand 'daily'"),
+        (base, {"manifests": ["/no/such.yaml"]}, "", "/no/such.yaml does not exist"),
+    ],
+)
+def test_a_role_refuses_before_any_change(
+    fresh: SimulatedHost, role: Role, settings: dict[str, Any], failing: str, error: str
+) -> None:
+    fresh.data, fresh.failing = fresh.data | settings, failing
+    with pytest.raises(PyinfraError, match=error):
+        run_role(role, fresh)
+    assert fresh.ran == []
+
+
+def test_a_damaged_authority_is_not_replaced(fresh: SimulatedHost) -> None:
+    (folder := Path(fresh.data["pki_directory"])).mkdir()
+    for name in ("ca.crt", "ca.key"):
+        (folder / name).write_text("damaged")
+    with pytest.raises(PyinfraError, match="creating the certificates failed"):
+        run_role(pki, fresh)
+    assert (folder / "ca.crt").read_text() == "damaged"
+
+
+def test_the_shell_reads_all_digits_of_a_real_sysctl(needs: Callable[..., None]) -> None:
+    needs("unshare", root=True)
+    fact, key = WritableSysctls(), "net.ipv4.ip_default_ttl"
+    output = subprocess.check_output(["unshare", "--net", "sh", "-c", fact.command([key])], text=True)
+    assert fact.process(output.splitlines()) == {key: "64"}

@@ -1,0 +1,144 @@
+"""Runs every role on an empty machine, and again on the result. The second run must have no effect.
+
+Other tests check that changes restart only the affected services, and that the next run completes an interrupted one.
+"""
+
+import base64
+from fnmatch import fnmatch
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from cryptography import x509
+from pyinfra.api.exceptions import PyinfraError
+
+from k8sfromscratch.machine_tool import releases
+from k8sfromscratch.provisioning import system
+from k8sfromscratch.roles import addons, base, control_plane, etcd, node, pki, runtime
+from tests.fast.provisioner.roles.configurations import CONFIGURATIONS, configure
+from tests.support.deploys.run import build_artifacts, cluster_data, run_cluster, run_role
+from tests.support.deploys.simulated_host import SimulatedHost
+
+
+@pytest.fixture
+def data(tmp_path: Path) -> dict[str, Any]:
+    return cluster_data(tmp_path)
+
+
+@pytest.fixture
+def master(data: dict[str, Any]) -> SimulatedHost:
+    return SimulatedHost("master-1", "192.0.2.11", ["masters"], data)
+
+
+@pytest.fixture
+def worker(data: dict[str, Any]) -> SimulatedHost:
+    return SimulatedHost("worker-1", "192.0.2.101", ["workers"], data)
+
+
+def converges(role: Any, machine: SimulatedHost, *, others: list[SimulatedHost]) -> list[str]:
+    first = run_role(role, machine, others)
+    assert first, "a fresh machine needs something"
+    assert run_role(role, machine, others) == []
+    return first
+
+
+@pytest.mark.parametrize("name", CONFIGURATIONS)
+def test_the_second_deployment_of_a_cluster_changes_nothing(name: str, tmp_path: Path) -> None:
+    hosts = configure(name, tmp_path)
+    assert run_cluster(hosts).has_changed
+    assert not run_cluster(hosts).has_changed
+    assert [command for host in hosts for command in host.ran] == []
+
+
+def test_base(worker: SimulatedHost, master: SimulatedHost) -> None:
+    converges(base.base, worker, others=[master])
+    assert worker.packages == {"python3.11", *system.PACKAGES}
+    assert (worker.sysctls, worker.modules, worker.users) == (system.SYSCTLS, {*system.MODULES}, {*system.USERS})
+
+
+def test_pki(worker: SimulatedHost, master: SimulatedHost) -> None:
+    converges(pki.pki, worker, others=[master])
+    assert worker.contents["/etc/kubernetes/pki/ca.crt"].startswith(b"-----BEGIN CERTIFICATE-----")
+    assert "/etc/kubernetes/pki/ca.key" not in worker.contents, "workers get no key of a CA"
+    assert "/etc/kubernetes/keys.json" not in worker.contents
+    converges(pki.pki, master, others=[worker])
+    assert master.modes["/etc/kubernetes/keys.json"] == ("600", "root", "root")
+
+
+def test_etcd(master: SimulatedHost, worker: SimulatedHost) -> None:
+    converges(etcd.etcd, master, others=[worker])
+    assert master.units["etcd.service"].is_enabled
+    assert master.units["etcd.service"].starts == 1
+    assert master.modes["/etc/kubernetes/pki/etcd/server.key"] == ("600", "etcd", "etcd")
+
+
+def test_control_plane(master: SimulatedHost, worker: SimulatedHost) -> None:
+    converges(control_plane.control_plane, master, others=[worker])
+    assert {name: unit.starts for name, unit in master.units.items()} == {
+        "kube-apiserver.service": 1,
+        "kube-controller-manager.service": 1,
+        "kube-scheduler.service": 1,
+    }
+    assert all(mode == "600" for path, (mode, _, _) in master.modes.items() if path.endswith((".key", ".kubeconfig")))
+
+
+def test_runtime(worker: SimulatedHost, master: SimulatedHost) -> None:
+    converges(runtime.runtime, worker, others=[master])
+    assert worker.packages == {*system.CONTAINERD_PACKAGES}
+    assert worker.images == {"localhost/kfs-addons:1": "1", "localhost/kfs-prometheus:1": "2"}
+    run_role(runtime.runtime, worker, [master], artifacts=build_artifacts(image="3"))
+    assert worker.images["localhost/kfs-addons:1"] == "3", "an image can change under the same name"
+
+
+def test_node(worker: SimulatedHost, master: SimulatedHost) -> None:
+    converges(node.node, worker, others=[master])
+    assert {name: unit.starts for name, unit in worker.units.items()} == {
+        "kubelet.service": 1,
+        "kube-proxy.service": 1,
+        "flanneld.service": 1,
+    }
+
+
+def groups_of(kubeconfig: str) -> list[str]:
+    """Returns the groups in the client certificate of a kubeconfig."""
+    (user,) = yaml.safe_load(kubeconfig)["users"]
+    subject = x509.load_pem_x509_certificate(base64.b64decode(user["user"]["client-certificate-data"])).subject
+    return [str(name.value) for name in subject.get_attributes_for_oid(x509.NameOID.ORGANIZATION_NAME)]
+
+
+def test_addons(master: SimulatedHost, worker: SimulatedHost) -> None:
+    converges(addons.addons, master, others=[worker])
+    administrator = Path(master.data["admin_kubeconfig"])
+    assert administrator.stat().st_mode & 0o777 == 0o600
+    assert "https://192.0.2.11:6443" in administrator.read_text()
+    for text in (administrator.read_text(), master.contents["/etc/kubernetes/admin.conf"].decode()):
+        assert groups_of(text) == ["kubeadm:cluster-admins"]
+    assert groups_of(master.contents["/etc/kubernetes/super-admin.conf"].decode()) == ["system:masters"]
+    assert b'name: "master-1"' in master.contents["/etc/kubernetes/manifests.d/masters.yaml"], (
+        "a node may not label itself control-plane"
+    )
+    assert b"image: localhost/kfs-addons:1" in master.contents["/etc/kubernetes/manifests.d/dns.yaml"]
+
+
+def test_the_kubeconfig_is_not_written_before_the_administrator_has_rights(master: SimulatedHost) -> None:
+    master.failing = "the objects"
+    with pytest.raises(PyinfraError):
+        run_role(addons.addons, master)
+    assert not Path(master.data["admin_kubeconfig"]).exists()
+
+
+def test_each_file_of_the_roles_goes_back_in_a_rollback_or_has_a_reason_to_stay(tmp_path: Path) -> None:
+    """`machine_tool.releases` runs on the machines, and cannot import the names of the roles' files."""
+    keys = ("etc/kubernetes/pki/*", "*.kubeconfig", "*admin.conf", "*/keys.json", "*/encryption.yaml")
+    staying = (*keys, f"{releases.UNITS}/*", "etc/*.d/*k8sfromscratch*", "etc/kubernetes/backup/*", "*/external-etcd/*")
+    masters = []
+    for name in ("three_masters", "docker", "external_etcd", "upstream_programs"):
+        hosts = configure(name, tmp_path / name)
+        run_cluster(hosts)
+        masters.append(hosts[0])
+    written = [path[1:] for master in masters for path in master.contents if path.startswith(("/etc", "/usr"))]
+    # The name of a directory of registries or of a program is a hash of its content, so the earlier one remains.
+    known = (*releases.SETTINGS, *staying, "etc/containerd/registries-*", "etc/docker/certs.d/*", "usr/*/programs/*")
+    assert [path for path in written if not any(fnmatch(path, pattern) for pattern in known)] == []
+    assert [pattern for pattern in releases.SETTINGS if not any(fnmatch(path, pattern) for path in written)] == []

@@ -1,0 +1,92 @@
+"""The order of an upgrade, and the conditions for restarts and for going back."""
+
+from dataclasses import replace
+from itertools import product
+
+import pytest
+
+from k8sfromscratch.provisioning.rollout.decisions.rollout import (
+    History,
+    Release,
+    check_quorum,
+    check_version,
+    needs_drain,
+    order_machines,
+    plan_rollback,
+)
+
+OLD, NEW = Release("0.37.0", 1, "d p1"), Release("0.38.0", 1, "d p2")
+MASTER, WORKER = History(True, NEW, OLD), History(False, NEW, OLD)
+
+
+@pytest.mark.parametrize(
+    ("installed", "wanted", "problem"),
+    [
+        (OLD, NEW, None),
+        (NEW, OLD, None),
+        (OLD, replace(NEW, data_format=2), None),
+        (replace(NEW, data_format=2), OLD, "cannot read the data"),
+        (OLD, replace(NEW, version="0.39.1"), "deploy a version 0.38 first"),
+        (replace(NEW, version="0.40.0"), OLD, "deploy a version 0.39 first"),
+    ],
+)
+def test_versions(installed: Release, wanted: Release, problem: str | None) -> None:
+    found = check_version("master-1", installed, wanted)
+    assert found is None if problem is None else problem in found
+
+
+def test_sick_masters_come_first_and_workers_last() -> None:
+    assert order_machines(["a", "b", "c"], ["w"], {"a": True, "b": True, "c": False}) == ["c", "a", "b", "w"]
+
+
+@pytest.mark.parametrize("members", [3, 4, 5, 7])
+def test_a_restart_is_refused_exactly_if_it_costs_the_majority(members: int) -> None:
+    for states in product((True, False), repeat=members):
+        is_healthy = {f"m{number}": state for number, state in enumerate(states)}
+        leaves_minority = states[0] and 2 * sum(states[1:]) <= members
+        assert bool(check_quorum("m0", is_healthy)) == leaves_minority, states
+
+
+def test_only_flags_that_containers_cannot_follow_need_a_drain() -> None:
+    assert not needs_drain(["kubelet", "--max-pods=10"], ["kubelet", "--max-pods=20"])
+    assert needs_drain(["kubelet"], ["kubelet", "--cgroup-driver=systemd"])
+    assert needs_drain(["/venv/bin/kubelet", "-m", "kubelet"], ["/programs/1/kubelet"])
+    assert not needs_drain(["/venv/bin/python", "-m", "kubelet"], ["/venv/bin/kubelet", "-m", "kubelet"])
+
+
+@pytest.mark.parametrize(
+    ("machines", "planned"),
+    [
+        ({"m": MASTER, "w": WORKER}, ["w", "m"]),
+        ({"m": MASTER, "w": History(False, OLD, None)}, ["m"]),
+        # The worker has another architecture or Python.
+        ({"m": MASTER, "w": History(False, replace(NEW, identity="e p2"), replace(OLD, identity="e p1"))}, ["w", "m"]),
+        ({"m": MASTER, "w": History(False, replace(OLD, identity="e p1"), None)}, ["m"]),
+        ({"m": History(True, replace(OLD, identity="e p1"), OLD), "w": History(False, OLD, None)}, ["m"]),
+        # The worker was left out of the last upgrade, and must not lose the one before.
+        ({"m": MASTER, "w": History(False, OLD, replace(OLD, identity="d p0"))}, ["m"]),
+        ({"m": replace(MASTER, is_unfinished=True, earlier=None), "w": WORKER}, ["m"]),
+        ({"m": MASTER, "w": History(False, OLD, None, True, True)}, ["w", "m"]),
+        ({"m": History(True, OLD, None, True, True), "w": History(False, OLD, None)}, ["m"]),
+    ],
+)
+def test_the_machines_of_a_rollback(machines: dict[str, History], planned: list[str]) -> None:
+    assert plan_rollback(machines) == planned
+
+
+@pytest.mark.parametrize(
+    ("machines", "problem"),
+    [
+        ({"m": History(True, NEW, None)}, "no machine has an earlier version"),
+        ({"m": MASTER, "w": History(False, NEW, None)}, "w has not run 0.37.0"),
+        ({"m": replace(MASTER, changed_since=("etc/a",))}, "other changes since the upgrade (etc/a)"),
+        ({"m": replace(MASTER, current=replace(NEW, data_format=2))}, "cannot read the data"),
+        ({"m": History(True, replace(NEW, data_format=2), OLD, is_unfinished=True)}, "cannot read the data"),
+    ],
+)
+def test_refused_rollbacks(machines: dict[str, History], problem: str) -> None:
+    assert problem in plan_rollback(machines)
+
+
+def test_code_without_a_data_format_is_too_old_for_an_upgrade() -> None:
+    assert "deploy that commit first" in str(check_version("m", Release(NEW.version, 0, "d p"), NEW))

@@ -1,0 +1,17 @@
+"""The control host installs only the extra `provisioner`, so the provisioner must not import the packages of the extra `node`."""
+
+import subprocess
+import sys
+
+PROGRAM = """
+import importlib, pkgutil, sys
+sys.modules.update(grpc=None)
+for package in ("k8sfromscratch.roles", "k8sfromscratch.provisioning", "k8sfromscratch.provisioning.commands"):
+    for found in pkgutil.walk_packages(importlib.import_module(package).__path__, package + "."):
+        importlib.import_module(found.name)
+"""
+
+
+def test_roles_and_commands_load() -> None:
+    done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr

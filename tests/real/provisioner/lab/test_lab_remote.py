@@ -1,0 +1,59 @@
+"""The contract of `Remote` on the lab's machines. `make test` runs the same tests on the fake machines."""
+
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch.machine_tool.layout import PYTHON, VOLUMES
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
+from k8sfromscratch.provisioning.errors import StepFailed
+from tests.real.provisioner.lab.conftest import Lab
+from tests.support.fake_machines.contract import Machines, RemoteContract
+
+
+@pytest.fixture(scope="module")
+def machines(lab: Lab) -> Machines:
+    def connect(name: str) -> Remote:
+        return Remote(Shell(name, SshCommand(name, lab.provider.access(lab.spec.machine(name)).argv), lab.patience))
+
+    if not lab.workers:
+        pytest.skip("the lab has no worker")
+    master, worker = lab.masters[0], lab.workers[0]
+    return Machines(connect(master), master, str(lab.spec.machine(master).address), connect(worker), worker)
+
+
+class TestRealMachines(RemoteContract):
+    pass
+
+
+FILES = """
+mkdir -m 2770 d; head -c 9M /dev/urandom >d/large; ln d/large hard; ln -s /etc/shadow soft; mkfifo pipe
+truncate -s 20G sparse; echo end >>sparse; echo x >"$(printf 'a\\nb\\377')"; chown -hR 70000:70001 .; chmod 4711 hard
+"""
+LIST = "find . -printf '%M %U %G %n %T@ %l %p\\n' | LC_ALL=C sort | sha256sum; du -m sparse; tail -c 4 sparse"
+
+
+def test_a_copy_of_a_volume_keeps_owners_modes_links_and_holes(lab: Lab, machines: Machines, tmp_path: Path) -> None:
+    source, target, name, archive = machines.master, machines.worker, "copied-by-a-test", tmp_path / "archive"
+    try:
+        attribute = f"""{PYTHON} -c 'import os; os.setxattr("d", "user.a", b"1")'"""
+        before = lab.ssh(
+            machines.master_name, f"set -e; mkdir -p {VOLUMES}/{name}; cd {VOLUMES}/{name}{FILES}{attribute}; {LIST}"
+        )
+        with archive.open("wb") as output:
+            assert not source.download_volume(name, output)
+        target.upload_volume(name, archive)
+        assert target.hash_volume(name, is_uploaded=True) == source.hash_volume(name, is_uploaded=False)
+        target.upload_volume(name, archive)  # replaces the earlier copy
+        assert target.has_uploaded_volume(name) and target.list_volumes([name]) == set()
+        target.use_uploaded_volume(name, "aside")
+        assert not target.has_uploaded_volume(name) and target.list_volumes([name]) == {name}
+        assert lab.ssh(machines.worker_name, f"cd {VOLUMES}/{name} && {LIST}") == before
+        archive.write_bytes(archive.read_bytes()[:-9])
+        with pytest.raises(StepFailed, match="unexpected end"):
+            target.upload_volume(name, archive)
+        assert lab.ssh(machines.worker_name, f"ls -A {VOLUMES}/.incoming") == ""
+    finally:
+        for machine in (machines.master_name, machines.worker_name):
+            lab.ssh(machine, f"rm -rf {VOLUMES}/{name} {VOLUMES}/.incoming")

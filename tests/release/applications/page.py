@@ -1,0 +1,57 @@
+"""Stores the result of each application, and writes the latest ones into docs/applications.md."""
+
+import json
+import subprocess
+
+import yaml
+
+from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
+from tests.release.applications.application import find_chart
+from tests.release.applications.images import find_reference
+
+PAGE = ROOT / "docs" / "applications.md"
+_RESULTS = CACHE_DIR / "applications" / "results.jsonl"
+_HEADING = "## Results\n"
+
+
+def _describe_commit() -> str:
+    commit = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD"], cwd=ROOT, text=True).strip()
+    changes = subprocess.check_output(["git", "status", "--porcelain", "--", ":!docs"], cwd=ROOT)
+    return f"{commit} with local changes" if changes else commit
+
+
+_COMMIT = _describe_commit()
+"""Read when the tests are loaded, because the checkout can change while they run."""
+
+
+def record(name: str, task: str, result: str) -> None:
+    source = "manifest"
+    if chart := find_chart(name):
+        file = chart / "Chart.yaml"
+        source = f"chart {yaml.safe_load(file.read_text())['version']}" if file.exists() else "missing chart"
+    _RESULTS.parent.mkdir(parents=True, exist_ok=True)
+    with _RESULTS.open("a") as stream:
+        print(json.dumps([_COMMIT, *find_reference(name).split(":"), source, task, result]), file=stream)
+
+
+def main() -> None:
+    rows = map(json.loads, _RESULTS.read_text().splitlines() if _RESULTS.exists() else [])
+    latest = {tuple(cells): f"{result} | {commit}" for commit, *cells, result in rows}
+    if not latest:
+        raise SystemExit("no application has run: run `make apps`")
+    # The charts are optional. Keep the earlier results of those that did not run.
+    charts = {name for name, _, source, _ in latest if source != "manifest"}
+    for line in PAGE.read_text().partition(_HEADING)[2].splitlines():
+        if " | chart " in line and (cells := line.strip("| ").split(" | "))[0] not in charts:
+            latest[tuple(cells[:4])] = " | ".join(cells[4:])
+    lines = [
+        "`make apps` writes this table. It shows the latest run of each task.\n",
+        "| application | version | installed from | task | result | commit |",
+        "|---|---|---|---|---|---|",
+        *(f"| {' | '.join(cells)} | {result} |" for cells, result in sorted(latest.items())),
+    ]
+    PAGE.write_text("\n".join([PAGE.read_text().partition(_HEADING)[0] + _HEADING, *lines, ""]))
+
+
+if __name__ == "__main__":
+    main()

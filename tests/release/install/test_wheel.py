@@ -1,0 +1,49 @@
+"""Makes a release in a copy of the checkout. This also runs the tests of `as_a_user` with the new wheel."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch import KUBERNETES_VERSION, __version__
+from tools.release import choose_version
+
+ROOT = Path(__file__).resolve().parents[3]
+IDENTITY = {f"GIT_{role}_{part}": "test" for role in ("AUTHOR", "COMMITTER") for part in ("NAME", "EMAIL")}
+
+
+def run(*command: str | Path, folder: Path, **environment: str) -> str:
+    done = subprocess.run(command, cwd=folder, env={**os.environ, **environment}, capture_output=True, text=True)
+    assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
+    return done.stdout
+
+
+@pytest.fixture
+def copy(tmp_path: Path) -> Path:
+    """A clone with one unreleased change. The checkout has none directly after a release."""
+    run("git", "clone", "--quiet", "--no-tags", ROOT, ".", folder=tmp_path)
+    (tmp_path / "CHANGELOG.md").write_text("## Unreleased\n\n- A change.\n")
+    run("git", "commit", "--all", "--message=Change", folder=tmp_path, **IDENTITY)
+    return tmp_path
+
+
+@pytest.mark.timeout(1200)  # it builds and installs beside other tests
+def test_a_release_has_a_new_version_and_both_distributions(copy: Path) -> None:
+    version = choose_version(None, __version__, KUBERNETES_VERSION)
+    assert f"v{version} is ready" in run(sys.executable, "tools/release.py", folder=copy, **IDENTITY)
+    assert "A change." in run("git", "tag", "--list", "--format=%(contents)", f"v{version}", folder=copy)
+    assert f'__version__ = "{version}"' in run("git", "show", f"v{version}:k8sfromscratch/__init__.py", folder=copy)
+    files = {f"k8sfromscratch-{version}-py3-none-any.whl", f"k8sfromscratch-{version}.tar.gz", f"v{version}.md"}
+    assert set(os.listdir(copy / "dist")) == files and run("git", "status", "--porcelain", folder=copy) == ""
+
+
+def test_a_failed_build_changes_nothing(copy: Path) -> None:
+    (copy / "pyproject.toml").write_text("[build-system]\n")
+    run("git", "commit", "--all", "--message=Break the build", folder=copy, **IDENTITY)
+    before = run("git", "show-ref", "--head", folder=copy)
+    with pytest.raises(AssertionError, match=r"No release: .* -m build"):
+        run(sys.executable, "tools/release.py", folder=copy, **IDENTITY)
+    assert run("git", "show-ref", "--head", folder=copy) == before
+    assert run("git", "status", "--porcelain", "--ignored", folder=copy) == ""

@@ -1,0 +1,31 @@
+"""Runs the blocks of a guide that need a cluster, in the directory of the cluster's file."""
+
+import os
+import sys
+from pathlib import Path
+
+from k8sfromscratch.provisioning.paths import ROOT
+from tests.real.docs.pages import blocks_of, missing_line
+from tests.search.provisioner.clusters.conftest import Cluster, run
+
+
+class Guide:
+    def __init__(self, name: str) -> None:
+        self._blocks = list(blocks_of((ROOT / "docs/howto/clusters" / name).read_text()))
+        self.remaining = [block.text for block in self._blocks if block.language == "sh"]
+
+    def follow(self, cluster: Cluster, word: str, *, status: int = 0, **variables: str) -> str:
+        """Runs the only block that contains `word`, compares the output that follows it, and returns the output."""
+        (place,) = (at for at, block in enumerate(self._blocks) if block.language == "sh" and word in block.text)
+        commands = self._blocks[place].text
+        path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+        environment = cluster.environment | {"PATH": path, "PYINFRA_PROGRESS": "off", **variables}
+        done = run(
+            ["bash", "-euo", "pipefail", "-c", commands], cwd=cluster.file.parent, env=environment, status=status
+        )
+        printed = done.stdout + done.stderr
+        assert "Traceback" not in printed, printed
+        for block in self._blocks[place + 1 : place + 2]:
+            assert not block.is_output or missing_line(block.text, printed) is None, printed
+        self.remaining = [text for text in self.remaining if text != commands]
+        return printed
