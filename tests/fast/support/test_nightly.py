@@ -6,18 +6,15 @@ import json
 import os
 import re
 import select
-import shutil
 import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable
 from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-import yaml
 
 from k8sfromscratch.linux.processes import open_pidfd
 from k8sfromscratch.provisioning.paths import ROOT
@@ -26,8 +23,6 @@ from tests.runners.lab_steps import EMULATED
 from tests.runners.long_run import Progress, report
 from tests.runners.nightly import plan
 from tests.runners.steps import Case, Group, Outcome, Phase, Step, phases, read_junit, read_phases, run
-
-UNITS = ROOT / "tools" / "nightly"
 
 
 def python(text: str) -> tuple[str, ...]:
@@ -401,43 +396,6 @@ def test_emulated_machines_run_only_the_tests_that_depend_on_them() -> None:
 
     assert {key for key, is_selection in selected("qemu").items() if is_selection} == {"libvirt", "vagrant"}
     assert not any(selected("kvm").values())
-
-
-def test_the_timer_starts_the_run_every_night_with_enough_time(needs: Callable[..., None]) -> None:
-    steps_s = sum(step.timeout_s for group in plan("qemu") for step in group.steps)
-    service = (UNITS / "k8sfromscratch-nightly.service").read_text()
-    assert "ExecStart=/usr/bin/make nightly\n" in service
-    (hours,) = re.findall(r"^TimeoutStartSec=(\d+)h$", service, re.MULTILINE)
-    assert steps_s < int(hours) * 3600
-    workflow = yaml.safe_load((ROOT / ".github" / "workflows" / "nightly.yml").read_text())
-    (job,) = workflow["jobs"].values()
-    assert steps_s < job["timeout-minutes"] * 60
-    assert [step["run"] for step in job["steps"] if "run" in step] == ["sudo make nightly"]
-    # YAML reads `on` as true.
-    (schedule,) = workflow[True]["schedule"]
-    minute, hour, *days = schedule["cron"].split()
-    assert minute.isdigit() and hour.isdigit() and days == ["*", "*", "*"]
-    (when,) = re.findall("^OnCalendar=(.*)$", (UNITS / "k8sfromscratch-nightly.timer").read_text(), re.MULTILINE)
-    needs("systemd-analyze")
-    said = subprocess.run(
-        ["systemd-analyze", "calendar", "--iterations=2", when], capture_output=True, text=True, check=True
-    ).stdout
-    first, second = (
-        datetime.strptime(found, "%Y-%m-%d %H:%M")
-        for found in re.findall(r"(\d{4}-\d\d-\d\d \d\d:\d\d):\d\d", said.partition("Next")[2])[:2]
-    )
-    assert (second - first).days == 1
-
-
-def test_systemd_accepts_the_units(needs: Callable[..., None], tmp_path: Path) -> None:
-    needs("systemd-analyze")
-    for file in UNITS.iterdir():
-        shutil.copy(file, tmp_path)
-    units = sorted(str(file) for file in tmp_path.iterdir())
-    done = subprocess.run(
-        ["systemd-analyze", "verify", "--recursive-errors=no", *units], capture_output=True, text=True, check=False
-    )
-    assert (done.returncode, done.stderr) == (0, "")
 
 
 def test_an_unknown_group_is_an_error_that_lists_the_known_ones(capsys: pytest.CaptureFixture[str]) -> None:

@@ -2,11 +2,7 @@
 
 import asyncio
 import json
-import os
-import pty
-import subprocess
-import sys
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -25,7 +21,6 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from tests.fast.cluster.client.test_https import common_name
-from tests.support.programs.kfs_process import Up, kfs_up
 
 PLUGIN = """\
 #!/bin/sh
@@ -252,28 +247,3 @@ def test_requests_use_the_proxy_of_the_cluster(tmp_path: Path, authority: pki.Au
         proxy.close()
 
     play(story, issue_certificate(tmp_path, "server", authority, dns_names=("kubernetes",)))
-
-
-@pytest.fixture(scope="module")
-def up(needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Up]:
-    needs("kubectl")
-    with kfs_up(tmp_path_factory.mktemp("cluster")) as running:
-        yield running
-
-
-def test_kfs_accepts_the_same_kubeconfig_as_kubectl(up: Up, tmp_path: Path, plugin: Plugin) -> None:
-    plugin.issue(token=up.token)
-    (tmp_path / "ca.crt").write_bytes(up.certificate_authority)
-    cluster = {"certificate-authority": "ca.crt"}
-    file = write_kubeconfig(tmp_path, up.server, cluster=cluster, interactiveMode="Always", provideClusterInfo=True)
-    kfs = (sys.executable, "-m", "k8sfromscratch.cli", "why", "namespace/default")
-    for command in (("kubectl", "get", "namespace", "default"), kfs):
-        main, terminal = pty.openpty()
-        done = subprocess.run(
-            [*command, f"--kubeconfig={file}"], stdin=terminal, capture_output=True, text=True, timeout=60, check=False
-        )
-        os.close(main)
-        os.close(terminal)
-        assert done.returncode == 0 and "default" in done.stdout, done.stderr
-    by_kubectl, by_kfs = plugin.calls
-    assert by_kfs == by_kubectl and by_kfs["spec"]["interactive"] is True

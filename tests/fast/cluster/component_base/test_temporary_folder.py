@@ -2,10 +2,7 @@
 
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
-
-import pytest
 
 SCRIPT = """
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
@@ -42,17 +39,3 @@ def test_the_folder_of_a_killed_process_is_deleted(tmp_path: Path) -> None:
             last.communicate("\n")
         running.communicate("\n")
     assert [path.name for path in tmp_path.iterdir()] == ["kfs-other"]
-
-
-@pytest.mark.parametrize("name", ["plain", "with space"])
-def test_a_left_folder_that_contains_a_mount_stays(tmp_path: Path, name: str, needs: Callable[..., None]) -> None:
-    needs("unshare", root=True)
-    left, data = tmp_path / name / "kfs-left", tmp_path / "data"
-    (left / "volume").mkdir(parents=True)
-    (left / "process.lock").touch()
-    data.mkdir()
-    (data / "file").touch()
-    script = 'mount --bind "$1" "$2" && TMPDIR="$3" "$4" -c "$5"'
-    arguments = [data, left / "volume", left.parent, sys.executable, SCRIPT]
-    subprocess.run(["unshare", "--mount", "sh", "-c", script, "sh", *arguments], input=b"\n", check=True)
-    assert (data / "file").exists()

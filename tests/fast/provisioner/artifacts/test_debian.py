@@ -5,9 +5,7 @@ import io
 import itertools
 import json
 import lzma
-import subprocess
 import tarfile
-from collections.abc import Callable
 from pathlib import Path
 
 import pysequoia
@@ -196,9 +194,3 @@ def test_versions_have_debians_order() -> None:
     for earlier, later in itertools.combinations(ASCENDING, 2):
         assert (compare_versions(earlier, later), compare_versions(later, earlier)) == (-1, 1), (earlier, later)
     assert compare_versions("0:1.00-0", "1.0") == 0
-
-
-def test_dpkg_has_the_same_order(needs: Callable[..., None]) -> None:
-    needs("dpkg")
-    for earlier, later in itertools.pairwise(ASCENDING):
-        subprocess.run(["dpkg", "--compare-versions", earlier, "lt", later], check=True)

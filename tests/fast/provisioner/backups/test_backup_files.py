@@ -5,7 +5,6 @@ import base64
 import gzip
 import json
 import shutil
-import subprocess
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -165,13 +164,6 @@ def test_a_key_of_ssh_opens_its_backup(source: Source, tmp_path: Path) -> None:
         assert backup.manifest.cluster == "shop"
 
 
-def test_the_programs_age_and_tar_open_a_backup(source: Source, needs: Callable[..., None]) -> None:
-    needs("age")
-    packed = subprocess.run(["age", "-d", "-i", source.identity, source.backup], capture_output=True, check=True).stdout
-    listed = subprocess.run(["tar", "tz"], input=packed, capture_output=True, check=True).stdout
-    assert listed.decode().split() == list(archive.FILES)
-
-
 def test_old_backups_expire_only_after_a_new_one_is_stored(source: Source, tmp_path: Path) -> None:
     flags = replace(source.flags, destination=str(tmp_path), keep=2)
     names = [back_up(flags, datetime(2027, 1, day, tzinfo=UTC)) for day in (1, 2, 3)]
@@ -273,21 +265,6 @@ def test_the_flags_of_etcdutl_raise_the_revision(
         assert restore_snapshot(words) == 2
         assert restore_snapshot(["--mark-compacted", *words]) == 0
     assert f"restored at revision {backup.revision + 1000}" in capsys.readouterr().out
-
-
-def test_a_copy_in_upstreams_etcd_has_the_same_content(
-    source: Source, tmp_path: Path, needs: Callable[..., None]
-) -> None:
-    needs("etcd", "etcdctl")
-    with open_backup(source.backup, str(source.identity)) as backup:
-        source.etcd.ctl("snapshot", "restore", str(backup.folder / archive.SNAPSHOT), f"--data-dir={tmp_path}/data")
-    with EtcdProcess(tmp_path / "data", "--force-new-cluster", upstream=True) as upstream:
-        ours, theirs = (etcd_tool.Access([f"http://{etcd.endpoint}"]) for etcd in (source.etcd, upstream))
-        assert etcd_tool.read_content(ours)["digest"] == etcd_tool.read_content(theirs)["digest"]
-        upstream.ctl("del", "/registry/secrets/default/db")
-        assert etcd_tool.read_content(ours)["digest"] != etcd_tool.read_content(theirs)["digest"]
-        etcd_tool.save_snapshot(tmp_path / "back.db", theirs.endpoints[0], theirs)
-    assert restore_snapshot([str(tmp_path / "back.db"), f"--data-dir={tmp_path}/back"]) == 0
 
 
 def test_a_bug_report_learns_the_secrets_from_etcds_file(source: Source) -> None:

@@ -1,26 +1,10 @@
 """The result of a scheduled backup, from systemd to the diagnosis and the metrics."""
 
-import time
-from collections.abc import Callable
-
-import pytest
 from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.backup_status import ANNOTATION, LATE_S, BackupStatus
-from k8sfromscratch.components.backup.status import update
 from k8sfromscratch.components.controller_manager.metrics import BackupMetrics
 from k8sfromscratch.provisioning.check.decisions.objects import judge_backup
-
-
-@pytest.mark.parametrize("zone", ["UTC", "JST-9"])
-def test_a_killed_backup_keeps_the_last_success(
-    needs: Callable[..., None], monkeypatch: pytest.MonkeyPatch, zone: str
-) -> None:
-    needs("systemd-analyze", "journalctl")
-    monkeypatch.setenv("TZ", zone)
-    before_s, status = time.time(), update(BackupStatus(succeeded_s=7), "hourly", "oom-kill")
-    assert status.succeeded_s == 7 and "oom-kill" in status.error and before_s <= status.due_s <= time.time() + 3600
-    assert update(status, "daily", "").error and not update(status, "daily", "success").error
 
 
 def test_a_backup_is_overdue_an_hour_after_its_time() -> None:

@@ -2,7 +2,6 @@
 
 import io
 import sys
-from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -23,28 +22,6 @@ def drawn(status: ClusterStatus) -> str:
     draw(status, console)
     assert isinstance(console.file, io.StringIO)
     return console.file.getvalue()
-
-
-def test_a_running_cluster(needs: Callable[..., None], tmp_path: Path) -> None:
-    needs("kubectl")
-    with kfs_up(tmp_path, "--nodes", "2") as up:
-        for command in (
-            ["create", "deployment", "web", "--image=nginx", "--replicas=3"],
-            ["rollout", "status", "deployment/web", "--timeout=60s"],
-            ["rollout", "status", "daemonsets,deployments", "--namespace=kube-system", "--timeout=60s"],
-        ):
-            up.run("kubectl", *command)
-        shown = up.run(*KFS, "status")
-    first = shown.splitlines()[0]
-    assert up.server in first and KUBERNETES_VERSION in first and first.endswith("healthy")
-    assert shown.count("True") == 2 and "3 Running" in shown
-    assert "apiserver" in shown.partition("Certificates")[2]
-    rows = {
-        line.split()[0]: line.split()[-1]
-        for line in shown.partition("Components")[2].partition("\n\n")[0].splitlines()
-        if line.strip()
-    }
-    assert rows["kube-apiserver"] == "1/1" and rows["kubelet"] == rows["kube-proxy"] == "2/2"
 
 
 def test_a_cluster_that_does_not_respond_is_reported(tmp_path: Path) -> None:

@@ -1,8 +1,6 @@
 """Mirrors and certificates of registries: the same files for containerd, Docker and our own runtime."""
 
 import ssl
-import subprocess
-from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -12,7 +10,6 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.native_runtime.images import ImageError
 from k8sfromscratch.native_runtime.registry_servers import find_servers
 from k8sfromscratch.provisioning.cluster.registries import check_registries, convert_for_docker, read_registries
-from k8sfromscratch.provisioning.files import render
 
 MIRROR = """
 server = "https://registry-1.docker.io"
@@ -126,12 +123,3 @@ def test_invalid_settings_are_rejected_before_a_machine_is_changed(
     if name.endswith("hosts.toml") and "no.crt" not in content:
         with pytest.raises(ImageError, match=message):
             find_servers("docker.io", directory)
-
-
-def test_containerd_reads_the_directories(needs: Callable[..., None], tmp_path: Path) -> None:
-    needs("containerd")
-    values = {"pause_image": "pause", "patience": 1, "cgroup_driver": "cgroupfs", "plugins": "/usr/lib/cni"}
-    text = render("containerd/config.toml.j2", registries="/a:/b", uses_crun=False, **values)
-    (tmp_path / "config.toml").write_text(text)
-    command = ["containerd", "--config", tmp_path / "config.toml", "config", "dump"]
-    assert 'config_path = "/a:/b"' in subprocess.run(command, capture_output=True, text=True, check=True).stdout

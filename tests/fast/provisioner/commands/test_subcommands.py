@@ -26,12 +26,6 @@ ADMIN = {
     "clusters": [{"name": "mine", "cluster": {"server": "https://127.0.0.1:1"}}],
     "users": [{"name": "kubernetes-admin", "user": {"client-key-data": "first"}}],
 }
-OTHER = {
-    "current-context": "work",
-    "clusters": [{"name": "work", "cluster": {"server": "https://work"}}],
-    "users": [{"name": "kubernetes-admin", "user": {"token": "theirs"}}],
-    "contexts": [{"name": "work", "context": {"cluster": "work", "user": "kubernetes-admin"}}],
-}
 
 
 def pretend_applied(user: User, text: str = OWN, name: str = "mine") -> None:
@@ -103,30 +97,6 @@ def test_list_shows_each_cluster_also_if_a_file_is_damaged(user: User) -> None:
     assert mine["file"] == str(user.home / "cluster.yaml")
 
 
-def test_a_merged_context_leaves_the_others_and_ends_with_the_cluster(user: User, needs) -> None:
-    needs("ssh")
-    pretend_applied(user, OWN + "scheduler_config: deleted.yaml\n")
-    real, link = user.home / "real", user.home / "link"
-    real.write_text(yaml.safe_dump(OTHER))
-    link.symlink_to(real)
-    user.environment["KUBECONFIG"] = str(link)
-    user.kfs("kubeconfig", "--merge")
-    user.kfs("kubeconfig", "--merge")
-    merged = yaml.safe_load(link.read_text())
-    assert merged["current-context"] == "kfs-mine" and link.is_symlink() and real.stat().st_mode & 0o077 == 0
-    assert merged["users"] == [*OTHER["users"], {"name": "kfs-mine", "user": {"client-key-data": "first"}}]
-
-    del user.environment["KUBECONFIG"]
-    (user.home / "cluster.yaml").unlink()
-    refused = json.loads(user.kfs("destroy", "--name=mine", "--yes", "--json", status=1).stdout)
-    assert [each["machine"] for each in refused["failures"]] == ["m"]
-    assert yaml.safe_load(real.read_text()) == merged and (user.clusters / "mine" / "admin.kubeconfig").exists()
-
-    user.kfs("destroy", "--name=mine", "--yes", "--skip-unreachable")
-    assert yaml.safe_load(real.read_text()) == {"apiVersion": "v1", "kind": "Config", **OTHER, "current-context": ""}
-    assert list(user.clusters.iterdir()) == []
-
-
 def test_a_damaged_kubeconfig_of_the_user_is_not_replaced(user: User) -> None:
     pretend_applied(user)
     (user.home / "config").write_text("users: [secret")
@@ -153,13 +123,6 @@ def test_an_empty_name_does_not_select_the_file_in_the_directory(user: User) -> 
     pretend_applied(user)
     for command in (("destroy", "--yes"), ("init",), ("restore", "backup.age"), ("snapshot", "restore", "first")):
         assert "--name: the name is empty" in user.kfs(*command, "--name=", status=2).stderr
-
-
-def test_a_plan_names_the_machines_that_it_cannot_reach(user: User, needs) -> None:
-    needs("ssh")
-    (user.home / "cluster.yaml").write_text(OWN)
-    heading, reason = user.kfs("plan", status=1).stderr.splitlines()
-    assert heading == "kfs: no machine can be read:" and reason.startswith("  m: ") and "Connection refused" in reason
 
 
 def test_own_machines_cannot_be_stopped(user: User) -> None:
@@ -192,19 +155,6 @@ def test_missing_programs_are_reported_with_their_packages() -> None:
 def test_kubectl_gets_all_words_after_our_options(own: list[str], words: str) -> None:
     arguments = build_parser(["cluster"]).parse_args(["cluster", "kubectl", *own, *words.split()])
     assert drop_separator(arguments.words) == words.split() and bool(arguments.name or arguments.file) == bool(own)
-
-
-def test_bash_completes_subcommands_and_options(needs) -> None:
-    needs("bash")
-    script = f"""
-    eval "$({sys.executable} -m k8sfromscratch.cli completion bash)"
-    try() {{ COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); _shtab_kfs 2>/dev/null; echo "${{COMPREPLY[@]}}"; }}
-    try kfs cluster des; try kfs cluster apply --pr
-    """
-    assert (
-        subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=True).stdout
-        == "destroy\n--prune\n"
-    )
 
 
 def test_each_subcommand_names_a_function_that_exists(monkeypatch: pytest.MonkeyPatch) -> None:

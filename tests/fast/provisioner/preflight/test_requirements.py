@@ -2,7 +2,6 @@
 
 import socket
 import subprocess
-from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path
@@ -20,7 +19,7 @@ from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, 
 from k8sfromscratch.provisioning.connections.shell import build_script
 from k8sfromscratch.provisioning.preflight.checks import _check_machine
 from k8sfromscratch.provisioning.preflight.requirements import Requirements, find_unmet_requirements
-from k8sfromscratch.provisioning.system import MODULES, PACKAGES, SYSCTLS
+from k8sfromscratch.provisioning.system import SYSCTLS
 from tests.support.deploys.local_shell import connect_locally
 from tests.support.deploys.units import render_unit
 
@@ -256,26 +255,6 @@ def test_the_output_of_the_script_is_parsed() -> None:
         name_servers=("192.0.2.1",),
         ports={22: "sshd"},
     )
-
-
-def test_the_script_runs_on_this_machine(needs: Callable[..., None]) -> None:
-    """Runs the script on this machine and parses its output."""
-    needs("ip", "systemd-detect-virt")
-    facts = connect_locally().read_facts(MODULES, [*PACKAGES, "no-such-package-anywhere"])
-    assert (
-        facts.memory_mb > 0
-        and facts.disk_mb.keys() == {"/opt", "/var/lib"}
-        and facts.clock_s > NOW_S
-        and ("127.0.0.1", "lo") in facts.addresses
-    )
-    assert facts.uid == int(subprocess.run(["id", "-u"], capture_output=True, text=True, check=True).stdout)
-    assert not facts.apt or set(facts.missing_packages) <= {
-        *PACKAGES,
-        "no-such-package-anywhere",
-        "python3.11",
-        "python3.12",
-        "python3.13",
-    }
 
 
 def test_a_port_that_refuses_or_accepts_connections_is_not_blocked() -> None:

@@ -2,7 +2,6 @@
 
 import copy
 import re
-import subprocess
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -19,7 +18,6 @@ from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.backup import backup
 from k8sfromscratch.roles.base import base
-from k8sfromscratch.roles.base.kernel import WritableSysctls
 from k8sfromscratch.roles.checks import checks, node_ready
 from k8sfromscratch.roles.control_plane import control_plane
 from k8sfromscratch.roles.etcd import etcd
@@ -338,10 +336,3 @@ def test_a_damaged_authority_is_not_replaced(fresh: SimulatedHost) -> None:
     with pytest.raises(PyinfraError, match="creating the certificates failed"):
         run_role(pki, fresh)
     assert (folder / "ca.crt").read_text() == "damaged"
-
-
-def test_the_shell_reads_all_digits_of_a_real_sysctl(needs: Callable[..., None]) -> None:
-    needs("unshare", root=True)
-    fact, key = WritableSysctls(), "net.ipv4.ip_default_ttl"
-    output = subprocess.check_output(["unshare", "--net", "sh", "-c", fact.command([key])], text=True)
-    assert fact.process(output.splitlines()) == {key: "64"}

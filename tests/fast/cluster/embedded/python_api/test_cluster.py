@@ -4,7 +4,6 @@ import asyncio
 import subprocess
 import sys
 import threading
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -108,13 +107,6 @@ def test_a_wait_that_fails_explains_the_object(cluster: BlockingCluster) -> None
 def test_errors_name_their_cause(cluster: BlockingCluster, use, error: type[Exception], text: str) -> None:
     with pytest.raises(error, match=text):
         use(cluster)
-
-
-def test_kubectl_uses_the_kubeconfig(cluster: BlockingCluster, needs: Callable[..., None]) -> None:
-    needs("kubectl")
-    command = ["kubectl", f"--kubeconfig={cluster.kubeconfig}", "get", "nodes", "--output=name"]
-    cluster.wait_for("node/node-1", "Ready")
-    assert subprocess.run(command, check=True, capture_output=True, text=True).stdout == "node/node-1\n"
 
 
 def test_a_start_prints_no_warnings() -> None:

@@ -4,22 +4,18 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.errors import CommandFailed, SpecError
-from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, load_spec
 from k8sfromscratch.provisioning.providers.vagrant.hypervisor import check_virtualbox
 from k8sfromscratch.provisioning.providers.vagrant.provider import VagrantProvider
 from k8sfromscratch.provisioning.providers.vagrant.settings import build_settings
-from k8sfromscratch.provisioning.shell import run
-from tests.support.programs.libvirt_hosts import run_host
 
 
 def run_settings(**variables: str) -> subprocess.CompletedProcess[str]:
@@ -76,24 +72,6 @@ def test_virtualbox_needs_an_allowed_range(tmp_path: Path) -> None:
         check_virtualbox(ClusterSpec(), file)
     file.write_text("# ours\n* 2001:db8::/64 10.0.0.0/8\n")
     check_virtualbox(ClusterSpec(), file)
-
-
-@pytest.mark.timeout(600)
-def test_vagrant_accepts_pools_and_names_what_is_missing(needs: Callable[..., None], tmp_path: Path) -> None:
-    needs("vagrant", "libvirtd", "virsh", root=True)
-
-    def vagrant(command: str, **variables: str) -> str:
-        variables |= {"VAGRANT_HOME": str(tmp_path / "home"), "VAGRANT_CHECKPOINT_DISABLE": "1", "LAB_DRIVER": "qemu"}
-        return run(["vagrant", command], cwd=ROOT, env=os.environ | variables | {"LAB_BOX": box.name()}, timeout_s=300)
-
-    with run_host("a") as host:
-        pools = "db: {extra_disks: {data: {size_gb: 2, use: local-volumes}}}"
-        assert "validated successfully" in vagrant("validate", LAB_LIBVIRT_URI=host.uri, LAB_POOLS=pools)
-        with pytest.raises(CommandFailed, match="`make box` builds one"):
-            vagrant("up", LAB_LIBVIRT_URI=host.uri)
-        assert host.list_objects() == set()
-    with pytest.raises(CommandFailed, match="sudo systemctl start libvirtd"):
-        vagrant("up", LAB_LIBVIRT_URI=host.uri)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,93 @@
+"""`kfs envtest`: test suites for operators start the programs as they start upstream's.
+
+KFS_UPSTREAM_ASSETS=FOLDER also runs the tests of the suites with upstream's etcd, kube-apiserver and kubectl in FOLDER.
+"""
+
+import base64
+import json
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from tests.fast.cluster.embedded.envtest import test_operator_suites as fast_tests
+from tests.fast.cluster.embedded.envtest.test_operator_suites import write_assets
+from tests.support.programs.operator_suites import RELEASES, ControlPlane, envtest, kube_api_test
+
+assets = fast_tests.assets
+CUSTOM_RESOURCE = {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "kind": "CustomResourceDefinition",
+    "metadata": {"name": "greetings.example.com"},
+    "spec": {
+        "group": "example.com",
+        "scope": "Namespaced",
+        "names": {"kind": "Greeting", "plural": "greetings", "singular": "greeting"},
+        "versions": [
+            {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+        ],
+        # envtest sets this for each kind with several versions if the suite has webhooks.
+        "conversion": {
+            "strategy": "Webhook",
+            "webhook": {
+                "conversionReviewVersions": ["v1", "v1beta1"],
+                "clientConfig": {"url": "https://127.0.0.1:9443/convert"},
+            },
+        },
+    },
+}
+
+
+def use_as_operators_do(control_plane: ControlPlane) -> None:
+    control_plane.kubectl("get", "namespace", "default")
+    control_plane.kubectl("create", "--filename=-", stdin=json.dumps(CUSTOM_RESOURCE))
+    control_plane.kubectl("wait", "--for=condition=Established", "crd/greetings.example.com", "--timeout=60s")
+    greeting = {"apiVersion": "example.com/v1", "kind": "Greeting", "metadata": {"name": "hello"}}
+    control_plane.kubectl("create", "--filename=-", stdin=json.dumps(greeting))
+    control_plane.kubectl("create", "serviceaccount", "operator")
+    token = control_plane.kubectl("create", "token", "operator").strip()
+    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
+    reviewed = control_plane.kubectl("create", "--filename=-", "--output=json", stdin=json.dumps(review))
+    assert json.loads(reviewed)["status"]["user"]["username"] == "system:serviceaccount:default:operator"
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_envtest_of_a_release_of_controller_runtime(assets: Path, tmp_path: Path, release: str) -> None:
+    with envtest(assets, tmp_path, release) as control_plane:
+        use_as_operators_do(control_plane)
+    assert control_plane.processes["kube-apiserver"].returncode == 0
+
+
+def test_kube_api_test(assets: Path, tmp_path: Path) -> None:
+    with kube_api_test(assets, tmp_path) as control_plane:
+        use_as_operators_do(control_plane)
+
+
+def test_complete_cluster_runs_deployments_and_signs_certificates(tmp_path: Path, needs: Callable[..., None]) -> None:
+    needs("kubectl", "openssl")
+    with envtest(write_assets(tmp_path / "store", "--complete"), tmp_path, "0.23") as control_plane:
+        kubectl = control_plane.kubectl
+        kubectl("create", "deployment", "web", "--image=nginx", "--replicas=2")
+        kubectl("wait", "--for=condition=Available", "deployment/web", "--timeout=60s")
+        assert "This container is simulated" in kubectl("logs", "deployment/web")
+        kubectl("delete", "deployment", "web")
+        kubectl("wait", "--for=delete", "pod", "--selector=app=web", "--timeout=60s")
+
+        key, request, certificate = (tmp_path / f"jane.{suffix}" for suffix in ("key", "csr", "crt"))
+        new_key = ["openssl", "req", "-new", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=jane"]
+        subprocess.run([*new_key, "-keyout", key, "-out", request], check=True, capture_output=True)
+        signing = {"signerName": "kubernetes.io/kube-apiserver-client", "usages": ["client auth"]}
+        csr = {
+            "apiVersion": "certificates.k8s.io/v1",
+            "kind": "CertificateSigningRequest",
+            "metadata": {"name": "jane"},
+            "spec": {**signing, "request": base64.b64encode(request.read_bytes()).decode()},
+        }
+        kubectl("create", "--filename=-", stdin=json.dumps(csr))
+        kubectl("certificate", "approve", "jane")
+        kubectl("wait", "--for=jsonpath={.status.certificate}", "csr/jane", "--timeout=60s")
+        issued = kubectl("get", "csr", "jane", "--output=jsonpath={.status.certificate}")
+        certificate.write_bytes(base64.b64decode(issued))
+        kubectl("config", "set-credentials", "jane", f"--client-certificate={certificate}", f"--client-key={key}")
+        assert kubectl("auth", "whoami", "--user=jane", "--output=jsonpath={.status.userInfo.username}") == "jane"

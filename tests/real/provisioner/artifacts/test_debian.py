@@ -1,0 +1,13 @@
+"""Debian's packages are downloaded from a mirror, checked and unpacked without apt, dpkg or root."""
+
+import itertools
+import subprocess
+from collections.abc import Callable
+
+from tests.fast.provisioner.artifacts.test_debian import ASCENDING
+
+
+def test_dpkg_has_the_same_order(needs: Callable[..., None]) -> None:
+    needs("dpkg")
+    for earlier, later in itertools.pairwise(ASCENDING):
+        subprocess.run(["dpkg", "--compare-versions", earlier, "lt", later], check=True)
