@@ -24,7 +24,7 @@ export PATH := $(PATH):$(CURDIR)/.cache/bin
 # Tests start hundreds of Python processes. They start in half the time if Python keeps compiled modules.
 unexport PYTHONDONTWRITEBYTECODE
 # More workers than cores, because many tests wait for other processes.
-PYTEST := $(BIN)/python -m pytest tests --ignore=tests/release/applications --ignore=tests/e2e --ignore=tests/search/provisioner/newcomers --ignore=tests/repo --dist=loadfile --no-loadscope-reorder
+PYTEST := $(BIN)/python -m pytest --dist=loadfile --no-loadscope-reorder
 LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --universal --python-version 3.11 \
 	--generate-hashes --no-annotate --quiet --custom-compile-command 'make lock'
 # Each target names the parts of the Python environment that it needs. A file in .venv marks an installed part.
@@ -110,7 +110,7 @@ lab-down: $(FOR_LABS) ## remove the local cluster with its machines, bridge and 
 	@$(BIN)/python -m k8sfromscratch.provisioning.providers down
 
 test: $(FOR_TESTS) ## run the tests of all components; needs only Python
-	$(PYTEST) -m 'not e2e' --numprocesses=3 $(TEST_FLAGS)
+	$(PYTEST) tests/fast --numprocesses=3 $(TEST_FLAGS)
 
 # The tools of the tests keep their pins.
 test-lowest: LOWEST := .cache/lowest
@@ -126,7 +126,7 @@ e2e: $(VENV)/ready clients console ## run the tests with real programs, a browse
 	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES)
 	@$(MAKE) --no-print-directory libvirt-python
 	@cd console && npm test --silent
-	$(PYTEST) -m e2e --numprocesses=4 $(TEST_FLAGS)
+	$(PYTEST) tests/real --ignore=tests/real/provisioner/lab --numprocesses=4 $(TEST_FLAGS)
 	@$(MAKE) --no-print-directory lab
 	$(BIN)/python -m pytest tests/real/provisioner/lab $(TEST_FLAGS)
 

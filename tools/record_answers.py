@@ -22,7 +22,7 @@ from tests.support.recorded.facts import Facts
 from tests.support.recorded.player import play
 from tests.support.recorded.upstream import ANSWER_S, run_upstream, send
 
-HERE = Path(__file__).resolve().parents[1] / "tests" / "recorded"
+HERE = Path(__file__).resolve().parents[1] / "tests/support/recorded/data"
 
 
 def main(themes: list[str]) -> None:

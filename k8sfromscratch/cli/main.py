@@ -2,7 +2,7 @@
 
 To add a command, add a line to `COMMANDS`, and a module with two functions:
 
-    add_arguments(parser)   defines the arguments; `options` has those that several commands share
+    add_arguments(parser)   defines the arguments; `command_options` has those that several commands share
     run(arguments)          runs the command, and returns the exit code
 """
 
@@ -16,30 +16,39 @@ from importlib import import_module
 from k8sfromscratch import KUBERNETES_VERSION, __version__
 
 COMMANDS = {
-    "version": ("version", "print the versions"),
-    "cluster": ("cluster", "create, change and remove clusters on machines, from a cluster file"),
-    "completion": ("completion", "print the script that completes the commands of kfs in a shell"),
-    "status": ("status", "show the state of a cluster; exit code 1 if something needs attention"),
-    "why": ("inspection.why", "explain the state of an object in one sentence, with a remedy"),
-    "what-if": ("inspection.what_if", "predict on which node a pod would run, without creating it"),
-    "history": ("inspection.history", "show earlier versions of an object, with the changes and their authors"),
-    "logs": ("inspection.logs", "print the logs of many pods and nodes at once, in the order of their times"),
+    "version": ("cli.version", "print the versions"),
+    "cluster": ("provisioning.commands", "create, change and remove clusters on machines, from a cluster file"),
+    "completion": ("cli.completion", "print the script that completes the commands of kfs in a shell"),
+    "status": (
+        "provisioning.check.commands.status",
+        "show the state of a cluster; exit code 1 if something needs attention",
+    ),
+    "why": ("tools.inspection.why", "explain the state of an object in one sentence, with a remedy"),
+    "what-if": ("tools.inspection.what_if", "predict on which node a pod would run, without creating it"),
+    "history": ("tools.inspection.history", "show earlier versions of an object, with the changes and their authors"),
+    "logs": ("tools.inspection.logs", "print the logs of many pods and nodes at once, in the order of their times"),
     "trace": (
-        "inspection.trace",
+        "tools.inspection.trace",
         "run a command, and show the path of its requests through all components with durations",
     ),
-    "console": ("console", "open a web console for the cluster in the browser"),
-    "up": ("up", "run a cluster in one process, with simulated nodes or with real containers"),
-    "connect": ("develop.connect", "run a local program that can resolve and reach the cluster's Services and pods"),
-    "intercept": ("develop.intercept", "send the traffic of a Service to a local program"),
-    "image": ("image", "copy container images to the lab and to `kfs up --runtime native`, and list them"),
-    "run": ("run", "run a program in a container, without a container daemon; needs root"),
+    "console": ("tools.console", "open a web console for the cluster in the browser"),
+    "up": ("tools.up", "run a cluster in one process, with simulated nodes or with real containers"),
+    "connect": (
+        "tools.develop.connect",
+        "run a local program that can resolve and reach the cluster's Services and pods",
+    ),
+    "intercept": ("tools.develop.intercept", "send the traffic of a Service to a local program"),
+    "image": (
+        "provisioning.images.commands",
+        "copy container images to the lab and to `kfs up --runtime native`, and list them",
+    ),
+    "run": ("tools.run", "run a program in a container, without a container daemon; needs root"),
     "envtest": (
-        "envtest",
+        "tools.envtest",
         "write the programs that envtest and kube-api-test start, and print the variables that select them",
     ),
 }
-"""For each command, its module in this package and its line in `kfs --help` and in the generated reference."""
+"""For each command, its module below `k8sfromscratch` and its line in `kfs --help` and in the generated reference."""
 
 VERSIONS = f"kfs {__version__}, Kubernetes {KUBERNETES_VERSION}"
 INTERRUPTED = 130
@@ -70,7 +79,7 @@ def build_parser(loaded: Collection[str] = ()) -> argparse.ArgumentParser:
     for name, (module_name, summary) in COMMANDS.items():
         command = commands.add_parser(name, help=summary)
         if name in loaded:
-            module = import_module(f"{__package__}.{module_name}")
+            module = import_module(f"k8sfromscratch.{module_name}")
             module.add_arguments(command)
             command.set_defaults(run_command=module.run)
     return parser

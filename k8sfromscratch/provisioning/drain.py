@@ -1,9 +1,10 @@
-"""Drains nodes through a master's apiserver. Both functions raise StepFailed."""
+"""Drains nodes through a master's apiserver. All functions raise StepFailed."""
 
 from collections.abc import Sequence
 
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume
 
 DRAIN_TIMEOUT_S = 300
 """Time limit for all nodes together. It is ten times the default grace period of a pod."""
@@ -30,3 +31,12 @@ def drain(master: Remote, *names: str, only: Sequence[str] | None = None) -> Non
             f"{', '.join(names)} cannot be drained: {error}\nMake room for these pods on other nodes, change their"
             " disruption budgets or delete them, then run the command again"
         ) from error
+
+
+def require_unused(remote: Remote, volumes: Sequence[LocalVolume]) -> None:
+    for volume in volumes:
+        if remote.is_volume_used(volume.name):
+            raise StepFailed(
+                f"a pod still uses the {volume} after its eviction from {volume.node}. It may belong to a DaemonSet, or"
+                " tolerate a cordon, or its kubelet does not run: stop this workload"
+            )

@@ -5,7 +5,7 @@ import os
 import sys
 from pathlib import Path
 
-from k8sfromscratch import command_options as options
+from k8sfromscratch import command_options
 from k8sfromscratch.native_runtime.images import ImageError, ImageStore
 from k8sfromscratch.native_runtime.run import RunError, RunOptions, find_image, run_container
 from k8sfromscratch.native_runtime.specification import Mount
@@ -38,7 +38,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default="host",
         help="use this machine's network, or only a loopback interface (default: %(default)s)",
     )
-    options.add_root(parser)
+    command_options.add_root(parser)
     parser.add_argument("image", metavar="IMAGE", help="name of an image, or an archive from `docker save`")
     parser.add_argument("arguments", nargs=argparse.REMAINDER, metavar="COMMAND", help="default: that of the image")
 

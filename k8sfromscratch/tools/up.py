@@ -13,7 +13,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from k8sfromscratch import command_options as options
+from k8sfromscratch import command_options
 
 if TYPE_CHECKING:
     from k8sfromscratch.provisioning.commands.processes import ProcessCluster
@@ -47,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--host", type=_address, default="127.0.0.1", help="address to serve on (default: %(default)s)")
     parser.add_argument(
         "--port",
-        type=options.parse_port,
+        type=command_options.parse_port,
         default=0,
         help="port to serve on (default: that of the data directory, or a free port)",
     )
@@ -60,7 +60,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default="simulated",
         help="how pods run: simulated, or as containers of this machine, which needs root (default: %(default)s)",
     )
-    options.add_root(parser)
+    command_options.add_root(parser)
     parser.add_argument(
         "--scheduler-config", type=Path, help="KubeSchedulerConfiguration file with profiles (default: upstream's)"
     )

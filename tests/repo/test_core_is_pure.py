@@ -1,4 +1,4 @@
-"""core/ must not import or call an event loop, sockets, files, a clock or randomness.
+"""Pure decisions must not import or call an event loop, sockets, files, a clock or randomness.
 
 import-linter cannot detect builtins or methods of allowed modules, so this test reads the syntax tree. Planted
 violations show that it works.
@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-PURE = [ROOT / "k8sfromscratch" / "core", ROOT / "k8sfromscratch" / "api"]
+PACKAGE = ROOT / "k8sfromscratch"
+PURE = [PACKAGE / "core", PACKAGE / "api", PACKAGE / "tools/explain", *PACKAGE.glob("provisioning/*/decisions")]
 
 FORBIDDEN_MODULES = {
     "aiohttp", "asyncio", "concurrent", "ctypes", "docker", "grpc", "http", "importlib", "io", "lmdb", "logging", "mmap", "multiprocessing", "os", "pathlib",

@@ -20,12 +20,12 @@ FIXED_ARGUMENTS = {
     "provisioning/artifacts/build.py: _ensure_environment",
     "provisioning/artifacts/build.py: _ensure_images",
     "component_base/temporary_folder.py: _delete_left_once",
-    "lab/connector.py: _get_provider",
-    "lab/providers/vagrant/machines.py: _list_running_machines",
+    "provisioning/providers/connector.py: _get_provider",
+    "provisioning/providers/vagrant/machines.py: _list_running_machines",
     "provisioning/cluster/sections/addresses.py: resolve_machine",
     "provisioning/connections/shell.py: _read_script",
     "provisioning/operations/units.py: hash_file",
-    "provisioning/procedures/manifests/objects.py: _render",
+    "provisioning/manifests/objects.py: _render",
 }
 """Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""
 

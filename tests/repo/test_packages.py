@@ -60,7 +60,7 @@ PACKAGES = {
 PRESENT = {"apt-get", "bash", "dpkg", "flock", "losetup", "make", "mount", "nsenter", "unshare"}
 """These programs exist on all machines: `make` runs the tests, and the others are in Debian's essential packages."""
 DOWNLOADED = {"kubectl", "helm"}
-"""If the machine does not have these programs, `k8sfromscratch.provisioning.providers` downloads them."""
+"""If the machine does not have these programs, `tests.support.programs.clients` downloads them."""
 
 
 def needed(source: str) -> Iterator[str]:
@@ -94,14 +94,17 @@ def installed(target: str) -> set[str]:
 
 def test_make_installs_what_the_tests_need() -> None:
     e2e = installed("e2e") & installed("soak")
-    packages = {"e2e/lab": e2e & installed("nightly"), "e2e/vm": installed("nightly")}
-    packages["e2e/clusters"] = installed("soak")
+    packages = {
+        "real/provisioner/lab": e2e & installed("nightly"),
+        "vm": installed("nightly"),
+        "search": installed("soak"),
+    }
     missing = []
     for file in (ROOT / "tests").rglob("*.py"):
         if "needs(" in (source := file.read_text()):
-            directory = "/".join(file.relative_to(ROOT / "tests").parts[:2])
+            available = next((packages[name] for name in packages if file.is_relative_to(ROOT / "tests" / name)), e2e)
             for program in set(needed(source)) - PRESENT - DOWNLOADED:
-                if PACKAGES.get(program) not in packages.get(directory, e2e):
+                if PACKAGES.get(program) not in available:
                     missing.append(f"{program}: {file.relative_to(ROOT)}")
     assert missing == [], "add the package to the Makefile, and the program to PACKAGES above"
 

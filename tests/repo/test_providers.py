@@ -10,17 +10,18 @@ ROOT = Path(__file__).resolve().parents[2]
 
 def test_only_providers_contain_the_names_of_providers() -> None:
     folders = (
-        "k8sfromscratch/provisioning/providers",
         "k8sfromscratch/provisioning",
+        "k8sfromscratch/tools",
         "k8sfromscratch/cli",
         "roles",
         "inventories",
     )
+    providers = [ROOT / "k8sfromscratch/provisioning/providers" / name for name in (*PROVIDERS, "traits.py")]
     files = [ROOT / "deploy.py", *(file for folder in folders for file in (ROOT / folder).rglob("*.py"))]
     found = [
         f"{file.relative_to(ROOT)}:{node.lineno}"
         for file in files
-        if not file.is_relative_to(ROOT / "k8sfromscratch/provisioning/providers") and file.name != "traits.py"
+        if not any(file.is_relative_to(provider) for provider in providers)
         for node in ast.walk(ast.parse(file.read_text()))
         if isinstance(node, ast.Constant)
         and node.value in PROVIDERS

@@ -27,17 +27,18 @@ from typing import Any
 import pytest
 from _pytest.runner import runtestprotocol
 
-from k8sfromscratch import deploy, tasks
-from k8sfromscratch import provisioning as procedures
+from k8sfromscratch import deploy, provisioning, tasks
 from k8sfromscratch.provisioning.paths import ROOT
 
-SOURCES, TESTS = Path(procedures.__file__).parent, ROOT / "tests/fast/provisioner"
+SOURCES, TESTS = Path(provisioning.__file__).parent, ROOT / "tests/fast/provisioner"
+FEATURES = ("backups", "check", "keys", "members", "preflight", "rollout", "volumes")
+_MODULES = [
+    path
+    for pattern in (*(f"{name}/*.py" for name in FEATURES), "drain.py", "lock.py")
+    for path in SOURCES.glob(pattern)
+]
 FILES = {
-    **{
-        str(each.relative_to(SOURCES)): each
-        for each in sorted(SOURCES.rglob("*.py"))
-        if "manifests" not in each.parts[-2:]
-    },
+    **{str(path.relative_to(SOURCES)): path for path in sorted(_MODULES)},
     "deploy.py": Path(deploy.__file__),
     "tasks.py": Path(tasks.__file__),
 }

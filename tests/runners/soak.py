@@ -64,9 +64,9 @@ def _labs() -> tuple[Group, ...]:
     containers = run_pytest(
         "the tests with containers",
         3600,
-        "tests/fast/cluster/node_interfaces/cri",
-        "tests/fast/cluster/components/kubelet",
-        "tests/fast/cluster/components/apiserver/nodes",
+        "tests/real/cluster/node_interfaces/cri",
+        "tests/real/cluster/components/kubelet",
+        "tests/real/cluster/components/apiserver/nodes",
         "tests/real/cluster/kubectl/containers",
     )
     return (
@@ -181,7 +181,7 @@ _SLOW_TESTS = (
         "procedures",
         "The provisioner's procedures on fake machines",
         (
-            run_pytest("interruptions of all shapes", 1800, "tests/fast/provisioner", "--timeout=900"),
+            run_pytest("interruptions of all shapes", 1800, "tests/search/provisioner/on_fakes", "--timeout=900"),
             Step("5,000 sequences of damage", (sys.executable, "-m", "tests.runners.damage"), 7200),
         ),
         {"KFS_INTERRUPTIONS": "all"},

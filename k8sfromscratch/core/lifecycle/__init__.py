@@ -1,1 +1,1 @@
-"""Decisions of the provisioner about a running cluster: the order of steps, and when a step is safe."""
+"""Decisions about a cluster's keys, certificates and backups that both its machines and the provisioner make."""

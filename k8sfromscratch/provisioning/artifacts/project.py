@@ -15,12 +15,13 @@ from k8sfromscratch.provisioning.paths import PACKAGE
 HOST_ONLY = frozenset(
     {
         "cli",
+        "command_options.py",
+        "tools",
         "deploy.py",
         "tasks.py",
         "roles",
         "templates",
         "images",
-        "lab",
         "provisioning",
         "machine_tool",
         "Vagrantfile",

@@ -1,6 +1,6 @@
 """Puts a backup's data and keys in place. The ordinary deployment then starts the cluster.
 
-`core.lifecycle.backups` has the conditions and the order of the steps. Before them, `k8sfromscratch.tasks.restore` runs
+`decisions.restore` has the conditions and the order of the steps. Before them, `k8sfromscratch.tasks.restore` runs
 the checks of that deployment. The machines can be new. All data stay within /var/lib/etcd, which can be a disk of its own:
 
     restored/db/        the new database, until all masters have it
@@ -16,16 +16,16 @@ from pathlib import Path
 
 from k8sfromscratch import __version__
 from k8sfromscratch.components.backup import archive
-from k8sfromscratch.core.lifecycle.backups import (
+from k8sfromscratch.core.lifecycle.backups import format_time
+from k8sfromscratch.core.lifecycle.keys import REVOCATIONS, KeySet
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.backups.decisions.restore import (
     STEPS,
     Restore,
     Target,
     choose_bump,
     find_restore_problems,
-    format_time,
 )
-from k8sfromscratch.core.lifecycle.keys import REVOCATIONS, KeySet
-from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.backups.decisions.restored_keys import list_other_keys, select_restored_keys
 from k8sfromscratch.provisioning.backups.decisions.restored_volumes import (
     RestoredVolumes,

@@ -13,7 +13,7 @@ from k8sfromscratch.provisioning.backups.volume_archives import find_archive_pro
 from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.connections.remote import Remote
-from k8sfromscratch.provisioning.drain import drain
+from k8sfromscratch.provisioning.drain import drain, require_unused
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.preflight.volume_placement import Objects, place
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
@@ -22,7 +22,6 @@ from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
     list_local_volumes,
     list_users,
 )
-from k8sfromscratch.provisioning.volumes.moves import require_unused
 
 
 def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Manifest, *, stops_pods: bool) -> list[str]:

@@ -21,7 +21,7 @@ RESET = "k8sfromscratch.tasks.reset"
 
 class OwnCluster(ManagedCluster):
     spec: OwnMachines
-    inventory = PACKAGE / "lab/files/inventory.py"
+    inventory = PACKAGE / "provisioning/providers/files/inventory.py"
 
     def __init__(self, source: ClusterFile, name: str) -> None:
         super().__init__(

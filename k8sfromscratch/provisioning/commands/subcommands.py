@@ -27,18 +27,20 @@ def add_arguments(parser: Parser) -> None:
 
 
 def _add(group: Any, name: str, function: str, summary: str, *shared: Callable[[Parser], None]) -> Parser:
-    """Adds a subcommand that runs `MODULE:FUNCTION`. `summary` is its line in `--help` and in the generated reference.
-    `shared` adds the arguments that several subcommands have.
+    """Adds a subcommand that runs `MODULE:FUNCTION`, a module below `provisioning`. `summary` is its line in `--help`
+    and in the generated reference. `shared` adds the arguments that several subcommands have.
     """
     parser: Parser = group.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
-    parser.set_defaults(run_subcommand=lambda arguments: resolve_name(f"{__package__}.{function}")(arguments))
+    parser.set_defaults(
+        run_subcommand=lambda arguments: resolve_name(f"k8sfromscratch.provisioning.{function}")(arguments)
+    )
     for add in shared:
         add(parser)
     return parser
 
 
 def _add_init(group: Any) -> None:
-    init = _add(group, "init", "init:run", "write a cluster file", _add_json)
+    init = _add(group, "init", "commands.init:run", "write a cluster file", _add_json)
     init.add_argument("-f", "--file", type=Path, default=Path(FILE_NAME), help="(default: %(default)s)")
     init.add_argument(
         "--name", type=_parse_name, help="name of the cluster (default: kfs, with a number if that exists)"
@@ -59,30 +61,34 @@ def _add_init(group: Any) -> None:
 
 def _add_deployment(group: Any) -> None:
     summary = "list what `apply` would change, and change nothing"
-    plan = _add(group, "plan", "plan:run", summary, add_cluster, _add_scope, _add_bundle, _add_json)
+    plan = _add(group, "plan", "commands.plan:run", summary, add_cluster, _add_scope, _add_bundle, _add_json)
     plan.add_argument("--diff", action="store_true", help="show the changed lines of files, without secrets")
     plan.add_argument("--prune", action="store_true", help="show what `apply --prune` would do")
     plan.add_argument("--exit-code", action="store_true", help=f"exit with {HAS_CHANGES} if there are changes")
 
     summary = "create the cluster, or change it so that it matches the file"
-    apply = _add(group, "apply", "apply:run", summary, add_cluster, _add_scope, _add_bundle, _add_yes, _add_json)
+    apply = _add(
+        group, "apply", "commands.apply:run", summary, add_cluster, _add_scope, _add_bundle, _add_yes, _add_json
+    )
     apply.add_argument("--prune", action="store_true", help="remove machines and objects that have left the file")
     apply.add_argument("--timings", action="store_true", help="print how long each phase has taken on each machine")
 
     summary = "test the cluster from end to end, and name the cause and the remedy of each failure"
-    check = _add(group, "check", "check:run", summary, add_cluster, _add_json)
+    check = _add(group, "check", "check.commands.check:run", summary, add_cluster, _add_json)
     check.add_argument("--junit", type=Path, metavar="FILE", help="also write the result as JUnit XML")
 
     summary = "drain and reboot one machine at a time"
-    reboot = _add(group, "reboot", "maintenance:reboot", summary, add_cluster, _add_yes, _add_json)
+    reboot = _add(group, "reboot", "commands.maintenance:reboot", summary, add_cluster, _add_yes, _add_json)
     reboot.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
     reboot.add_argument("--update", action="store_true", help="install the system's updates before each reboot")
 
     summary = "return to the version before the last upgrade"
-    _add(group, "rollback", "maintenance:roll_back", summary, add_cluster, _add_yes, _add_json)
+    _add(group, "rollback", "commands.maintenance:roll_back", summary, add_cluster, _add_yes, _add_json)
 
     summary = "remove the cluster with all its data; own machines remain, without our software"
-    destroy = _add(group, "destroy", "destroy:run", summary, add_cluster, _add_yes, _add_json, _allow_processes)
+    destroy = _add(
+        group, "destroy", "commands.destroy:run", summary, add_cluster, _add_yes, _add_json, _allow_processes
+    )
     destroy.add_argument(
         "--skip-unreachable",
         action="store_true",
@@ -92,12 +98,12 @@ def _add_deployment(group: Any) -> None:
 
 def _add_power(group: Any) -> None:
     summary = "list the clusters of this user, also those of `kfs up --name`"
-    _add(group, "list", "listing:run", summary, _add_json, _allow_processes)
+    _add(group, "list", "commands.listing:run", summary, _add_json, _allow_processes)
     for name, summary in (
         ("stop", "shut the machines of a lab down, or end the process of `kfs up`; the data remains"),
         ("start", "start a stopped cluster, and wait until it is ready"),
     ):
-        parser = _add(group, name, f"power:{name}", summary, add_cluster, _add_json, _allow_processes)
+        parser = _add(group, name, f"commands.power:{name}", summary, add_cluster, _add_json, _allow_processes)
         parser.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
 
 
@@ -111,7 +117,7 @@ def _add_snapshot(group: Any) -> None:
         ("list", "show_list", "", "list the snapshots of the cluster"),
         ("delete", "delete", "NAME", "delete a snapshot; `destroy` keeps them"),
     ):
-        action = _add(actions, name, f"snapshot:{function}", summary, add_cluster, _add_json)
+        action = _add(actions, name, f"commands.snapshot:{function}", summary, add_cluster, _add_json)
         if metavar:
             action.add_argument("snapshot", metavar=metavar, help="the snapshot")
             _add_yes(action)
@@ -119,7 +125,9 @@ def _add_snapshot(group: Any) -> None:
 
 
 def _add_access(group: Any) -> None:
-    ssh = _add(group, "ssh", "foreground:run_ssh", "open a shell on a machine, or run a command there", add_cluster)
+    ssh = _add(
+        group, "ssh", "commands.foreground:run_ssh", "open a shell on a machine, or run a command there", add_cluster
+    )
     ssh.add_argument("node", metavar="NODE", help="name of the machine")
     ssh.add_argument(
         "words",
@@ -129,7 +137,7 @@ def _add_access(group: Any) -> None:
     )
 
     summary = "print the administrator's kubeconfig, or add its context to yours"
-    kubeconfig = _add(group, "kubeconfig", "kubeconfig:run", summary, add_cluster, _add_json, _allow_processes)
+    kubeconfig = _add(group, "kubeconfig", "commands.kubeconfig:run", summary, add_cluster, _add_json, _allow_processes)
     output = kubeconfig.add_mutually_exclusive_group()
     output.add_argument("--path", action="store_true", help="print only the path of the file")
     output.add_argument(
@@ -139,7 +147,7 @@ def _add_access(group: Any) -> None:
     )
 
     summary = "run kubectl with the cluster's kubeconfig"
-    kubectl = _add(group, "kubectl", "foreground:run_kubectl", summary, add_cluster, _allow_processes)
+    kubectl = _add(group, "kubectl", "commands.foreground:run_kubectl", summary, add_cluster, _allow_processes)
     kubectl.add_argument(
         "words",
         nargs=argparse.REMAINDER,
@@ -163,13 +171,15 @@ def _add_keys(group: Any) -> None:
     from k8sfromscratch.core.lifecycle.keys import PARTS  # imported here, because `kfs up` imports this package
 
     summary = "replace the certificates, the CAs, and the keys of tokens and Secrets"
-    rotate = _add(group, "rotate", "rotate:run", summary, add_cluster, _add_yes, _add_json)
+    rotate = _add(group, "rotate", "keys.commands.rotate:run", summary, add_cluster, _add_yes, _add_json)
     rotate.add_argument("parts", nargs="*", metavar="PART", help=f"some of {', '.join(PARTS)} (default: all)")
 
     _add_backup(_add(group, "backup", "", "create, list, fetch and verify encrypted backups"))
 
     summary = "return the cluster to a backup, on the same or on new machines"
-    restore = _add(group, "restore", "restore:run", summary, add_cluster, _add_identity, _add_bundle, _add_yes)
+    restore = _add(
+        group, "restore", "backups.commands.restore:run", summary, add_cluster, _add_identity, _add_bundle, _add_yes
+    )
     _add_downgrade(restore)
     restore.add_argument("--keep-volumes", action="store_true", help="do not restore the files of volumes")
     restore.epilog = f"Without {FILE_NAME}, -f and --name, it writes and uses the backup's cluster file."
@@ -186,7 +196,7 @@ def _add_keys(group: Any) -> None:
     )
 
     summary = "get the keys of a running cluster, to manage it from this computer"
-    take = _add(group, "take-over", "maintenance:take_over", summary, add_cluster, _add_identity)
+    take = _add(group, "take-over", "commands.maintenance:take_over", summary, add_cluster, _add_identity)
     take.add_argument("--backup", type=Path, metavar="FILE", help="read the keys from a backup, not from the masters")
 
 
@@ -196,10 +206,17 @@ def _add_backup(parser: Parser) -> None:
     )
     actions = parser.add_subparsers(required=True, metavar="ACTION")
 
-    keygen = _add(actions, "keygen", "backup:create_key", "write a private key for backups, and print its public key")
+    keygen = _add(
+        actions,
+        "keygen",
+        "backups.commands.backup:create_key",
+        "write a private key for backups, and print its public key",
+    )
     keygen.add_argument("identity", type=Path, metavar="FILE", help="the new file")
 
-    create = _add(actions, "create", "backup:create", "write a backup to a file on this computer", add_cluster)
+    create = _add(
+        actions, "create", "backups.commands.backup:create", "write a backup to a file on this computer", add_cluster
+    )
     create.add_argument("backup", type=Path, nargs="?", metavar="FILE", help="default: CLUSTER_TIME.tar.gz.age")
     create.add_argument(
         "-r",
@@ -217,34 +234,36 @@ def _add_backup(parser: Parser) -> None:
         "--stop-pods", action="store_true", help="stop the pods of each volume while its files are read"
     )
 
-    _add(actions, "list", "backup:read_stored", "list the scheduled backups", add_cluster).set_defaults(fetch="")
+    _add(
+        actions, "list", "backups.commands.backup:read_stored", "list the scheduled backups", add_cluster
+    ).set_defaults(fetch="")
 
     summary = "copy a scheduled backup into the working directory"
-    fetch = _add(actions, "fetch", "backup:read_stored", summary, add_cluster)
+    fetch = _add(actions, "fetch", "backups.commands.backup:read_stored", summary, add_cluster)
     fetch.add_argument("fetch", nargs="?", default="latest", metavar="NAME", help="default: the newest one")
 
     summary = "start an embedded cluster from a backup, and report what it contains"
-    verify = _add(actions, "verify", "backup:verify", summary, _add_identity, _add_json)
+    verify = _add(actions, "verify", "backups.commands.backup:verify", summary, _add_identity, _add_json)
     verify.add_argument("backup", type=Path, metavar="FILE")
 
     summary = "unpack the snapshot, the keys and the cluster file of a backup"
-    extract = _add(actions, "extract", "backup:extract", summary, _add_identity)
+    extract = _add(actions, "extract", "backups.commands.backup:extract", summary, _add_identity)
     extract.add_argument("backup", type=Path, metavar="FILE")
     extract.add_argument("directory", type=Path, metavar="DIRECTORY", help="it is created if it is missing")
 
 
 def _add_files(group: Any) -> None:
     summary = "collect states and logs for a bug report, without secrets"
-    support = _add(group, "support", "maintenance:collect_report", summary, add_cluster)
+    support = _add(group, "support", "commands.maintenance:collect_report", summary, add_cluster)
     support.add_argument("archive", type=Path, nargs="?", metavar="FILE", help="default: CLUSTER-support-TIME.tar.gz")
 
     summary = "list the packages and images that the machines have"
-    packages = _add(group, "packages", "packages:run", summary, add_cluster, _add_json)
+    packages = _add(group, "packages", "commands.packages:run", summary, add_cluster, _add_json)
     packages.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
     packages.add_argument("--cyclonedx", action="store_true", help="print a software bill of materials instead")
 
     summary = "write a file with all packages and images, for networks without internet access"
-    bundle = _add(group, "bundle", "bundle:run", summary, _add_json)
+    bundle = _add(group, "bundle", "commands.bundle:run", summary, _add_json)
     bundle.add_argument("output", type=Path, metavar="FILE", help="the file to write")
     bundle.add_argument(
         "-f", "--file", type=Path, help=f"the cluster file with `manifests` (default: {FILE_NAME}, if it exists)"
@@ -271,7 +290,7 @@ def _add_files(group: Any) -> None:
     )
     bundle.add_argument("--package", action="append", default=[], help="a Debian package that your own roles install")
 
-    _add(group, "schema", "schema:run", "print the JSON schema of the cluster file")
+    _add(group, "schema", "commands.schema:run", "print the JSON schema of the cluster file")
 
 
 # -- arguments that several subcommands have

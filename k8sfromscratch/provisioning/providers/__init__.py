@@ -1,8 +1,7 @@
-"""The lab: creates machines on this computer, and deploys a cluster to them (`make lab`).
+"""The lab: creates machines on this computer.
 
-    `spec`          the configuration of the lab
-    `providers`     creates the machines: containers of systemd-nspawn, or virtual machines
-    `cluster`       deploys to them, for `make lab` and `kfs cluster`
-
-`provisioning` contains the parts that a deployment to your own machines needs too.
+`spec`                                     the configuration of the lab
+`base`, `traits`, `table`                  the interface of a provider, and the table of all providers
+`nspawn`, `docker`, `libvirt`, `vagrant`   one package for each type of machine
+`cluster`                                  deploys to the machines
 """

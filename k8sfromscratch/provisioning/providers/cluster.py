@@ -27,7 +27,7 @@ from k8sfromscratch.provisioning.shell import require_programs
 
 class LabCluster(ManagedCluster):
     spec: ClusterSpec
-    inventory = PACKAGE / "lab/files/inventory.py"
+    inventory = PACKAGE / "provisioning/providers/files/inventory.py"
     deploy = DEPLOY
 
     def __init__(self, source: ClusterFile, provider: Provider) -> None:

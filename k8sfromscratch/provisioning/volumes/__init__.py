@@ -1,1 +1,1 @@
-"""The data of local volumes: `moves` moves them to other nodes, and `backups` saves and restores them."""
+"""Moves the data of local volumes to other nodes. `provisioning.backups.volumes` saves and restores it."""

@@ -20,7 +20,7 @@ from k8sfromscratch.provisioning.backups.opening import explaining
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.connections.remote import Remote
-from k8sfromscratch.provisioning.drain import drain
+from k8sfromscratch.provisioning.drain import drain, require_unused
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_moved_volume
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change
@@ -200,15 +200,6 @@ def _serving_after_failure(api: Remote, sources: Sources) -> Iterator[None]:
 def _serve_again(api: Remote, node: str, source: Remote) -> None:
     source.restart_service("kubelet")
     api.uncordon(node)
-
-
-def require_unused(remote: Remote, volumes: Sequence[LocalVolume]) -> None:
-    for volume in volumes:
-        if remote.is_volume_used(volume.name):
-            raise StepFailed(
-                f"a pod still uses the {volume} after its eviction from {volume.node}. It may belong to a DaemonSet, or"
-                " tolerate a cordon, or its kubelet does not run: stop this workload"
-            )
 
 
 def _update_copies(targets: Targets, sources: Sources) -> None:

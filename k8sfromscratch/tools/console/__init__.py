@@ -23,16 +23,18 @@ import asyncio
 import sys
 from pathlib import Path
 
-from k8sfromscratch import command_options as options
+from k8sfromscratch import command_options
 from k8sfromscratch.component_base import logs
 from k8sfromscratch.component_base.errors import Fatal
 from k8sfromscratch.tools.console.serve import serve_console
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--port", type=options.parse_port, default=0, help="port on 127.0.0.1 (default: a free port)")
+    parser.add_argument(
+        "--port", type=command_options.parse_port, default=0, help="port on 127.0.0.1 (default: a free port)"
+    )
     parser.add_argument("--no-browser", action="store_true", help="only print the address")
-    options.add_context(parser)
+    command_options.add_context(parser)
     openid = parser.add_argument_group(
         "OpenID provider", "Users sign in there. The console then uses only the server and the CA of the kubeconfig."
     )

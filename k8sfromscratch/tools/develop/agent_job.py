@@ -235,7 +235,7 @@ _REMEDIES: dict[int, str] = {
 def pack_agent() -> bytes:
     """Returns a zip file that Python can run: the agent with all that it imports, and h11's license."""
     package = Path(k8sfromscratch.__file__).parent
-    modules = [*(package / "cli" / "develop" / "agent").glob("*.py"), Path(diversion.__file__)]
+    modules = [*Path(__file__).with_name("agent").glob("*.py"), Path(diversion.__file__)]
     contents = {"__main__.py": b"from k8sfromscratch.tools.develop.agent.server import main\nmain()\n"}
     for module in modules:
         name = module.relative_to(package.parent)

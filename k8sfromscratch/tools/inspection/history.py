@@ -18,7 +18,7 @@ from contextlib import suppress
 from itertools import pairwise
 from typing import Any
 
-from k8sfromscratch import command_options as options
+from k8sfromscratch import command_options
 from k8sfromscratch.api.errors import ApiError, Forbidden, Gone, NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SECRETS
@@ -37,9 +37,12 @@ WITH_REVISIONS = {resource.group_resource for resource in WORKLOADS}
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("target", metavar="TYPE/NAME", help="the object, such as deployment/web; it may be deleted")
     parser.add_argument(
-        "--limit", type=options.parse_limit, default=20, help="number of changes, or -1 for all (default: %(default)s)"
+        "--limit",
+        type=command_options.parse_limit,
+        default=20,
+        help="number of changes, or -1 for all (default: %(default)s)",
     )
-    options.add_namespace(parser)
+    command_options.add_namespace(parser)
 
 
 @with_connection

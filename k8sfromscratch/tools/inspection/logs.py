@@ -16,7 +16,7 @@ import zlib
 from collections.abc import AsyncIterator, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 
-from k8sfromscratch import command_options as options
+from k8sfromscratch import command_options
 from k8sfromscratch.api.errors import ApiError, Forbidden, NotFound
 from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods import spec
@@ -73,14 +73,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--since", default="", help="print lines after this time: 5m, or 2026-01-31T12:00:00Z")
     parser.add_argument(
         "--tail",
-        type=options.parse_limit,
+        type=command_options.parse_limit,
         help="last lines of each log, or -1 for all (default: 100, or all with --since or --grep)",
     )
     parser.add_argument(
         "--grep", default="", metavar="REGEX", help="print only matching lines; exit code 1 if there is no such line"
     )
     parser.add_argument("--timestamps", action="store_true", help="print the time of each line")
-    options.add_namespace(parser)
+    command_options.add_namespace(parser)
 
 
 @with_connection

@@ -25,7 +25,7 @@ from tempfile import TemporaryDirectory
 
 import orjson
 
-from k8sfromscratch import command_options as options
+from k8sfromscratch import command_options
 from k8sfromscratch.api.errors import Forbidden, NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import (
@@ -98,7 +98,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="ENDPOINT",
         help="send the spans to an OpenTelemetry collector, such as localhost:4318",
     )
-    options.add_namespace(parser)
+    command_options.add_namespace(parser)
 
 
 @with_connection

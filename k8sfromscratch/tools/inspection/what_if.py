@@ -14,7 +14,7 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch import command_options as options
+from k8sfromscratch import command_options
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.api.errors import BadRequest, Forbidden, Invalid
 from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of, status_of
@@ -37,7 +37,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "-f", "--filename", required=True, metavar="FILE", help="manifest of pods or workloads, or - for standard input"
     )
-    options.add_namespace(parser)
+    command_options.add_namespace(parser)
 
 
 @with_connection

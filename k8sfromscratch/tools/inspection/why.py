@@ -3,7 +3,7 @@
 import argparse
 from collections.abc import Iterator
 
-from k8sfromscratch import command_options as options
+from k8sfromscratch import command_options
 from k8sfromscratch.tools.explain.answer import explain
 from k8sfromscratch.tools.explain.types import Explanation, NodeResult
 from k8sfromscratch.tools.inspection.connection import Connection, with_connection
@@ -15,7 +15,7 @@ NODES_MAX = 20
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("target", metavar="TYPE/NAME", help="the object, such as pod/web-0, service/web or pvc/data")
-    options.add_namespace(parser)
+    command_options.add_namespace(parser)
 
 
 @with_connection

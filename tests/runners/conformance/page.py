@@ -14,7 +14,7 @@ import yaml
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners.conformance.suite import CONFORMANCE, Result, read_results
 
-BEHAVIORS = ROOT / "tests" / "conformance" / "behaviors.yaml"
+BEHAVIORS = ROOT / "tests/runners/conformance/behaviors.yaml"
 PAGE = ROOT / "docs" / "conformance.md"
 
 _HEAD = """# Conformance

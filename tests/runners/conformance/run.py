@@ -32,7 +32,7 @@ from tests.runners.long_run import read_version
 from tests.runners.steps import read_junit
 
 DIRECTORY = ROOT / ".conformance"
-MORE_SPECS = ROOT / "tests" / "conformance" / "more_specs.txt"
+MORE_SPECS = ROOT / "tests/runners/conformance/more_specs.txt"
 REPORT = "junit_01.xml"
 GRACE_S = 60.0
 """Time in which an interrupted spec removes its namespace."""

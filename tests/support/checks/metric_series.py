@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
-FILE = Path(__file__).resolve().parents[3] / "tests" / "metrics" / "mixin_series.yaml"
+FILE = Path(__file__).with_name("mixin_series.yaml")
 Problems = dict[str, str]
 """Series -> what is wrong with it."""
 

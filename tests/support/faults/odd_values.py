@@ -8,6 +8,7 @@ fields below them: their parents are created. The apiserver must decide whether 
 
 import copy
 import itertools
+import pathlib
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
@@ -16,6 +17,8 @@ from k8sfromscratch.api.schema.node import SchemaNode
 
 Path = tuple[str | int, ...]
 
+FULL_OBJECTS: Final = pathlib.Path(__file__).with_name("full_objects.yaml")
+"""Valid objects with many fields, from which the changes start."""
 MISSING: Final = object()
 LONG: Final = '%s {0} "é\n' * 1000
 

@@ -22,7 +22,7 @@ Event = tuple[str, Callable[[], Awaitable[object]]]
 @cache
 def _read_templates(file: str = "application.yaml") -> list[Object]:
     folder = Path(__file__).parent
-    seeds = yaml.load((folder.parents[1] / "recorded" / "objects.yaml").read_text(), yaml.CSafeLoader)["seeds"]
+    seeds = yaml.load((folder.parent / "recorded/data/objects.yaml").read_text(), yaml.CSafeLoader)["seeds"]
     text = (folder / file).read_text()
     return list(
         yaml.load(text.replace("$request", seeds["CertificateSigningRequest"][0]["spec"]["request"]), yaml.CSafeLoader)

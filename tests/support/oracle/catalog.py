@@ -11,7 +11,7 @@ from tests.support.oracle.ours import run_ours
 from tests.support.oracle.results import read_results
 from tests.support.oracle.trial import Scenario
 
-FOLDER = Path(__file__).parents[2] / "oracle"
+FOLDER = Path(__file__).parent
 THEMES = sorted(path.stem for path in (FOLDER / "scenarios").glob("*.py"))
 
 

@@ -20,7 +20,7 @@ import yaml
 from k8sfromscratch.api.objects import Object
 from tests.support.oracle.results import Result, Step
 
-DEVIATIONS = Path(__file__).parents[2] / "oracle" / "deviations.yaml"
+DEVIATIONS = Path(__file__).with_name("deviations.yaml")
 _UNORDERED = (".endpoints", ".addresses", ".notReadyAddresses", ".subsets", ".active")
 _END = Step("end", {})
 

@@ -13,7 +13,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.resource import Resource
 
-RECORDED = Path(__file__).resolve().parents[3] / "tests" / "recorded"
+RECORDED = Path(__file__).with_name("data")
 SEEDS, OBJECTS = RECORDED / "objects.yaml", RECORDED / "objects.json"
 NAMESPACE = "default"
 _VOLATILE = frozenset({"uid", "creationTimestamp", "resourceVersion", "managedFields"})

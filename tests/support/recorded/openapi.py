@@ -9,7 +9,7 @@ from typing import Any
 from tests.support.recorded.corpus import Step
 from tests.support.recorded.upstream import run_upstream, send
 
-RECORDING = Path(__file__).parents[2] / "recorded" / "openapi.json"
+RECORDING = Path(__file__).with_name("data") / "openapi.json"
 
 
 def summarize_operations(document: dict[str, Any]) -> dict[str, str]:

@@ -15,7 +15,7 @@ from tests.support.recorded.corpus import Scenario
 from tests.support.recorded.deviations import Deviations
 
 ROOT = Path(__file__).resolve().parents[3]
-RECORDED = ROOT / "tests" / "recorded"
+RECORDED = ROOT / "tests/support/recorded/data"
 PAGE = ROOT / "docs" / "compatibility.md"
 
 _HEAD = """# Compatibility with upstream

@@ -13,7 +13,7 @@ from tests.support.rights.requests import Attempt
 from tests.support.rights.world import USERS, Place
 
 SAMPLE = 2000
-RECORDED = Path(__file__).parents[2] / "security" / "upstream_rights.json"
+RECORDED = Path(__file__).with_name("upstream_rights.json")
 """The statuses with which upstream's apiserver has answered the first SAMPLE requests, and the digest of these."""
 
 

@@ -4,12 +4,12 @@ import argparse
 import sys
 from pathlib import Path
 
-from k8sfromscratch import command_options as options
+from k8sfromscratch import command_options
 from k8sfromscratch.provisioning.commands import selection, subcommands
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    options.add_root(parser)
+    command_options.add_root(parser)
     actions = parser.add_subparsers(dest="action", required=True, metavar="ACTION")
     load = actions.add_parser("load", help="copy images to all nodes; only missing layers are sent")
     load.add_argument(

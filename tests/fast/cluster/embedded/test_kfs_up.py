@@ -106,7 +106,8 @@ def test_wrong_arguments_result_in_one_line_and_no_traceback(argv: list[str], sa
 
 INTERRUPTED_AT_THE_START = """
 import asyncio, os, signal
-from k8sfromscratch.cli import main, up
+from k8sfromscratch.cli import main
+from k8sfromscratch.tools import up
 
 async def interrupt_while_loading(arguments, folder, named):
     os.kill(os.getpid(), signal.SIGINT)

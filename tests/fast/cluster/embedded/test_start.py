@@ -26,7 +26,8 @@ WRITES_MAX = 205
 
 START = """
 import json, sys, types
-from k8sfromscratch.cli import main, up
+from k8sfromscratch.cli import main
+from k8sfromscratch.tools import up
 
 async def serve(arguments, folder, named):
     from k8sfromscratch.embedded.cluster import Settings, cluster

@@ -1,4 +1,7 @@
-"""The contract of the storage interface. It runs with the store in memory and on disk, our etcd, and upstream's."""
+"""The contract of the storage interface. It runs with the store in memory and on disk, and with our etcd.
+
+The file of the same name in tests/real runs it with upstream's etcd.
+"""
 
 import asyncio
 import os
@@ -31,7 +34,7 @@ Run = Callable[[Scenario], None]
 
 WITHIN_S = 120.0
 """Timeout for a busy machine. Normally a scenario takes some tenths of a second."""
-BACKENDS = ("memory", "durable", "our etcd", "upstream etcd")
+BACKENDS = ("memory", "durable", "our etcd")
 
 
 @asynccontextmanager
@@ -89,16 +92,16 @@ async def opened(backend: str, folder: Path) -> AsyncIterator[Storage]:
             yield storage
 
 
-@pytest.fixture(
-    params=[pytest.param(name, marks=[pytest.mark.e2e] if name == "upstream etcd" else []) for name in BACKENDS]
-)
-def run(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Run]:
-    if request.param == "upstream etcd":
-        request.getfixturevalue("needs")("etcd")
+@pytest.fixture(params=BACKENDS)
+def backend(request: pytest.FixtureRequest) -> str:
+    return request.param
 
+
+@pytest.fixture
+def run(backend: str, tmp_path: Path) -> Iterator[Run]:
     def go(scenario: Scenario) -> None:
         async def main() -> None:
-            async with opened(request.param, tmp_path / "data") as storage, asyncio.timeout(WITHIN_S):
+            async with opened(backend, tmp_path / "data") as storage, asyncio.timeout(WITHIN_S):
                 await scenario(storage)
 
         asyncio.run(main())

@@ -1,7 +1,6 @@
 """Compares our default roles and our names of admission plugins and gates with those of kube-apiserver 1.34.3."""
 
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 
 import orjson
 import pytest
@@ -10,8 +9,9 @@ from k8sfromscratch.api.enablement import load_feature_gates
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.components.apiserver.bootstrap.rbac import POLICY
 from k8sfromscratch.core.apiserver.admission.chain import NOT_SUPPORTED, UnknownPlugin, build_chain
+from tests.support.recorded import generated
 
-RECORDED = orjson.loads(Path(__file__).with_name("defaults.json").read_bytes())
+RECORDED = orjson.loads((generated.RECORDED / "defaults.json").read_bytes())
 
 LATER_ROLES = {
     "system:cluster-trust-bundle-discovery",

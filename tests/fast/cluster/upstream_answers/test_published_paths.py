@@ -8,7 +8,6 @@ import asyncio
 import json
 import logging
 import re
-from pathlib import Path
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
@@ -19,9 +18,10 @@ from k8sfromscratch.components.apiserver.handler import requests_log
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.storage.local import LocalStorage
 from tests.support.faults.virtual import run_virtual
+from tests.support.recorded import generated
 from tests.support.recorded.openapi import RECORDING, summarize_operations
 
-PATHS = json.loads(Path(__file__).with_name("paths.json").read_text())
+PATHS = json.loads((generated.RECORDED / "paths.json").read_text())
 OMITTED = ["/healthz/log", "/livez/log", "/readyz/log"]
 """These checks test the thread that flushes the log of Go's library klog."""
 

@@ -4,7 +4,6 @@ difference must be in deviations.yaml.
 
 from collections.abc import Mapping
 from functools import cache
-from pathlib import Path
 
 import orjson
 import pytest
@@ -23,20 +22,19 @@ from tests.support.recorded.deviations import Deviations
 from tests.support.recorded.facts import Facts
 from tests.support.recorded.player import play
 
-HERE = Path(__file__).parent
-SCENARIOS = {scenario.id: scenario for scenario in corpus.load(HERE / "requests")}
+SCENARIOS = {scenario.id: scenario for scenario in corpus.load(page.RECORDED / "requests")}
 REQUESTS_MIN = 1000
 
 _KEY = pki.make_key()
 _USERS = {
     f"{name}-token": UserInfo(name, (*groups, "system:authenticated"), name) for name, groups in corpus.USERS.items()
 }
-_DEVIATIONS = Deviations.load(HERE / "deviations.yaml")
+_DEVIATIONS = Deviations.load(page.RECORDED / "deviations.yaml")
 
 
 @cache
 def recorded(theme: str) -> Mapping[str, Mapping[str, Facts]]:
-    return orjson.loads((HERE / "answers" / f"{theme}.json").read_bytes())
+    return orjson.loads((page.RECORDED / "answers" / f"{theme}.json").read_bytes())
 
 
 @cache
@@ -103,7 +101,7 @@ def test_no_deviation_is_out_of_date() -> None:
 
 def test_the_corpus_and_the_recorded_responses_match() -> None:
     asked = {(one.theme, one.name, step.name) for one in SCENARIOS.values() for step in one.steps}
-    themes = [path.stem for path in (HERE / "answers").glob("*.json")]
+    themes = [path.stem for path in (page.RECORDED / "answers").glob("*.json")]
     answered = {
         (theme, scenario, step) for theme in themes for scenario, steps in recorded(theme).items() for step in steps
     }
@@ -112,5 +110,5 @@ def test_the_corpus_and_the_recorded_responses_match() -> None:
 
 
 def test_the_page_is_up_to_date() -> None:
-    written = page.page(list(SCENARIOS.values()), Deviations.load(HERE / "deviations.yaml"))
+    written = page.page(list(SCENARIOS.values()), Deviations.load(page.RECORDED / "deviations.yaml"))
     assert page.PAGE.read_text() == written, "run python -m tests.support.recorded.page"

@@ -27,6 +27,13 @@ ADMIN = {
     "users": [{"name": "kubernetes-admin", "user": {"client-key-data": "first"}}],
 }
 
+OTHER = {
+    "current-context": "work",
+    "clusters": [{"name": "work", "cluster": {"server": "https://work"}}],
+    "users": [{"name": "kubernetes-admin", "user": {"token": "theirs"}}],
+    "contexts": [{"name": "work", "context": {"cluster": "work", "user": "kubernetes-admin"}}],
+}
+
 
 def pretend_applied(user: User, text: str = OWN, name: str = "mine") -> None:
     (user.home / "cluster.yaml").write_text(text)

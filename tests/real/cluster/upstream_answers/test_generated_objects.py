@@ -9,7 +9,6 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 import orjson
@@ -32,6 +31,7 @@ from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.etcd.mvcc.types import DeleteOp
 from k8sfromscratch.storage.local import LocalStorage
 from tests.support.faults.virtual import run_virtual
+from tests.support.recorded import generated
 from tests.support.recorded.deviations import Deviations
 from tests.support.recorded.generated import (
     Generated,
@@ -69,7 +69,7 @@ KINDS_NOT_STORED = {
 }  # fmt: skip
 
 _KEY = pki.make_key()
-_DEVIATIONS = Deviations.load(Path(__file__).with_name("object_deviations.yaml"))
+_DEVIATIONS = Deviations.load(generated.RECORDED / "object_deviations.yaml")
 _MASKS = (
     (re.compile(r"\bkube-api-access-\w{5}\b"), "kube-api-access-*"),
     (re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"), "<uid>"),

@@ -7,14 +7,7 @@ import sys
 import yaml
 
 from tests.fast.provisioner.commands.conftest import User
-from tests.fast.provisioner.commands.test_subcommands import OWN, pretend_applied
-
-OTHER = {
-    "current-context": "work",
-    "clusters": [{"name": "work", "cluster": {"server": "https://work"}}],
-    "users": [{"name": "kubernetes-admin", "user": {"token": "theirs"}}],
-    "contexts": [{"name": "work", "context": {"cluster": "work", "user": "kubernetes-admin"}}],
-}
+from tests.fast.provisioner.commands.test_subcommands import OTHER, OWN, pretend_applied
 
 
 def test_a_merged_context_leaves_the_others_and_ends_with_the_cluster(user: User, needs) -> None:

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.core.lifecycle.backups import STEPS
+from k8sfromscratch.provisioning.backups.decisions.restore import STEPS
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters, Machines, run
 from tests.search.provisioner.clusters.guides import Guide
 from tests.support.programs import conda
@@ -37,7 +37,7 @@ ExecStart=sh -c 'cd /etc/kubernetes; cat pki/sa.key admin.conf encryption.yaml /
 KILLED_RESTORE = """
 import os
 from k8sfromscratch import tasks
-from k8sfromscratch.provisioning import restore
+from k8sfromscratch.provisioning.backups import restore
 
 class Steps(tuple):
     def __iter__(self):

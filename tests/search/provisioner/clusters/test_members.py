@@ -1,5 +1,5 @@
 """Masters join, are replaced and leave, and machines change their names and addresses. Each test is one cluster's life,
-because a deployment takes many seconds. `tests/fast/provisioner` kills the steps, and `tests/fast/provisioner` combines them.
+because a deployment takes many seconds. The tests on fake machines kill the steps, and combine them.
 """
 
 import json

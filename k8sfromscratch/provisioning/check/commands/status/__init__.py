@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-from k8sfromscratch import command_options as options
+from k8sfromscratch import command_options
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import KubeconfigError, load_kubeconfig, transport_for
 from k8sfromscratch.client.kubeconfig_files import find_kubeconfig
@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.check.commands.status.gather import ClusterStat
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    options.add_kubeconfig(parser)
+    command_options.add_kubeconfig(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:

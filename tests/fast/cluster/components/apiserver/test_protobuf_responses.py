@@ -2,8 +2,6 @@
 JSON are stored alike.
 """
 
-from pathlib import Path
-
 import pytest
 import yaml
 
@@ -13,10 +11,11 @@ from k8sfromscratch.api.encoding.protobuf_encode import encode
 from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE
 from k8sfromscratch.api.registry import RESOURCES
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.faults.odd_values import FULL_OBJECTS
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 ONLY = {"accept": MEDIA_TYPE}
-FULL = yaml.safe_load(Path(__file__).with_name("full_objects.yaml").read_text())
+FULL = yaml.safe_load(FULL_OBJECTS.read_text())
 
 
 def test_objects_lists_and_errors_in_protobuf(with_api: RunWithApi) -> None:

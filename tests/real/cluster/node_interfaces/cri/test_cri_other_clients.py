@@ -46,7 +46,7 @@ class Pod:
         return str(result.stdout.decode())
 
 
-@pytest.fixture(scope="module", params=[pytest.param(name, marks=pytest.mark.e2e) for name in ("docker", "native")])
+@pytest.fixture(scope="module", params=["docker", "native"])
 def pod(request: Any) -> Iterator[Pod]:
     daemon: PrivateContainerd = request.getfixturevalue(request.param)
     with grpc.insecure_channel(daemon.endpoint) as channel:

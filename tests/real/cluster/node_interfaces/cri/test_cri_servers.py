@@ -12,7 +12,7 @@ import pytest
 from k8sfromscratch.node_interfaces.cri.cdi_files import CDI_DIRECTORIES
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
-from tests.fast.cluster.node_interfaces.cri.test_cri_containerd import (
+from tests.real.cluster.node_interfaces.cri.test_cri_containerd import (
     against,
     running,
     sandbox,
@@ -33,7 +33,7 @@ __all__ = [
 ]
 
 
-@pytest.fixture(params=[pytest.param(name, marks=pytest.mark.e2e) for name in ("docker", "native")])
+@pytest.fixture(params=["docker", "native"])
 def containerd(request: Any) -> PrivateContainerd:
     daemon: PrivateContainerd = request.getfixturevalue(request.param)
     return daemon

@@ -12,7 +12,7 @@ from tests.real.provisioner.lab.conftest import Lab, Namespace
 from tests.real.provisioner.lab.workloads import IMAGE
 from tests.support.programs import clients
 
-CHART = Path(__file__).parents[4] / "real_clients" / "libraries" / "database"
+CHART = Path(__file__).parents[3] / "cluster/client_libraries/database"
 
 
 def database(name: str, replicas: int = 3) -> dict[str, Any]:

@@ -13,7 +13,6 @@ Some definitions contain themselves. By default, their fields are tested at one 
 import asyncio
 import logging
 import os
-from pathlib import Path
 
 import orjson
 import pytest
@@ -26,10 +25,10 @@ from k8sfromscratch.api.schema.decode import field_schema
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.storage.local import LocalStorage
 from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
-from tests.support.faults.odd_values import MISSING, Change, changes
+from tests.support.faults.odd_values import FULL_OBJECTS, MISSING, Change, changes
 from tests.support.faults.virtual import run_virtual
 
-FULL: list[Object] = yaml.safe_load(Path(__file__).with_name("full_objects.yaml").read_text())
+FULL: list[Object] = yaml.safe_load(FULL_OBJECTS.read_text())
 KINDS = {resource.kind: resource for resource in RESOURCES if resource.kind in {obj["kind"] for obj in FULL}}
 EVERY_PLACE = os.environ.get("KFS_ODD_VALUES") == "all"
 

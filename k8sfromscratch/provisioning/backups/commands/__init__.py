@@ -1,0 +1,1 @@
+"""`kfs cluster backup` and `kfs cluster restore`."""

@@ -1,0 +1,1 @@
+"""Pure decisions about the resources of a machine."""

@@ -1,0 +1,1 @@
+"""`kfs cluster rotate`."""

@@ -1,0 +1,1 @@
+"""Pure decisions: on which nodes local volumes belong."""

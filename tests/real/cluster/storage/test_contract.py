@@ -1,0 +1,16 @@
+"""The contract of the storage interface, with upstream's etcd."""
+
+from collections.abc import Callable
+
+import pytest
+
+from tests.fast.cluster.storage.test_contract import *  # noqa: F403
+
+# These tests choose their own backends.
+del test_acknowledged_writes_survive_a_restart, test_acknowledged_writes_survive_sigkill  # noqa: F821
+
+
+@pytest.fixture
+def backend(needs: Callable[..., None]) -> str:  # type: ignore[no-redef]
+    needs("etcd")
+    return "upstream etcd"

@@ -1,0 +1,5 @@
+"""The fixtures of the same folder in tests/fast."""
+
+from tests.fast.provisioner.commands.conftest import user
+
+__all__ = ["user"]
