@@ -15,7 +15,7 @@ include_patterns = ["*.md", "docs/**.md", "examples/*.md"]
 # Sphinx would also walk through these folders, and the lab's contain whole file systems.
 exclude_patterns = [".*", "console", "k8sfromscratch", "tests", "roles", "templates", "build", "dist"]
 
-extensions = ["myst_parser", "sphinxcontrib.mermaid", "component_reference", "python_reference"]
+extensions = ["myst_parser", "sphinxcontrib.mermaid", "component_reference", "python_reference", "error_reference"]
 myst_enable_extensions = ["colon_fence"]
 myst_fence_as_directive = ["mermaid"]
 myst_heading_anchors = 4

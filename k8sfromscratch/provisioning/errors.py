@@ -13,12 +13,25 @@ ProvisioningError
 import errno
 from pathlib import Path
 
+from k8sfromscratch.provisioning.codes import Code, find_codes
+
 FULL = (errno.ENOSPC, errno.EDQUOT)
 FORBIDDEN = (errno.EACCES, errno.EPERM)
 
 
 class ProvisioningError(Exception):
-    """Base class. `str()` of each exception is the complete message for the user."""
+    """Base class. `str()` of each exception is the complete message for the user.
+
+    An error that a user or a test must distinguish from others gets a `code`, which becomes part of the message.
+    """
+
+    def __init__(self, message: str, *, code: Code | None = None) -> None:
+        super().__init__(code.mark(message) if code else message)
+
+    @property
+    def codes(self) -> list[Code]:
+        """Its own code, and those of the problems and errors that its message contains."""
+        return find_codes(str(self))
 
 
 class SpecError(ProvisioningError):
@@ -49,7 +62,7 @@ class StepFailed(ProvisioningError):
 
 class Unreachable(StepFailed):
     def __init__(self, machine: str, reason: str) -> None:
-        super().__init__(f"{machine}: {reason}")
+        super().__init__(f"{machine}: {reason}", code=Code.UNREACHABLE)
         self.reason = reason
 
 
