@@ -1,4 +1,4 @@
-"""Runs `kfs up` as users do: as a process, with kubectl, ended by an interrupt."""
+"""Runs `kfs up` as a process: its output, its errors and its end."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Runs the tests of each example as a user does: with pytest, in the example's folder."""
+"""The list of examples is complete."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Reads the usage of processes from the kernel's hierarchies of version 1 or 2."""
+"""Parses the kernel's files about disks and interfaces."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Control groups with limits in the kernel's hierarchies of version 1 or 2."""
+"""The limits of a parent cgroup while those of its children change."""
 
 from k8sfromscratch.linux.cgroups import GroupLimits
 

@@ -1,4 +1,4 @@
-"""A VXLAN device in a network namespace of the real kernel: its parameters and entries."""
+"""The quoting of words in a batch of iproute2."""
 
 import asyncio
 

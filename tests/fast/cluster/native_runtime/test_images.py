@@ -1,4 +1,4 @@
-"""The store of images: names that move, and layers that are still in use."""
+"""The list of stored images."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""What a bundle gets for `manifests`, with the real kubectl, helm and skopeo."""
+"""How a bundle reads the setting `manifests`."""
 
 import shutil
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""`kfs image load`: archives of images, and their transfer to a real containerd."""
+"""`kfs image load`: archives of images."""
 
 import gzip
 import io

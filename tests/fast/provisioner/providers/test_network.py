@@ -1,6 +1,4 @@
-"""Creates and removes the lab's bridge and rules in a network namespace, on a host where Docker has set the policy of
-FORWARD to DROP.
-"""
+"""The address ranges and the firewall rules of the lab."""
 
 import json
 

@@ -1,6 +1,4 @@
-"""Requirements of a lab: only the Debian packages for the configured type of machine, and libvirt's bindings from PyPI
-or the distribution.
-"""
+"""libvirt's bindings come from PyPI, or else from the distribution."""
 
 import shutil
 import subprocess

@@ -1,4 +1,4 @@
-"""Checks containerd's configuration with containerd itself."""
+"""The configuration that the role `runtime` writes for containerd."""
 
 import tomllib
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A program reaches the cluster through its private network or the proxy, and gets the container's files."""
+"""This computer resolves the names that the cluster does not know."""
 
 import asyncio
 import os

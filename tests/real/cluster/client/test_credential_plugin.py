@@ -1,4 +1,4 @@
-"""Kubeconfigs with credential plugins, proxies and other names of the server. The plugins are real programs."""
+"""kubectl and our client accept the same kubeconfig with a credential plugin."""
 
 import os
 import pty

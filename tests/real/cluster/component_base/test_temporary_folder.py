@@ -1,4 +1,4 @@
-"""Folders of killed processes are deleted by the next process."""
+"""The folder of a killed process stays if it contains a mount."""
 
 import subprocess
 import sys

@@ -10,7 +10,7 @@ from tests.fast.cluster.storage.test_contract import *  # noqa: F403
 del test_acknowledged_writes_survive_a_restart, test_acknowledged_writes_survive_sigkill  # noqa: F821
 
 
-@pytest.fixture
-def backend(needs: Callable[..., None]) -> str:  # type: ignore[no-redef]
+@pytest.fixture  # type: ignore[no-redef]
+def backend(needs: Callable[..., None]) -> str:
     needs("etcd")
     return "upstream etcd"

@@ -1,4 +1,4 @@
-"""Debian's packages are downloaded from a mirror, checked and unpacked without apt, dpkg or root."""
+"""We order Debian's versions as dpkg does."""
 
 import itertools
 import subprocess

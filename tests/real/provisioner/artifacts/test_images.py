@@ -1,4 +1,4 @@
-"""All recipes in images/ are valid. Errors name the field."""
+"""Builds images from the recipes in images/."""
 
 import os
 import socket

@@ -1,4 +1,4 @@
-"""Backups without machines: the file, its retention, `backup verify`, and the restored databases."""
+"""The programs age, tar and etcd read our backups."""
 
 import subprocess
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Mirrors and certificates of registries: the same files for containerd, Docker and our own runtime."""
+"""containerd reads our settings of registries."""
 
 import subprocess
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""The subcommands that need no machine, and the errors that come before any connection."""
+"""The subcommands that need no machine, with the real kubectl, ssh and bash."""
 
 import json
 import subprocess

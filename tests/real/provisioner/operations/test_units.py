@@ -1,4 +1,4 @@
-"""The command line and the order in the systemd unit of a component, and its kubeconfig."""
+"""systemd stops our units in the right order."""
 
 import pytest
 

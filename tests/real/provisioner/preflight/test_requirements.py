@@ -1,4 +1,4 @@
-"""Problems that the preflight finds in a machine's facts, and the scripts that read these facts."""
+"""The script that reads a machine's facts runs on this machine."""
 
 import subprocess
 from collections.abc import Callable

@@ -1,6 +1,4 @@
-"""Requirements of a lab: only the Debian packages for the configured type of machine, and libvirt's bindings from PyPI
-or the distribution.
-"""
+"""A lab needs only the Debian packages for its type of machine."""
 
 import os
 import subprocess

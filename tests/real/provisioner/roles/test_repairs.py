@@ -1,4 +1,4 @@
-"""Changes one thing of a deployed cluster, and checks exactly what the next deployment does."""
+"""The roles read the kernel's real settings."""
 
 import subprocess
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""TLS versions and cipher suites that a server accepts, tested with openssl's client."""
+"""The flags for TLS versions and cipher suites."""
 
 import pytest
 

@@ -1,7 +1,4 @@
-"""Tests all security flags together, as the lab sets them.
-
-kube-apiserver runs as a process with upstream's etcd and kubectl.
-"""
+"""A faulty security flag prevents the start of the apiserver."""
 
 import asyncio
 import re

@@ -1,7 +1,4 @@
-"""Authentication in etcd: etcdctl, restarts, watches, permissions of leases, and the lifetime of tokens.
-
-`tests/search/cluster/etcd_beside_upstream` compares the Auth service with upstream's.
-"""
+"""Authentication in etcd: tokens, revisions, and stored users."""
 
 import asyncio
 

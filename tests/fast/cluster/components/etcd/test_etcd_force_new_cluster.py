@@ -1,4 +1,4 @@
-"""--force-new-cluster: after a permanent loss of two members, the third continues alone and gets new members."""
+"""--force-new-cluster needs existing data."""
 
 from pathlib import Path
 

@@ -1,33 +1,15 @@
-"""The JSON gateway /v3/. The tests with the fixture `etcd` also run against upstream's etcd."""
+"""The JSON gateway /v3/: its paths, and how it decodes requests."""
 
 import json
 from base64 import b64encode
-from collections.abc import Callable, Iterator
 from http.client import HTTPConnection, HTTPResponse
 from typing import Any
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.core.etcd.rpc.json_gateway import ROUTES, InvalidJson, decode_requests
 from tests.support.programs.etcd_process import WITHIN_S, EtcdProcess
-
-
-@pytest.fixture(scope="module", params=["ours", "upstream"])
-def etcd(
-    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, needs: Callable[..., None]
-) -> Iterator[EtcdProcess]:
-    needs(*(["etcd"] if request.param == "upstream" else []))
-    with EtcdProcess(tmp_path_factory.mktemp("gateway") / "data", upstream=request.param == "upstream") as running:
-        yield running
-
-
-@pytest.fixture
-def connection(etcd: EtcdProcess) -> Iterator[HTTPConnection]:
-    opened = HTTPConnection(etcd.endpoint, timeout=WITHIN_S)
-    yield opened
-    opened.close()
 
 
 def encode(text: str) -> str:

@@ -1,4 +1,4 @@
-"""The etcd process with common clients: etcdctl and grpcio."""
+"""The flags of the etcd process."""
 
 import os
 import subprocess

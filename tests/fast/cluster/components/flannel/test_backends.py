@@ -1,4 +1,4 @@
-"""The overlay's backends on two nodes, which are network namespaces: a pod of one node reaches a pod of the other."""
+"""The overlay's backend for WireGuard updates its tunnels."""
 
 from k8sfromscratch.core.network.overlay.wireguard import Tunnel, build_commands, parse_dump
 

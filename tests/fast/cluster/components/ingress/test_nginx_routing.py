@@ -1,4 +1,4 @@
-"""nginx serves the configuration of Ingresses: with the real program, and requests to it."""
+"""Unsafe parts of Ingresses and EndpointSlices do not reach the configuration of nginx."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The kubelet process: flags, kubeconfig, TLS, health, pods and signals."""
+"""The kubelet process reports errors in its configuration."""
 
 import asyncio
 import sys

@@ -1,4 +1,4 @@
-"""A dual-stack Service with real packets: kube-proxy writes the rules of node 1, and pods and another node connect."""
+"""kube-proxy's rules for one IP family ignore the addresses of the other."""
 
 from ipaddress import ip_address
 from typing import Any

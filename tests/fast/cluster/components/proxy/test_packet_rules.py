@@ -1,4 +1,4 @@
-"""kube-proxy writes only the rules of changed Services, and the kernel then has the same table as after a new start."""
+"""kube-proxy writes only the rules of changed Services."""
 
 import asyncio
 from pathlib import Path

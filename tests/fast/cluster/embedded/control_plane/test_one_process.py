@@ -1,4 +1,4 @@
-"""The control plane in one process, with upstream's etcd and kubectl."""
+"""The control plane in one process rejects wrong flags and certificates."""
 
 import base64
 import re

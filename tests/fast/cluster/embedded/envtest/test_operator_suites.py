@@ -1,19 +1,11 @@
-"""`kfs envtest`: test suites for operators start the programs as they start upstream's.
-
-KFS_UPSTREAM_ASSETS=FOLDER also runs the tests of the suites with upstream's etcd, kube-apiserver and kubectl in FOLDER.
-"""
+"""`kfs envtest` writes the programs that test suites for operators start."""
 
 import os
 import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
-
-import pytest
-
-UPSTREAM = os.environ.get("KFS_UPSTREAM_ASSETS")
 
 
 def run_kfs(*argv: str, **environment: str) -> subprocess.CompletedProcess[str]:
@@ -32,14 +24,6 @@ def write_assets(store: Path, *argv: str) -> Path:
     assert done.returncode == 0, done.stderr
     (assignment,) = shlex.split(done.stdout.splitlines()[0].removeprefix("export "))
     return Path(assignment.removeprefix("KUBEBUILDER_ASSETS="))
-
-
-@pytest.fixture(params=["ours", "upstream"] if UPSTREAM else ["ours"])
-def assets(request: pytest.FixtureRequest, tmp_path: Path, needs: Callable[..., None]) -> Path:
-    if request.param == "upstream":
-        return Path(str(UPSTREAM))
-    needs("kubectl")
-    return write_assets(tmp_path / "store")
 
 
 def test_programs_can_be_copied_and_run_in_any_folder(tmp_path: Path) -> None:

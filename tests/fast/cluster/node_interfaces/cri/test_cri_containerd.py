@@ -1,4 +1,4 @@
-"""The CRI client with a real containerd."""
+"""The CRI client without a server."""
 
 import asyncio
 from pathlib import Path

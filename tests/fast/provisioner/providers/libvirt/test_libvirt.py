@@ -1,7 +1,4 @@
-"""The provider with two real libvirt daemons. The disks are empty, so nothing boots: `tests/vm` tests the guests.
-
-libvirt checks each definition against its schema.
-"""
+"""What the provider requires of the user's libvirt."""
 
 import pytest
 

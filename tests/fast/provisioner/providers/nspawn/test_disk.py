@@ -1,4 +1,4 @@
-"""The own disks of nspawn machines."""
+"""nspawn machines without a disk of their own."""
 
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec

@@ -1,15 +1,20 @@
 """A cluster of three member processes: failures of one member, leadership changes, and loss of the quorum."""
 
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import grpc
 import pytest
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from tests.fast.cluster.components.etcd import test_etcd_cluster as fast_tests
 from tests.support.programs.etcd_cluster import EtcdCluster, until
 
-cluster = fast_tests.cluster
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory, needs: Callable[..., None]) -> Iterator[EtcdCluster]:
+    needs("etcdctl")
+    with EtcdCluster(tmp_path_factory.mktemp("cluster"), 3) as running:
+        yield running
 
 
 def test_every_member_accepts_writes_and_returns_the_same_data(cluster: EtcdCluster) -> None:

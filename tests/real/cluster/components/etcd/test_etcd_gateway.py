@@ -1,18 +1,31 @@
-"""The JSON gateway /v3/. The tests with the fixture `etcd` also run against upstream's etcd."""
+"""The JSON gateway /v3/, of our etcd and of upstream's."""
 
 import json
+from collections.abc import Callable, Iterator
 from http.client import HTTPConnection
 
 import pytest
 from etcd3gw.client import Etcd3Client
 
-from tests.fast.cluster.components.etcd import test_etcd_gateway as fast_tests
 from tests.fast.cluster.components.etcd.test_etcd_gateway import encode, post, send
 from tests.support.programs.etcd_cluster import until
 from tests.support.programs.etcd_process import WITHIN_S, EtcdProcess
 
-connection = fast_tests.connection
-etcd = fast_tests.etcd
+
+@pytest.fixture(scope="module", params=["ours", "upstream"])
+def etcd(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, needs: Callable[..., None]
+) -> Iterator[EtcdProcess]:
+    needs(*(["etcd"] if request.param == "upstream" else []))
+    with EtcdProcess(tmp_path_factory.mktemp("gateway") / "data", upstream=request.param == "upstream") as running:
+        yield running
+
+
+@pytest.fixture
+def connection(etcd: EtcdProcess) -> Iterator[HTTPConnection]:
+    opened = HTTPConnection(etcd.endpoint, timeout=WITHIN_S)
+    yield opened
+    opened.close()
 
 
 def test_etcd3gw_uses_keys_leases_locks_and_watches(etcd: EtcdProcess) -> None:

@@ -1,4 +1,4 @@
-"""etcd with TLS: only clients with a certificate of the CA are accepted."""
+"""etcd with TLS, with curl and etcdctl as clients."""
 
 import os
 import subprocess

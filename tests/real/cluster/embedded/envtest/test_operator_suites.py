@@ -5,17 +5,27 @@ KFS_UPSTREAM_ASSETS=FOLDER also runs the tests of the suites with upstream's etc
 
 import base64
 import json
+import os
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
-from tests.fast.cluster.embedded.envtest import test_operator_suites as fast_tests
 from tests.fast.cluster.embedded.envtest.test_operator_suites import write_assets
 from tests.support.programs.operator_suites import RELEASES, ControlPlane, envtest, kube_api_test
 
-assets = fast_tests.assets
+UPSTREAM = os.environ.get("KFS_UPSTREAM_ASSETS")
+
+
+@pytest.fixture(params=["ours", "upstream"] if UPSTREAM else ["ours"])
+def assets(request: pytest.FixtureRequest, tmp_path: Path, needs: Callable[..., None]) -> Path:
+    if request.param == "upstream":
+        return Path(str(UPSTREAM))
+    needs("kubectl")
+    return write_assets(tmp_path / "store")
+
+
 CUSTOM_RESOURCE = {
     "apiVersion": "apiextensions.k8s.io/v1",
     "kind": "CustomResourceDefinition",

@@ -1,4 +1,4 @@
-"""The public Python API."""
+"""kubectl reaches a cluster of the public Python API."""
 
 import subprocess
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""The Vagrantfile gets its settings from Python."""
+"""The real Vagrant accepts the Vagrantfile's settings."""
 
 import os
 from collections.abc import Callable

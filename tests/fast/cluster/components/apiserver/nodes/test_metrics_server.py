@@ -1,4 +1,4 @@
-"""The separate server for metrics.k8s.io, with real TLS connections to an apiserver, a kubelet and its clients."""
+"""The imports of the separate server for metrics.k8s.io."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""Volumes on disk with real mounts."""
+"""The fields of a volume cannot become options of `mount`."""
 
 import asyncio
 

@@ -10,7 +10,7 @@ from typing import Any
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.node_interfaces.device_plugins.messages import resource_messages
-from tests.fast.cluster.components.kubelet.conftest import NODE, TIMEOUT_S, Cluster
+from tests.real.cluster.components.kubelet.conftest import NODE, TIMEOUT_S, Cluster
 from tests.support.fakes import device_plugin
 
 RESOURCE = "example.com/null"

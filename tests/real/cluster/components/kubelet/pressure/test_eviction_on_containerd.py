@@ -9,7 +9,7 @@ from k8sfromscratch.components.kubelet.pressure.eviction import EvictionSettings
 from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits
 from k8sfromscratch.core.kubelet.pressure.thresholds import build_thresholds
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
-from tests.fast.cluster.components.kubelet.conftest import FOREVER
+from tests.real.cluster.components.kubelet.conftest import FOREVER
 from tests.support.runtimes.image_registry import serve_image
 from tests.support.runtimes.private_containerd import BUSYBOX
 

@@ -1,4 +1,4 @@
-"""Measures what pods store, with the real `du`."""
+"""Measures what pods store, on real mounts."""
 
 import asyncio
 import subprocess

@@ -1,4 +1,4 @@
-"""HTTPS probes over HTTP/2: against nginx, and against a server that sends prepared frames."""
+"""HTTPS probes over HTTP/2, against nginx."""
 
 import asyncio
 import os

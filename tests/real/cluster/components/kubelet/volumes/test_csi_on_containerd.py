@@ -23,7 +23,7 @@ from k8sfromscratch.components.kubelet.volumes import attachments, csi_drivers, 
 from k8sfromscratch.core.volumes.csi import attachment_name
 from k8sfromscratch.node_interfaces.csi.messages import messages
 from k8sfromscratch.node_interfaces.csi.server import Rejected, serve_driver, serve_registration
-from tests.fast.cluster.components.kubelet.conftest import NODE
+from tests.real.cluster.components.kubelet.conftest import NODE
 from tests.real.cluster.components.kubelet.volumes.test_persistent_volumes_on_containerd import (
     MOUNT,
     apply_bound_claim,

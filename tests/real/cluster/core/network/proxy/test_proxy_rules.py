@@ -1,3 +1,5 @@
+"""The kernel accepts the updates of kube-proxy's rules."""
+
 import subprocess
 from collections.abc import Callable, Iterator
 
