@@ -12,6 +12,7 @@ from k8sfromscratch.machine_tool.layout import (
     API_PORT,
 )
 from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.operations.decorators import role
 from k8sfromscratch.provisioning.operations.facts import CommandSucceeds
@@ -29,7 +30,8 @@ def api_address(machine: Machine) -> None:
     if not host.get_fact(CommandSucceeds, check=f"ip route show scope link match {address} | grep -v ^default"):
         raise StepFailed(
             f"api_virtual_address {address} is in no network of {machine.name}: choose a free address of a network that"
-            " all masters share, or set api_address to a load balancer"
+            " all masters share, or set api_address to a load balancer",
+            code=Code.ADDRESS_MISSING,
         )
     flags = ApiAddressFlags(
         address=IPv4Address(str(address)),

@@ -20,6 +20,7 @@ from k8sfromscratch.machine_tool.layout import (
     UNITS,
 )
 from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
@@ -42,7 +43,8 @@ def backup(machine: Machine) -> None:
     if not host.get_fact(CommandSucceeds, check=f"systemd-analyze calendar {shlex.quote(setting.schedule)}"):
         raise StepFailed(
             f"backups.schedule: systemd does not understand {setting.schedule!r}. Examples: `hourly`, `daily`,"
-            " `*-*-* 03:00`; see OnCalendar in systemd.time(7)"
+            " `*-*-* 03:00`; see OnCalendar in systemd.time(7)",
+            code=Code.INVALID_SETTING,
         )
     s3_files = {"s3_credentials": setting.s3.credentials_file, "s3_ca": setting.s3.ca_file}
     texts = {

@@ -20,6 +20,7 @@ from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import select_checks
 from k8sfromscratch.provisioning.cluster.registries import convert_for_docker, read_registries
 from k8sfromscratch.provisioning.cluster.sections.containerd import merge_config
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
@@ -66,7 +67,7 @@ def runtime(machine: Machine) -> None:
     try:
         text = merge_config(text, machine.containerd_configs)
     except ValueError as error:
-        raise StepFailed(f"containerd_config of {machine.name}: {error}") from None
+        raise StepFailed(f"containerd_config of {machine.name}: {error}", code=Code.INVALID_SETTING) from None
     config = File("/etc/containerd/config.toml", text)
     services("containerd", service("containerd", [config, *proxy], proxy=proxy, start_s=find_start_s(machine)))
     healthy("containerd is healthy", *select_checks(machine, "containerd"))

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume
@@ -15,7 +16,8 @@ def refuse_unmanaged_pods(master: Remote, name: str) -> None:
     if pods := master.list_unmanaged_pods(name):
         raise StepFailed(
             f"{name} must be drained, and no controller would replace its pods {', '.join(pods)}: delete them when"
-            " they may end, and run the command again"
+            " they may end, and run the command again",
+            code=Code.UNMANAGED_PODS,
         )
 
 
@@ -29,7 +31,8 @@ def drain(master: Remote, *names: str, only: Sequence[str] | None = None) -> Non
     except StepFailed as error:
         raise StepFailed(
             f"{', '.join(names)} cannot be drained: {error}\nMake room for these pods on other nodes, change their"
-            " disruption budgets or delete them, then run the command again"
+            " disruption budgets or delete them, then run the command again",
+            code=Code.DRAIN_FAILED,
         ) from error
 
 
@@ -38,5 +41,6 @@ def require_unused(remote: Remote, volumes: Sequence[LocalVolume]) -> None:
         if remote.is_volume_used(volume.name):
             raise StepFailed(
                 f"a pod still uses the {volume} after its eviction from {volume.node}. It may belong to a DaemonSet, or"
-                " tolerate a cordon, or its kubelet does not run: stop this workload"
+                " tolerate a cordon, or its kubelet does not run: stop this workload",
+                code=Code.VOLUME_IN_USE,
             )

@@ -11,6 +11,7 @@ import os
 import socket
 
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, once, run_on_all
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 
 
@@ -56,10 +57,10 @@ def _lock(machine: Machine, holder: str) -> str:
     try:
         other = machine.remote.lock(holder)
     except StepFailed as error:
-        return f"the machine cannot be locked: {error}" if machine.remote.is_root() else ""
+        return Code.LOCK_FAILED.mark(f"the machine cannot be locked: {error}") if machine.remote.is_root() else ""
     if other is None:
         return ""
-    return (
+    return Code.LOCKED.mark(
         f"another deployment has locked {machine.name}: {other[1]}. Wait until it has ended. If its host has crashed or"
         f" lost the network, run `kill {other[0]}` on {machine.name}"
     )

@@ -23,6 +23,7 @@ from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_dir
 from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, compare_versions
 from k8sfromscratch.provisioning.artifacts.oci import add_file
 from k8sfromscratch.provisioning.artifacts.project import read_project
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 
@@ -73,7 +74,9 @@ class BundledSystem:
         """
         index = Index(_format_fields(fields) for fields, _ in self.packages)
         if absent := [name for name in names if index.find(name) is None]:
-            raise ProvisioningError(f"the bundle does not contain {', '.join(absent)}: write it with --package")
+            raise ProvisioningError(
+                f"the bundle does not contain {', '.join(absent)}: write it with --package", code=Code.BUNDLE_MISMATCH
+            )
         needed = [
             each
             for each in index.resolve(names)
@@ -140,7 +143,8 @@ class Bundle:
         if (name := f"{release} {architecture}") not in self.systems:
             raise ProvisioningError(
                 f"{self.file} is for {', '.join(self.systems)}, but the machine has {name}:"
-                " see --debian and --architecture of `kfs cluster bundle`"
+                " see --debian and --architecture of `kfs cluster bundle`",
+                code=Code.BUNDLE_MISMATCH,
             )
         return self.systems[name]
 
@@ -156,7 +160,8 @@ def open_bundle(file: Path) -> Bundle:
             if manifest.project_hash != (own_hash := read_project().hash):
                 raise ProvisioningError(
                     f"{file} contains k8sfromscratch {manifest.version} ({manifest.project_hash}), but this host has"
-                    f" {__version__} ({own_hash}): install the same wheel on both hosts, or write the bundle again"
+                    f" {__version__} ({own_hash}): install the same wheel on both hosts, or write the bundle again",
+                    code=Code.BUNDLE_MISMATCH,
                 )
             directory = CACHE_DIR / "bundles" / hashlib.sha256(text).hexdigest()[:16]
             if not directory.exists():
@@ -166,10 +171,12 @@ def open_bundle(file: Path) -> Bundle:
                     _unpack(tar, manifest.members, fresh)
     except ValidationError as error:
         raise ProvisioningError(
-            f"{file} is not a bundle of this release: write one with `kfs cluster bundle`"
+            f"{file} is not a bundle of this release: write one with `kfs cluster bundle`", code=Code.BUNDLE_DAMAGED
         ) from error
     except tarfile.TarError as error:
-        raise ProvisioningError(f"{file} is damaged or is not a bundle ({error}): copy it again") from error
+        raise ProvisioningError(
+            f"{file} is damaged or is not a bundle ({error}): copy it again", code=Code.BUNDLE_DAMAGED
+        ) from error
     return Bundle(file, {system.name: system.relocate(directory) for system in manifest.systems})
 
 

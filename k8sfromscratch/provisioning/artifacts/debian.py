@@ -24,6 +24,7 @@ from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, 
 from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
 from k8sfromscratch.provisioning.artifacts.mirror import find_mirror
 from k8sfromscratch.provisioning.artifacts.tree import Tree
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import attempt
@@ -81,7 +82,9 @@ class Archive:
         name = f"main/binary-{self.architecture}/Packages.xz"
         digests = {words[2]: words[0] for words in map(str.split, release["SHA256"].splitlines()) if words}
         if name not in digests:
-            raise ProvisioningError(f"{url} has no packages for the architecture {self.architecture}")
+            raise ProvisioningError(
+                f"{url} has no packages for the architecture {self.architecture}", code=Code.MIRROR_OUTDATED
+            )
         text = lzma.decompress(_fetch_checked(f"{url}/{name}", digests[name]).read_bytes()).decode()
         return text.replace("\nFilename: ", f"\nFilename: {mirror}/")
 
@@ -92,16 +95,22 @@ def verify_release(signed: bytes, suite: str, url: str) -> Fields:
     done = attempt(program, stdin=signed.decode("ascii", "ignore"))
     if done.returncode == signatures.INVALID:
         raise ProvisioningError(
-            f"{url}/InRelease has no valid signature of Debian: check {MIRROR_VARIABLE}, the proxy and this host's clock"
+            f"{url}/InRelease has no valid signature of Debian: check {MIRROR_VARIABLE}, the proxy and this host's"
+            " clock",
+            code=Code.DOWNLOAD_UNTRUSTED,
         )
     if done.returncode != 0:
         raise ProvisioningError(f"cannot check Debian's signature: {done.stderr.strip().rpartition(chr(10))[2]}")
     fields = parse_fields(done.stdout)
     if fields.get("Codename") != suite:
-        raise ProvisioningError(f"{url}/InRelease describes {fields.get('Codename')}, not {suite}: use another mirror")
+        raise ProvisioningError(
+            f"{url}/InRelease describes {fields.get('Codename')}, not {suite}: use another mirror",
+            code=Code.DOWNLOAD_UNTRUSTED,
+        )
     if "Valid-Until" in fields and parsedate_to_datetime(fields["Valid-Until"]).timestamp() < time.time():
         raise ProvisioningError(
-            f"{url}/InRelease expired on {fields['Valid-Until']}: check this host's clock and the mirror"
+            f"{url}/InRelease expired on {fields['Valid-Until']}: check this host's clock and the mirror",
+            code=Code.MIRROR_OUTDATED,
         )
     return fields
 
@@ -114,7 +123,8 @@ def _fetch_checked(url: str, sha256: str) -> Path:
     content = _fetch(url)
     if hashlib.sha256(content).hexdigest() != sha256:
         raise ProvisioningError(
-            f"{url} differs from the file that Debian signed: the mirror may be updating, so try again later"
+            f"{url} differs from the file that Debian signed: the mirror may be updating, so try again later",
+            code=Code.DOWNLOAD_UNTRUSTED,
         )
     with cache_lock("debian", CACHE_DIR), new_file(file) as fresh:
         fresh.write_bytes(content)
@@ -131,5 +141,6 @@ def _fetch(url: str) -> bytes:
             problem = error
     raise ProvisioningError(
         f"cannot download {url}: {problem}: check this host's network, set http_proxy or {MIRROR_VARIABLE}, or use a"
-        " bundle (`kfs cluster bundle`)"
+        " bundle (`kfs cluster bundle`)",
+        code=Code.DOWNLOAD_FAILED,
     ) from problem

@@ -14,6 +14,7 @@ from itertools import zip_longest
 
 from k8sfromscratch.machine_tool.packages import DebianPackage
 from k8sfromscratch.provisioning.artifacts.tree import Entry, Tree, make_link
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 
 Fields = dict[str, str]
@@ -98,7 +99,9 @@ class Index:
         while waiting:
             user, candidates, wanted = waiting.popleft()
             if not candidates:
-                raise ProvisioningError(f"Debian has no package {wanted}, which {user} needs")
+                raise ProvisioningError(
+                    f"Debian has no package {wanted}, which {user} needs", code=Code.MIRROR_OUTDATED
+                )
             if any(each["Package"] in chosen for each in candidates):
                 continue
             package = chosen[candidates[0]["Package"]] = candidates[0]

@@ -35,6 +35,7 @@ from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.layers import prune_files
 from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Tree, make_file, make_link
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE, SHIPPED
 from k8sfromscratch.provisioning.system import SUITES
@@ -164,7 +165,8 @@ def _ensure_base(
             if each.source in lowest and compare_versions(each.source_version, lowest[each.source]) < 0:
                 raise ProvisioningError(
                     f"the mirror has {each.source} {each.source_version}, but {LOCK} requires {lowest[each.source]}:"
-                    f" try again later, or set {MIRROR_VARIABLE} to a mirror that is up to date"
+                    f" try again later, or set {MIRROR_VARIABLE} to a mirror that is up to date",
+                    code=Code.MIRROR_OUTDATED,
                 )
         release = {suite: number for number, suite in SUITES.items()}[recipe.debian]
         listing.parent.mkdir(parents=True, exist_ok=True)

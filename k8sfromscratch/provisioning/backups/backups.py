@@ -14,6 +14,7 @@ from k8sfromscratch.provisioning.backups.stored import Stored, list_bucket, repo
 from k8sfromscratch.provisioning.backups.volume_archives import list_damaged_volumes
 from k8sfromscratch.provisioning.backups.volumes import save_volumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import StoreMember
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock
@@ -32,9 +33,12 @@ def create_backup(
 
     def run(deployment: Deployment) -> None:
         if stops_pods and not has_volumes:
-            raise StepFailed("--stop-pods needs --volumes")
+            raise StepFailed("--stop-pods needs --volumes", code=Code.INVALID_ARGUMENTS)
         if stops_pods and is_final:
-            raise StepFailed("--stop-pods needs an API that runs. For --final, scale the workloads to 0 first")
+            raise StepFailed(
+                "--stop-pods needs an API that runs. For --final, scale the workloads to 0 first",
+                code=Code.INVALID_ARGUMENTS,
+            )
         scheduled = deployment.settings.backups
         _create(
             deployment,
@@ -54,7 +58,8 @@ def _create(
     cipher, notify = select_cipher(recipients), deployment.report.notify
     if file.exists() or not file.parent.is_dir():
         raise StepFailed(
-            f"{file} exists already: choose another name" if file.exists() else f"{file.parent} is missing"
+            f"{file} exists already: choose another name" if file.exists() else f"{file.parent} is missing",
+            code=Code.OUTPUT_PATH_UNUSABLE,
         )
     master, member = _select_source(deployment)
     objects = _list_volumes(master) if has_volumes else None
@@ -63,7 +68,10 @@ def _create(
         notify("The apiservers are stopped. `kfs cluster apply` or `kfs cluster restore` starts them again.")
         master, member = _select_source(deployment)
     if (release := master.remote.read_release().current) is None:
-        raise StepFailed(f"the installation of {master.name} is incomplete: deploy again, or exclude it with --limit")
+        raise StepFailed(
+            f"the installation of {master.name} is incomplete: deploy again, or exclude it with --limit",
+            code=Code.INSTALLATION_INCOMPLETE,
+        )
     with explaining(), temporary_folder() as folder:
         manifest = Manifest(created=deployment.clock.now(), version=release.version, **deployment.describe())
         with archive.create_file(folder / archive.SNAPSHOT) as output:
@@ -81,7 +89,9 @@ def _create(
         if problems := [*causes, *list_damaged_volumes(folder, manifest)]:
             incomplete = file.with_name(file.name + INCOMPLETE)
             archive.write_backup(folder, manifest, incomplete, cipher)
-            title = f"{file} was not written. {incomplete} contains the objects and the other volumes:"
+            title = Code.BACKUP_INCOMPLETE.mark(
+                f"{file} was not written. {incomplete} contains the objects and the other volumes:"
+            )
             raise StepFailed("\n  - ".join((title, *problems)))
         archive.write_backup(folder, manifest, file, cipher)
     volumes = (
@@ -97,11 +107,13 @@ def _list_volumes(master: Machine) -> Objects:
         objects = master.remote.list_volume_objects()
     except StepFailed as error:
         raise StepFailed(
-            f"only the API knows the volumes ({error}): run `kfs cluster check`, or omit --volumes"
+            f"only the API knows the volumes ({error}): run `kfs cluster check`, or omit --volumes",
+            code=Code.NO_APISERVER,
         ) from error
     if moving := [key_of(volume) for volume in objects["moving"]]:
         raise StepFailed(
-            f"the move of the volumes {', '.join(moving)} was interrupted: run `kfs cluster apply`, or omit --volumes"
+            f"the move of the volumes {', '.join(moving)} was interrupted: run `kfs cluster apply`, or omit --volumes",
+            code=Code.VOLUME_MOVE_INTERRUPTED,
         )
     return objects
 
@@ -120,16 +132,19 @@ def _select_source(deployment: Deployment) -> tuple[Machine, StoreMember]:
         found.append((master, member))
     if not found:
         raise StepFailed(
-            "\n".join(("no master can read from etcd: start the cluster, or run `kfs cluster check`", *problems))
+            "\n".join(("no master can read from etcd: start the cluster, or run `kfs cluster check`", *problems)),
+            code=Code.NO_QUORUM,
         )
     return max(found, key=lambda pair: pair[1].revision)
 
 
 def _stop_apiservers(deployment: Deployment, member: StoreMember) -> None:
     if missing := sorted(each.name for each in deployment.masters if not each.is_active):
-        raise StepFailed(f"a final backup stops all apiservers, but {', '.join(missing)} is not reached")
+        raise StepFailed(
+            f"a final backup stops all apiservers, but {', '.join(missing)} is not reached", code=Code.MACHINES_MISSING
+        )
     if not member.has_quorum:
-        raise StepFailed("a final backup must contain all writes, but etcd has no quorum")
+        raise StepFailed("a final backup must contain all writes, but etcd has no quorum", code=Code.NO_QUORUM)
     run_on_all(lambda each: each.remote.disable_service("kube-apiserver"), deployment.masters)
 
 
@@ -142,7 +157,8 @@ def _select_keys(master: Machine, encryption: str) -> KeySet:
         return keys
     raise StepFailed(
         f"{master.name} has no copy of the keys, and {master.data.pki_directory} does not contain them: make the backup"
-        " on the computer that deployed the cluster"
+        " on the computer that deployed the cluster",
+        code=Code.KEYS_MISSING,
     )
 
 
@@ -152,7 +168,9 @@ def read_stored_backups(fetch: str, directory: Path) -> Procedure:
     def run(deployment: Deployment) -> None:
         setting, masters = deployment.settings.backups, deployment.active_masters
         if setting is None:
-            raise StepFailed("the cluster has no scheduled backups: add the setting `backups`")
+            raise StepFailed(
+                "the cluster has no scheduled backups: add the setting `backups`", code=Code.BACKUP_NOT_FOUND
+            )
         if setting.destination.startswith("s3://"):
             found = list_bucket(setting.model_dump())
         else:

@@ -11,6 +11,7 @@ from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import BackupError, Cipher, Manifest
 from k8sfromscratch.core.lifecycle.keys import KeySet, parse_key_set
 from k8sfromscratch.provisioning.backups.decisions.restored_keys import IDENTITY
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import FULL, ProvisioningError
 from k8sfromscratch.storage.engine.snapshot import SnapshotError, read_revision
 
@@ -34,7 +35,7 @@ def explaining() -> Iterator[None]:
     try:
         yield
     except (BackupError, SnapshotError) as error:
-        raise ProvisioningError(str(error)) from error
+        raise ProvisioningError(str(error), code=Code.BACKUP_UNUSABLE) from error
     except OSError as error:
         remedy = ": free some space, or set TMPDIR to a larger disk" if error.errno in FULL else ""
         raise ProvisioningError(
@@ -47,11 +48,12 @@ def select_cipher(recipients: Sequence[str], environ: Mapping[str, str] = os.env
     try:
         keys = [archive.parse_recipient(text) for text in recipients]
     except ValueError as error:
-        raise ProvisioningError(str(error)) from None
+        raise ProvisioningError(str(error), code=Code.INVALID_ARGUMENTS) from None
     if not keys and not environ.get(PASSPHRASE):
         raise ProvisioningError(
-            f"a backup contains all keys, so it is always encrypted: name a recipient (`kfs cluster backup keygen` creates"
-            f" one), or set {PASSPHRASE}"
+            "a backup contains all keys, so it is always encrypted: name a recipient (`kfs cluster backup keygen`"
+            f" creates one), or set {PASSPHRASE}",
+            code=Code.BACKUP_KEY_MISSING,
         )
     return Cipher(keys, "" if keys else environ[PASSPHRASE])
 
@@ -66,17 +68,26 @@ def open_backup(file: Path, identity: str = "", environ: Mapping[str, str] = os.
         if archive.has_passphrase(file):
             cipher = Cipher(passphrase=environ.get(PASSPHRASE, ""))
             if not cipher.passphrase:
-                raise ProvisioningError(f"{file} is encrypted with a passphrase: set {PASSPHRASE}")
+                raise ProvisioningError(
+                    f"{file} is encrypted with a passphrase: set {PASSPHRASE}", code=Code.BACKUP_KEY_MISSING
+                )
         elif identity:
             cipher = Cipher(archive.read_identities(Path(identity).expanduser()))
         else:
-            raise ProvisioningError(f"{file} is encrypted for a key: name the file of the private key with --identity")
+            raise ProvisioningError(
+                f"{file} is encrypted for a key: name the file of the private key with --identity",
+                code=Code.BACKUP_KEY_MISSING,
+            )
         manifest = archive.read_backup(file, folder, cipher)
         try:
             revision = read_revision(folder / archive.SNAPSHOT)
             keys = parse_key_set((folder / archive.KEYS).read_text())
         except (SnapshotError, ValueError) as error:
-            raise ProvisioningError(f"{file} is damaged: {str(error).removeprefix(f'{folder}/')}") from error
+            raise ProvisioningError(
+                f"{file} is damaged: {str(error).removeprefix(f'{folder}/')}", code=Code.BACKUP_UNUSABLE
+            ) from error
         if missing := [name for name in ("ca.crt", *IDENTITY) if name not in keys.files]:
-            raise ProvisioningError(f"{file} lacks the keys {', '.join(missing)}: use another backup")
+            raise ProvisioningError(
+                f"{file} lacks the keys {', '.join(missing)}: use another backup", code=Code.BACKUP_UNUSABLE
+            )
         yield Backup(folder, manifest, revision, keys)

@@ -37,6 +37,7 @@ from k8sfromscratch.provisioning.backups.restored_data import build_members
 from k8sfromscratch.provisioning.backups.volume_archives import list_missing_volumes
 from k8sfromscratch.provisioning.backups.volumes import plan_restore, upload_volumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import install_key_set, read_key_set
 from k8sfromscratch.provisioning.keys.fingerprints import has_common_authority
@@ -72,7 +73,9 @@ def restore_backup(
             problems = _restore(deployment, backup, may_replace_keys, ignored_addresses)
         if not problems:
             return
-        title = "the objects and the other volumes are restored, but these volumes keep their present files, if any:"
+        title = Code.RESTORE_INCOMPLETE.mark(
+            "the objects and the other volumes are restored, but these volumes keep their present files, if any:"
+        )
         message = "\n  - ".join((title, *problems))
         if problems_file is None:
             raise StepFailed(f"{message}\nDeploy now to start the cluster")
@@ -213,7 +216,7 @@ def _collect_revocations(
     try:
         return select_restored_revocations(files, survey.revoked, earlier, listed, deployment.clock.now())
     except ValueError as error:
-        raise StepFailed(f"the restore stops before any change: {error}") from error
+        raise StepFailed(f"the restore stops before any change: {error}", code=Code.KEYS_DAMAGED) from error
 
 
 def _find_earlier_masters(deployment: Deployment, saved: set[str], ignored: Collection[str]) -> list[str]:
@@ -235,5 +238,8 @@ def _list_obstacles(deployment: Deployment, restored_nodes: Mapping[str, str]) -
         plan_replacements(replace(get_survey(deployment).topology, nodes=nodes, volumes={}))
     except Refused as refused:
         causes = (problem.partition(": ")[0] for problem in refused.args)
-        obstacles += [f"{cause}: start the listed machines, and power off those that they replace" for cause in causes]
+        obstacles += [
+            Code.NODE_CONFLICT.mark(f"{cause}: start the listed machines, and power off those that they replace")
+            for cause in causes
+        ]
     return obstacles

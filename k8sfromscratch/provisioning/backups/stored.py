@@ -10,6 +10,7 @@ from k8sfromscratch.components.backup.archive import create_file
 from k8sfromscratch.components.backup.stores import Bucket
 from k8sfromscratch.core.lifecycle.backups import sort_backups
 from k8sfromscratch.provisioning.backups.opening import explaining
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 
 LATEST = "latest"
@@ -38,7 +39,8 @@ def report_stored(found: Mapping[str, Stored], cluster: str, fetch: str, directo
     name = names[-1] if fetch == LATEST and names else fetch
     if name not in names:
         raise ProvisioningError(
-            f"the destination has no backup {fetch!r} of the cluster {cluster}: see `kfs cluster backup list`"
+            f"the destination has no backup {fetch!r} of the cluster {cluster}: see `kfs cluster backup list`",
+            code=Code.BACKUP_NOT_FOUND,
         )
     with explaining(), create_file(directory / name) as output:
         found[name].copy_to(output)

@@ -7,6 +7,7 @@ from k8sfromscratch.machine_tool.layout import PKI
 from k8sfromscratch.provisioning.backups.decisions.restored_keys import list_other_keys, select_newest
 from k8sfromscratch.provisioning.backups.opening import open_backup
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Procedure, run_on_all
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.lock import hold_lock
@@ -25,21 +26,27 @@ def _take_over(deployment: Deployment, backup: Path | None, identity: str) -> No
     store, masters = deployment.key_store, deployment.active_masters
     copies = [keys for keys in run_on_all(lambda each: each.remote.read_keys(), masters).values() if keys]
     if len({keys.cluster for keys in copies}) > 1:
-        raise StepFailed("the masters belong to different clusters: correct the list of masters")
+        raise StepFailed(
+            "the masters belong to different clusters: correct the list of masters", code=Code.OTHER_CLUSTER
+        )
     keys = _read_backup(backup, identity, copies) if backup else select_newest(copies)
     if keys is None:
         raise StepFailed(
             "no master that was reached has a copy of the keys: name a backup with --backup, or deploy once from the"
-            " computer that has the keys. `kfs cluster check` shows whether a master is down or half restored"
+            " computer that has the keys. `kfs cluster check` shows whether a master is down or half restored",
+            code=Code.KEYS_MISSING,
         )
     for master in masters:
         authority = master.remote.read_text(f"{PKI}/ca.crt")
         if authority and not has_common_authority(authority, keys.files["ca.crt"]):
-            raise StepFailed(f"{master.name} has another CA: the keys are outdated, or of another cluster")
+            raise StepFailed(
+                f"{master.name} has another CA: the keys are outdated, or of another cluster", code=Code.KEYS_DIFFER
+            )
     present = store.read()
     if present and present.cluster != keys.cluster:
         raise StepFailed(
-            f"{store.directory} contains the keys of another cluster: choose another name or directory for this one"
+            f"{store.directory} contains the keys of another cluster: choose another name or directory for this one",
+            code=Code.OTHER_CLUSTER,
         )
     if not (present and is_outdated(keys, present)):
         store.replace(keys)
@@ -54,6 +61,7 @@ def _read_backup(file: Path, identity: str, copies: list[KeySet]) -> KeySet:
     with open_backup(file, identity) as backup:
         if other := list_other_keys(select_newest(copies), backup.keys):
             raise StepFailed(
-                f"the masters have other keys than {file} ({', '.join(other)}): take theirs, without the backup"
+                f"the masters have other keys than {file} ({', '.join(other)}): take theirs, without the backup",
+                code=Code.KEYS_DIFFER,
             )
         return backup.keys

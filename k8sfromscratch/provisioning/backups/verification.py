@@ -18,6 +18,7 @@ from k8sfromscratch.components.etcd.restore import NewMember, restore
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.etcd.mvcc.types import RangeOp
 from k8sfromscratch.provisioning.backups.opening import Backup
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.storage.disk.lmdb_backend import Identity
 from k8sfromscratch.storage.durable import DurableStorage
@@ -52,7 +53,9 @@ async def read_contents(backup: Backup) -> Contents:
                 advertises=False,
             )
         except (ConfigurationError, StartError) as error:
-            raise ProvisioningError(f"{ENCRYPTION} of the backup cannot be used: {error}") from error
+            raise ProvisioningError(
+                f"{ENCRYPTION} of the backup cannot be used: {error}", code=Code.BACKUP_UNUSABLE
+            ) from error
         try:
             await server.start()
             return await _count(server, storage, backup.revision)

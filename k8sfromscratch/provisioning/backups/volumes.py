@@ -12,6 +12,7 @@ from k8sfromscratch.provisioning.backups.opening import Backup
 from k8sfromscratch.provisioning.backups.volume_archives import find_archive_problem
 from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.drain import drain, require_unused
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
@@ -35,18 +36,23 @@ def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Mani
     machines = {each.name: each for each in deployment.machines}
     for volume in [each for each in volumes if each.node not in machines]:
         if volume.node in map(key_of, objects["nodes"]):
-            raise StepFailed(f"the backup would lack the {volume}: list {volume.node} in the file, or omit --volumes")
+            raise StepFailed(
+                f"the backup would lack the {volume}: list {volume.node} in the file, or omit --volumes",
+                code=Code.BACKUP_INCOMPLETE,
+            )
         deployment.report.notify(f"The backup lacks the {volume}, because {volume.node} has left the cluster")
         volumes.remove(volume)
     if others := {*map(key_of, objects["persistentvolumes"])} - {each.name for each in volumes}:
         deployment.report.notify(f"The backup does not contain the files of {', '.join(sorted(others))}")
     if down := sorted({each.node for each in volumes if not machines[each.node].is_active}):
         raise StepFailed(
-            f"the backup would lack the volumes of {', '.join(down)}: start {', '.join(down)}, or omit --volumes"
+            f"the backup would lack the volumes of {', '.join(down)}: start {', '.join(down)}, or omit --volumes",
+            code=Code.BACKUP_INCOMPLETE,
         )
     if bare := [key_of(pod) for pod in list_users(volumes, objects["pods"]) if stops_pods and not controller_of(pod)]:
         raise StepFailed(
-            f"no controller would start the pods {', '.join(bare)} again: delete them, or omit --stop-pods"
+            f"no controller would start the pods {', '.join(bare)} again: delete them, or omit --stop-pods",
+            code=Code.UNMANAGED_PODS,
         )
     causes = []
     for node in sorted({each.node for each in volumes}):

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from k8sfromscratch.provisioning.check.diagnosis import diagnose, fail_with
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Procedure
+from k8sfromscratch.provisioning.codes import Code
 
 
 def check_cluster(file: Path | None) -> Procedure:
@@ -19,6 +20,6 @@ def check_cluster(file: Path | None) -> Procedure:
         for warning in (each for each in found.findings if each.is_warning):
             deployment.report.notify(f"Warning: {warning}")
         if found.failures:
-            fail_with("the cluster is not healthy", found.failures)
+            fail_with(Code.CLUSTER_UNHEALTHY.mark("the cluster is not healthy"), found.failures)
 
     return Procedure("Check | Examine the cluster", run)

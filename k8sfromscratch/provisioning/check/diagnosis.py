@@ -19,6 +19,7 @@ from k8sfromscratch.provisioning.check.decisions.observations import Observed, l
 from k8sfromscratch.provisioning.check.decisions.pod_tests import judge_pod_test, list_unjudged_topics
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
@@ -183,13 +184,16 @@ def wait_or_explain(machine: Machine, checks: Sequence[Check]) -> None:
         try:
             limited = checks if is_last else [each._replace(timeout_s=FIRST_WAIT_S) for each in checks]
             return machine.remote.wait_until_healthy(limited, crashes_max=0 if is_new else CRASHES_MAX)
+        except Unreachable:
+            raise
         except StepFailed as error:
             if TIMED_OUT not in str(error).partition("\n")[0]:
-                raise
+                raise StepFailed(str(error), code=Code.SERVICE_UNHEALTHY) from error
             causes = list_causes(deployment, with_pods=is_last and list_checks(machine).get("dns") in checks)
             if is_last or any(each.is_blocking for each in causes):
                 has_log = not causes or any((each.topic, each.machine) == ("services", machine.name) for each in causes)
-                fail_with(str(error) if has_log else str(error).partition("; end of its log:")[0], causes)
+                problem = str(error) if has_log else str(error).partition("; end of its log:")[0]
+                fail_with(Code.SERVICE_UNHEALTHY.mark(problem), causes)
 
 
 def fail_with(problem: str, causes: Sequence[Finding]) -> NoReturn:

@@ -30,6 +30,7 @@ from k8sfromscratch.provisioning.check.decisions.redaction import (
 )
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError, StepFailed
 
 
@@ -42,7 +43,7 @@ def collect_support(file: Path, logs: Path | None, passwords: Sequence[str]) -> 
 
 def _collect(deployment: Deployment, file: Path, logs: Path | None, passwords: Sequence[str]) -> None:
     if file.exists():
-        raise StepFailed(f"{file} exists already: choose another name")
+        raise StepFailed(f"{file} exists already: choose another name", code=Code.OUTPUT_PATH_UNUSABLE)
     problems = [f"{each.name} was not reached" for each in deployment.machines if not each.is_active]
     secrets = [*(password.encode() for password in passwords), *_list_keys(deployment)]
     texts = {f"deployments/{log.name}": log.read_text(errors="replace") for log in (logs.glob("*.log") if logs else ())}

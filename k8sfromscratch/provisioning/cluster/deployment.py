@@ -34,6 +34,7 @@ from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, merge
 from k8sfromscratch.provisioning.cluster.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
 from k8sfromscratch.provisioning.cluster.sections.programs import Program
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import Installation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
@@ -146,7 +147,9 @@ class Machine(Node):
 
     def _get_architecture(self) -> str:
         if self.facts.architecture not in ARCHITECTURES:
-            raise StepFailed(f"{self.name}: architecture {self.facts.architecture} is not supported")
+            raise StepFailed(
+                f"{self.name}: architecture {self.facts.architecture} is not supported", code=Code.UNSUPPORTED_SYSTEM
+            )
         return ARCHITECTURES[self.facts.architecture]
 
     @cached_property
@@ -259,7 +262,7 @@ class Machine(Node):
         try:
             return merge_flags(setting, flags.argv(always=COMPONENTS[setting].scanned), texts)
         except ValueError as error:
-            raise StepFailed(f"{setting} of {self.name}: {error}") from None
+            raise StepFailed(f"{setting} of {self.name}: {error}", code=Code.INVALID_SETTING) from None
 
 
 @dataclass(eq=False)

@@ -16,6 +16,7 @@ from typing import Literal
 
 from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
 from k8sfromscratch.provisioning.cluster.report import Report
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.keys.directory import (
     ensure_certificates,
@@ -51,7 +52,9 @@ class KeyStore:
         except ProvisioningError as error:
             raise StepFailed(str(error).replace(str(self.place), str(self.directory))) from error
         except OSError as error:
-            raise StepFailed(f"the cluster's keys cannot be read or written: {error}: deploy as their owner") from error
+            raise StepFailed(
+                f"the cluster's keys cannot be read or written: {error}: deploy as their owner", code=Code.KEYS_DAMAGED
+            ) from error
 
     def read(self) -> KeySet | None:
         """Returns the keys as they are, or None."""

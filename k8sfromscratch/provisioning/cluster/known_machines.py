@@ -16,6 +16,7 @@ from cryptography import x509
 
 from k8sfromscratch.core.lifecycle.keys import KeySet
 from k8sfromscratch.provisioning.cluster.host_data import HostData
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.members.decisions.machine_list import read_machine_list
 from k8sfromscratch.provisioning.members.decisions.revocations import list_removed_nodes
@@ -63,7 +64,9 @@ def _read_own_list(data: HostData, first_master: KnownMachine) -> list[KnownMach
     except (ValueError, TypeError) as error:
         raise StepFailed(f"{file} is damaged ({error}): delete it") from None
     except OSError as error:
-        raise StepFailed(f"the cluster's keys cannot be read: {error}: deploy as their owner") from error
+        raise StepFailed(
+            f"the cluster's keys cannot be read: {error}: deploy as their owner", code=Code.KEYS_DAMAGED
+        ) from error
 
 
 def _read_certificates(directory: Path, model: KnownMachine) -> Iterator[KnownMachine]:

@@ -35,6 +35,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     parse_key_set,
 )
 from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL, find_certificate, is_renewal, replace_certificate
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
 
@@ -52,7 +53,9 @@ def ensure_certificates(directory: Path, spec: str | bytes) -> dict[str, str]:
     try:
         changes = ensure(directory, PkiSpec.model_validate_json(spec), datetime.now(UTC))
     except (pki.PkiError, ValueError) as error:
-        raise ProvisioningError(f"creating the certificates failed: {directory}: {error}") from error
+        raise ProvisioningError(
+            f"creating the certificates failed: {directory}: {error}", code=Code.KEYS_DAMAGED
+        ) from error
     return {change.path: change.reason for change in changes}
 
 
@@ -69,7 +72,7 @@ def record_changes(directory: Path) -> KeySet:
     with lock_directory(directory):
         keys, recorded_hash = _read(directory)
         if keys is None:
-            raise ProvisioningError(f"{directory} contains no CA: restore it from a backup")
+            raise ProvisioningError(f"{directory} contains no CA: restore it from a backup", code=Code.KEYS_MISSING)
         if recorded_hash != hash_files(keys.files):
             keys = replace(keys, revision=keys.revision + 1)
             _write_state(directory, keys)
@@ -145,7 +148,7 @@ def create_successors(keys: KeySet, now: datetime) -> dict[str, str]:
             try:
                 present = read_authority(keys.files, name)
             except pki.PkiError as error:
-                raise ProvisioningError(f"{error}: restore it from a backup") from error
+                raise ProvisioningError(f"{error}: restore it from a backup", code=Code.KEYS_DAMAGED) from error
             if present.certificate.not_valid_after_utc > now:
                 chain.insert(0, pki.issue(spec, key, present, now))
             created[CROSS_CERTIFICATES] = b"".join(map(pki.certificate_pem, chain[:CROSS_CERTIFICATES_MAX]))
@@ -179,7 +182,7 @@ def _parse(file: Path) -> KeySet:
         return parse_key_set(file.read_text())
     except ValueError as error:
         raise ProvisioningError(
-            f"{file} is damaged ({error}): restore the directory from a master or a backup"
+            f"{file} is damaged ({error}): restore the directory from a master or a backup", code=Code.KEYS_DAMAGED
         ) from error
 
 

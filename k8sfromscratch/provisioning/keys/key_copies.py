@@ -12,6 +12,7 @@ from k8sfromscratch.core.lifecycle.rotation import is_exposed_by
 from k8sfromscratch.provisioning.backups.decisions.restored_volumes import add_moved_volumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.members.decisions.machine_list import Entry, format_machine_list, read_machine_list
 from k8sfromscratch.provisioning.members.decisions.revocations import Entries, merge_revocations, read_revocations
@@ -44,7 +45,7 @@ def record_revocations(deployment: Deployment, entries: Entries) -> None:
         try:
             stored = read_revocations(keys.files)
         except ValueError as error:
-            raise StepFailed(str(error)) from error
+            raise StepFailed(str(error), code=Code.KEYS_DAMAGED) from error
         if (merged := merge_revocations(stored, entries)) != stored:
             update_copies(deployment, {REVOCATIONS: json.dumps(merged, indent=1)})
 

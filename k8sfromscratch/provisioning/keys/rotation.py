@@ -13,6 +13,7 @@ from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.core.lifecycle import rotation
 from k8sfromscratch.core.lifecycle.keys import NEXT, KeySet, Part, list_encryption_keys
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import create_successors
 from k8sfromscratch.provisioning.notices import logger
@@ -29,7 +30,8 @@ def _read_first_keys(deployment: Deployment) -> KeySet:
     """Returns the keys as they were before the preflight took newer ones from the masters."""
     if (keys := deployment.key_store.read()) is None:
         raise StepFailed(
-            f"{deployment.data.pki_directory} contains no keys: create the cluster, or take it over, first"
+            f"{deployment.data.pki_directory} contains no keys: create the cluster, or take it over, first",
+            code=Code.KEYS_MISSING,
         )
     _require_all_machines(deployment)
     return keys
@@ -50,7 +52,7 @@ def end_stage(names: Sequence[str]) -> Procedure:
         try:
             return rotation.select_next_parts(names, keys)
         except ValueError as error:
-            raise StepFailed(str(error)) from error
+            raise StepFailed(str(error), code=Code.INVALID_ARGUMENTS) from error
 
     def run(deployment: Deployment) -> None:
         parts = select_parts(deployment)
@@ -116,5 +118,7 @@ def _require_all_machines(deployment: Deployment) -> None:
 def _require(obstacles: list[str]) -> None:
     if obstacles:
         more = [f"and {len(obstacles) - OBSTACLES_SHOWN} more"] * (len(obstacles) > OBSTACLES_SHOWN)
-        title = "the rotation stops before its next stage, and the cluster keeps working. Repair this and run it again:"
+        title = Code.ROTATION_BLOCKED.mark(
+            "the rotation stops before its next stage, and the cluster keeps working. Repair this and run it again:"
+        )
         raise StepFailed("\n  - ".join((title, *obstacles[:OBSTACLES_SHOWN], *more)))

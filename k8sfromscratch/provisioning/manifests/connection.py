@@ -12,6 +12,7 @@ from k8sfromscratch.machine_tool.api import Api
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.layout import ADMINISTRATOR, API_PORT
 from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 
 ANSWER_S = 5
@@ -45,7 +46,9 @@ def connect(master: Machine) -> Iterator[Path]:
                 continue
             yield kubeconfig
             return
-    raise NoCluster(f"this host reaches no apiserver ({'; '.join(problems)})", is_installed=True)
+    raise NoCluster(
+        Code.NO_APISERVER.mark(f"this host reaches no apiserver ({'; '.join(problems)})"), is_installed=True
+    )
 
 
 def _list_servers(master: Machine, stack: contextlib.ExitStack) -> Iterator[str]:

@@ -21,6 +21,7 @@ from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.cluster.sections.manifests import KUSTOMIZATION_FILES, Source, is_url
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.manifests.objects import (
     DEFINITION,
@@ -65,7 +66,9 @@ def _follow(text: str | bytes, directory: Path, seen: set[Path], *, has_plugins:
     try:
         documents = yaml_limits.load_all(text)
     except (yaml.YAMLError, ValueError) as error:
-        raise CommandFailed(f"the kustomization in {directory} is not valid YAML: {error}") from error
+        raise CommandFailed(
+            f"the kustomization in {directory} is not valid YAML: {error}", code=Code.MANIFEST_INVALID
+        ) from error
     for field, value in _walk(documents):
         if field not in (*_BASES, *_FILES) or not isinstance(value, str):
             continue

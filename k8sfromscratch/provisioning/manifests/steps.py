@@ -16,6 +16,7 @@ from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.manifests import releases
 from k8sfromscratch.provisioning.manifests.objects import (
@@ -58,10 +59,13 @@ def list_contents(api: Api | None, sources: Sequence[Source]) -> list[Reference]
         try:
             objects = [] if source.chart else [refer_to(api, each) for each in read_source(source)]
         except ProvisioningError as error:
-            raise CommandFailed(f"{source.location}: {error}") from error
+            raise CommandFailed(f"{source.location}: {error}", code=Code.MANIFEST_INVALID) from error
         for reference in [releases.refer_to_release(source)] if source.chart else objects:
             if reference in found:
-                raise CommandFailed(f"{reference} is in {found[reference]} and again in {source.location}: remove one")
+                raise CommandFailed(
+                    f"{reference} is in {found[reference]} and again in {source.location}: remove one",
+                    code=Code.MANIFEST_INVALID,
+                )
             found[reference] = source.location
     return list(found)
 
@@ -162,7 +166,7 @@ class Manifests:
                 if not (error.code in (409, 429, 503, 504) or "failed calling webhook" in problem):
                     limit_s = 0
             if time.monotonic() >= began_s + limit_s:
-                raise CommandFailed(f"{reference}: {problem}")
+                raise CommandFailed(f"{reference}: {problem}", code=Code.MANIFEST_REJECTED)
             time.sleep(POLL_S)
 
     def _wait_for_definitions(self, objects: Sequence[Object], source: Source) -> None:
@@ -195,7 +199,9 @@ class Manifests:
                 timeout_s=2 * timeout_s + 30,
             )
         except CommandFailed as error:
-            raise CommandFailed(f"{reference} is not ready after {timeout_s} s ({error})") from error
+            raise CommandFailed(
+                f"{reference} is not ready after {timeout_s} s ({error})", code=Code.MANIFEST_TIMEOUT
+            ) from error
 
     def _protect_data(self, release: Reference) -> None:
         """An upgrade deletes the objects that the chart no longer has, unless they have Helm's annotation."""
@@ -278,5 +284,5 @@ def _wait(holds: Callable[[], object], timeout_s: float, problem: str) -> None:
     limit_s = time.monotonic() + timeout_s
     while not holds():
         if time.monotonic() > limit_s:
-            raise CommandFailed(f"after {timeout_s:g} s, {problem}")
+            raise CommandFailed(f"after {timeout_s:g} s, {problem}", code=Code.MANIFEST_TIMEOUT)
         time.sleep(POLL_S)

@@ -13,6 +13,7 @@ from dataclasses import replace
 from k8sfromscratch.machine_tool.layout import KEYS
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_machines, record_revocations
 from k8sfromscratch.provisioning.members import node_steps
@@ -115,12 +116,17 @@ def _remove(deployment: Deployment) -> None:
     for is_last in deployment.clock.repeat(SETTLE_S * deployment.data.patience, POLL_S):
         survey = _read_nodes(survey)
         if survey.unfinished_moves:  # no apiserver has responded to the preflight
-            raise StepFailed("no machine is removed, because the move of a volume was interrupted: deploy again")
+            raise StepFailed(
+                "no machine is removed, because the move of a volume was interrupted: deploy again",
+                code=Code.VOLUME_MOVE_INTERRUPTED,
+            )
         plan = plan_changes(survey.topology)
         if not plan.problems and not survey.topology.is_etcd_unknown:
             return node_steps.perform(survey, plan.removals)
         if is_last:
-            raise StepFailed("\n".join(plan.problems) or "no machine is removed, because etcd has no quorum")
+            raise StepFailed(
+                "\n".join(plan.problems) or Code.NO_QUORUM.mark("no machine is removed, because etcd has no quorum")
+            )
 
 
 def _remove_if(*, all_are_dead: bool) -> Procedure:

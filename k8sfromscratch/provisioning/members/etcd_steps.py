@@ -4,6 +4,7 @@ from collections import Counter
 
 from k8sfromscratch.machine_tool.layout import ETCD_DATA, build_peer_url
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_departure
@@ -38,7 +39,8 @@ def converge(survey: Survey, *, with_removals: bool) -> Survey:
         if done[step.action, step.name] > REPEATS_MAX:
             raise StepFailed(
                 f"the etcd member {step.name} does not stay healthy: check that the masters reach each other's ports"
-                " 2379 and 2380, and read `journalctl --unit etcd` on them"
+                " 2379 and 2380, and read `journalctl --unit etcd` on them",
+                code=Code.MEMBER_CHANGE_FAILED,
             )
         _perform(present, step, is_last=len(steps) == 1)
         report_step(survey.deployment, step)
@@ -61,7 +63,7 @@ def _wait_for_plan(survey: Survey, with_removals: bool) -> tuple[Survey, tuple[S
             plan = plan_members(present.topology)
             if present.topology.etcd is not None or plan.joins or (is_last and not with_removals):
                 return present, (*plan.joins, *(plan.removals if with_removals else ()))
-            problem = "etcd has no quorum: start the other masters"
+            problem = Code.NO_QUORUM.mark("etcd has no quorum: start the other masters")
         except Refused as refused:
             problem = "\n".join(refused.args)
     raise StepFailed(problem)
@@ -116,6 +118,9 @@ def _select_voter(survey: Survey, step: Step) -> Remote:
     voters = [each for each in topology.etcd.members if each.is_healthy and not each.is_learner]
     holders = [(voter, holder) for voter in voters if (holder := find_holder(topology, voter))]
     if not holders:
-        raise StepFailed("no machine of a healthy member of etcd can be reached: check `ssh` to the masters")
+        raise StepFailed(
+            "no machine of a healthy member of etcd can be reached: check `ssh` to the masters",
+            code=Code.MACHINES_MISSING,
+        )
     _, holder = min(holders, key=lambda pair: (pair[0].id == step.member_id, pair[1].role is not Role.MASTER))
     return survey.remotes[holder.name, holder.address]

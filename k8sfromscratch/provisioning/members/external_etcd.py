@@ -14,6 +14,7 @@ from k8sfromscratch.core.lifecycle.backups import format_time
 from k8sfromscratch.machine_tool.layout import ETCD_DATA
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
 from k8sfromscratch.provisioning.cluster.sections.storage import ExternalEtcd
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.members.decisions.external_etcd import Content, check_store
@@ -22,7 +23,9 @@ from k8sfromscratch.provisioning.plan import Change
 
 def _get_setting(deployment: Deployment) -> ExternalEtcd:
     if deployment.settings.external_etcd is None:
-        raise StepFailed("the first master lacks the setting `external_etcd`: set it for all masters")
+        raise StepFailed(
+            "the first master lacks the setting `external_etcd`: set it for all masters", code=Code.INVALID_SETTING
+        )
     return deployment.settings.external_etcd
 
 
@@ -53,7 +56,7 @@ def _check(deployment: Deployment, reader: Machine) -> None:
     try:
         wanted = _read_content(reader, {"endpoints": setting.endpoints, **access})
     except StepFailed as error:
-        raise StepFailed(f"{title}: {error}") from error
+        raise StepFailed(f"{title}: {error}", code=Code.EXTERNAL_ETCD_UNUSABLE) from error
     changed = [*filter(_is_changed, masters)]
     try:
         previous = _read_content(changed[0]) if changed else None
@@ -63,9 +66,13 @@ def _check(deployment: Deployment, reader: Machine) -> None:
     has_members = any(map(_has_member, masters))
     absent = sorted(each.name for each in deployment.masters if not each.is_active)
     if is_same and has_members:
-        raise StepFailed(f"{title}: these are the masters' own members: remove the setting")
+        raise StepFailed(
+            f"{title}: these are the masters' own members: remove the setting", code=Code.EXTERNAL_ETCD_UNUSABLE
+        )
     if changed and absent and not is_same:
-        raise StepFailed(f"{title}: a move needs all masters, but {', '.join(absent)} is not reached")
+        raise StepFailed(
+            f"{title}: a move needs all masters, but {', '.join(absent)} is not reached", code=Code.MACHINES_MISSING
+        )
     has_run = has_members or any(each.installation.has_pods for each in deployment.active)
     if problem := check_store(
         wanted,

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.check.decisions.store import NEARLY_FULL, advise_on_quota
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.members.decisions.membership import may_restart
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd
@@ -30,7 +31,13 @@ def _check_quota(master: Machine) -> None:
         and etcd.used_bytes > master.etcd_quota_bytes
         and not master.deployment.is_before_restore
     ):
-        refuse([f"etcd has more data than the quota of {master.name} allows: {advise_on_quota(etcd.used_bytes)}"])
+        refuse(
+            [
+                Code.ETCD_FULL.mark(
+                    f"etcd has more data than the quota of {master.name} allows: {advise_on_quota(etcd.used_bytes)}"
+                )
+            ]
+        )
 
 
 def _plan(master: Machine) -> Iterator[Change]:
@@ -43,7 +50,9 @@ def _read_members(master: Machine) -> Etcd:
     for _ in master.deployment.clock.repeat(SETTLE_S * master.data.patience, POLL_S):
         if etcd := master.remote.read_members():
             return etcd
-    raise StepFailed(f"etcd is full, and its member on {master.name} has no quorum: run `kfs cluster check`")
+    raise StepFailed(
+        f"etcd is full, and its member on {master.name} has no quorum: run `kfs cluster check`", code=Code.NO_QUORUM
+    )
 
 
 def _observe(deployment: Deployment) -> Mapping[Machine, Etcd | None]:
@@ -63,7 +72,9 @@ def _repair(deployment: Deployment) -> None:
         return
     masters = [master for master, etcd in found.items() if etcd]
     if not masters:
-        raise StepFailed("etcd is full, and no master of this run has a working member: run `kfs cluster check`")
+        raise StepFailed(
+            "etcd is full, and no master of this run has a working member: run `kfs cluster check`", code=Code.NO_QUORUM
+        )
     masters[0].remote.compact_store()
     for master in masters:
         try:
@@ -73,7 +84,7 @@ def _repair(deployment: Deployment) -> None:
     used_bytes = _read_members(masters[0]).used_bytes
     if used_bytes > NEARLY_FULL * min(each.etcd_quota_bytes for each in masters):
         problem = f"etcd is compacted, but its objects still need {used_bytes / 1e6:.0f} MB, so it stays full"
-        raise StepFailed(f"{problem}: {advise_on_quota(used_bytes)}")
+        raise StepFailed(f"{problem}: {advise_on_quota(used_bytes)}", code=Code.ETCD_FULL)
     for master in (each for each in masters if used_bytes > NEARLY_FULL * each.installation.etcd_quota_bytes):
         _restart(master)
     masters[0].remote.clear_space_alarm()
@@ -89,7 +100,7 @@ def _restart(master: Machine) -> None:
         problem = (
             f"etcd is compacted, but stays full. It would lose its quorum while {master.name} gets the larger quota"
         )
-        raise StepFailed(f"{problem}: {advice}")
+        raise StepFailed(f"{problem}: {advice}", code=Code.QUORUM_AT_RISK)
     start_member(master)
     master.deployment.lasting_steps.append(f"{master.name}: restart {ETCD}")
     _read_members(master)

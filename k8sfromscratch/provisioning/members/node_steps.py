@@ -10,6 +10,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from k8sfromscratch.core.apiserver.authn.revocation import is_covered
 from k8sfromscratch.provisioning.cluster.deployment import Deployment
 from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.drain import drain
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -50,12 +51,17 @@ def _require_removal(survey: Survey, step: Step) -> None:
     if step.action is Action.REMOVE_MEMBER and (
         etcd is None or any(each.id == step.member_id for each in etcd.members)
     ):
-        raise StepFailed(f"{step.name} is still a member of etcd: check `ssh` to it, and run the command again")
+        raise StepFailed(
+            f"{step.name} is still a member of etcd: check `ssh` to it, and run the command again",
+            code=Code.MEMBER_CHANGE_FAILED,
+        )
 
 
 def _get_api(survey: Survey) -> Remote:
     if (master := survey.find_apiserver()) is None:
-        raise StepFailed("no apiserver responds: read `journalctl --unit kube-apiserver` on the masters")
+        raise StepFailed(
+            "no apiserver responds: read `journalctl --unit kube-apiserver` on the masters", code=Code.NO_APISERVER
+        )
     return master
 
 

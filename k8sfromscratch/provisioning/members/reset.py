@@ -8,6 +8,7 @@ Both are shell scripts, because a machine may have no Python before the first ro
 
 from k8sfromscratch.machine_tool.layout import KUBELET_KUBECONFIG, ORIGINAL_STATE, PKI
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock
@@ -44,14 +45,16 @@ def _check_owner(machine: Machine) -> None:
         if not _split_certificates(own_file.read_text()) & _split_certificates(authorities):
             raise StepFailed(
                 f"{machine.name} has the certificate authority of another cluster than {own_file.parent}, so no machine"
-                " is reset: remove the machine from the file. If these keys are outdated, move their directory away"
+                " is reset: remove the machine from the file. If these keys are outdated, move their directory away",
+                code=Code.OTHER_CLUSTER,
             )
         return
     context = machine.remote.read_text(KUBELET_KUBECONFIG).partition("current-context:")[2].partition("\n")[0]
     if context and (cluster := context.strip().rpartition("@")[2]) != machine.data.cluster_name:
         raise StepFailed(
             f"{machine.name} belongs to the cluster {cluster}, and not to {machine.data.cluster_name}, so no machine is"
-            " reset: correct the cluster's name, or remove the machine from the file"
+            " reset: correct the cluster's name, or remove the machine from the file",
+            code=Code.OTHER_CLUSTER,
         )
 
 

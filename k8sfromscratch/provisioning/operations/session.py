@@ -16,6 +16,7 @@ from pyinfra.context import ctx_host, ctx_state
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.recording import record_cluster
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Presence, Shell
 from k8sfromscratch.provisioning.dry_run import CREATED, is_dry_run
@@ -97,7 +98,8 @@ class Session(BaseStateCallback):
             with self.ending_on_errors():
                 raise ProvisioningError(
                     f"services on {', '.join(waiting)} have not restarted with their changes: end the deploy with"
-                    " `procedure(roll_out)` and `procedure(confirm_rollout)`, as deploy.py does"
+                    " `procedure(roll_out)` and `procedure(confirm_rollout)`, as deploy.py does",
+                    code=Code.DEPLOY_INCOMPLETE,
                 )
 
     def host_disconnect(self, state: State, host: Host) -> None:  # type: ignore[override]

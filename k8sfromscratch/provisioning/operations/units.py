@@ -18,6 +18,7 @@ from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.machine_tool.layout import PROGRAM_NAMES, PYTHON, UNITS, VENV
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.sections.programs import translate_flags
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
 
@@ -95,7 +96,7 @@ def combined_service(
 ) -> Service:
     """Returns a service that runs several components in one process (`embedded.parts`)."""
     if replaced := [part for part in parts if machine.find_program(part)]:
-        raise StepFailed(f"programs: {replaced[0]} needs control_plane: separate")
+        raise StepFailed(f"programs: {replaced[0]} needs control_plane: separate", code=Code.INVALID_SETTING)
     argv = [word for part, (flags, _) in parts.items() for word in (part, *machine.build_argv(flags))]
     files = list(dict.fromkeys(file for _, read in parts.values() for file in read))
     return python_service(machine, name, description, module, argv, files, **values)

@@ -15,6 +15,7 @@ from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.check.decisions.store import describe_lost_quorum
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.members.decisions.membership import list_unread_masters
@@ -38,8 +39,10 @@ def _check_all(deployment: Deployment) -> None:
 
     def check(machine: Machine) -> list[str]:
         found = survey.get_found(machine.name, machine.address)
+        if isinstance(found, str):
+            return [Code.UNREACHABLE.mark(found) if machine.is_unreachable else found]
         try:
-            return [found] if isinstance(found, str) else _check_machine(machine)
+            return _check_machine(machine)
         except StepFailed as error:
             return [str(error)]
 
@@ -68,8 +71,12 @@ def _explain_outage(survey: Survey, down: Sequence[Machine]) -> list[str]:
     if survey.find_apiserver() or not down or (may_have_quorum and len(down) < len(masters)):
         return []
     if len(masters) == 1:
-        return [f"the only master is down: {advise_on_lost(down[0].name, is_master=True, is_only_master=True)}"]
-    return [str(describe_lost_quorum([each.name for each in down], len(masters)))]
+        return [
+            Code.NO_APISERVER.mark(
+                f"the only master is down: {advise_on_lost(down[0].name, is_master=True, is_only_master=True)}"
+            )
+        ]
+    return [Code.NO_QUORUM.mark(str(describe_lost_quorum([each.name for each in down], len(masters))))]
 
 
 def _advise(deployment: Deployment) -> Iterator[str]:
@@ -82,7 +89,9 @@ def _advise(deployment: Deployment) -> Iterator[str]:
 
 def _check_pin(deployment: Deployment) -> list[str]:
     pinned = deployment.settings.kfs_version
-    problem = f"kfs_version is {pinned}, but this host has {__version__}: install {pinned}, or change the setting"
+    problem = Code.VERSION_PINNED.mark(
+        f"kfs_version is {pinned}, but this host has {__version__}: install {pinned}, or change the setting"
+    )
     return [problem] if pinned and pinned != __version__ else []
 
 
@@ -150,8 +159,10 @@ def _check_firewall(machine: Machine) -> list[str]:
         return []  # the peer's own check reports why it runs no commands
     if blocked := [str(port) for _, port, state in found if state == "blocked"]:
         return [
-            f"{peer.name} cannot reach the TCP ports {', '.join(blocked)}: let the firewall accept the cluster's"
-            " machines and pods (docs/howto/clusters/hardened_machines.md lists the ports)"
+            Code.FIREWALL_BLOCKS.mark(
+                f"{peer.name} cannot reach the TCP ports {', '.join(blocked)}: let the firewall accept the cluster's"
+                " machines and pods (docs/howto/clusters/hardened_machines.md lists the ports)"
+            )
         ]
     return []
 
@@ -161,7 +172,9 @@ def _check_version(machine: Machine) -> str | None:
     if installed.current is None or not installed.is_in_use:
         return None
     if machine.is_master and APISERVER not in installed.units and installed.current != machine.wanted_release:
-        return f"{machine.name} would become a master during an upgrade: deploy it as a worker first"
+        return Code.ROLE_CHANGE_IN_UPGRADE.mark(
+            f"{machine.name} would become a master during an upgrade: deploy it as a worker first"
+        )
     return check_version(machine.name, installed.current, machine.wanted_release)
 
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import Installation
 from k8sfromscratch.provisioning.keys.fingerprints import IDENTITY
 from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
@@ -54,12 +55,18 @@ def check_store(machines: Sequence[Observation], *, has_own_etcd: bool) -> list[
     problems = []
     for machine, found in list_installations(each for each in machines if each.node.is_master):
         if found.is_restore_unfinished:
-            problems.append(f"{machine.node.name}: a restore was interrupted: run `kfs cluster restore` again")
+            problems.append(
+                Code.RESTORE_INTERRUPTED.mark(
+                    f"{machine.node.name}: a restore was interrupted: run `kfs cluster restore` again"
+                )
+            )
         elif has_own_etcd and found.has_external_etcd and not found.has_etcd_data:
             problems.append(
-                f"{machine.node.name}: the cluster's data are in an external etcd, and ours would be empty. Put"
-                " `external_etcd` back. To move the data, then run `kfs cluster backup create --final`, remove it, and"
-                " run `kfs cluster restore`"
+                Code.DATA_AT_RISK.mark(
+                    f"{machine.node.name}: the cluster's data are in an external etcd, and ours would be empty. Put"
+                    " `external_etcd` back. To move the data, then run `kfs cluster backup create --final`, remove"
+                    " it, and run `kfs cluster restore`"
+                )
             )
     return problems
 
@@ -86,7 +93,7 @@ def _check_keys(machines: Sequence[Observation], control_host: ControlHost) -> I
     restore = "get the keys with `kfs cluster take-over`, or copy the directory from the computer that has them"
     if missing:
         lacks = "contains no keys" if not control_host.keys else f"lacks {', '.join(missing)}"
-        yield (
+        yield Code.KEYS_MISSING.mark(
             f"{control_host.pki_directory} {lacks}, but a cluster is installed on"
             f" {', '.join(machine.node.name for machine, _ in used)}. New keys would lock out its users or make its"
             f" Secrets unreadable: {restore}. To create a new cluster, reinstall the machines, or destroy the lab"
@@ -94,9 +101,9 @@ def _check_keys(machines: Sequence[Observation], control_host: ControlHost) -> I
     for machine, found in used:
         keys = [pair for pair in found.keys.items() if pair not in control_host.rotated_keys]
         if differing := [name for name, key in keys if control_host.keys.get(name, key) != key]:
-            yield (
-                f"{machine.node.name} has other keys than {control_host.pki_directory} ({', '.join(differing)}): {restore}. If"
-                f" the machine belongs to another cluster, remove it from the list, or {REINSTALL}"
+            yield Code.KEYS_DIFFER.mark(
+                f"{machine.node.name} has other keys than {control_host.pki_directory} ({', '.join(differing)}):"
+                f" {restore}. If the machine belongs to another cluster, remove it from the list, or {REINSTALL}"
             )
 
 
@@ -106,7 +113,10 @@ def _check_settings(machines: Sequence[Observation], control_host: ControlHost) 
     if "service_cidr" in changed:
         changed.pop("dns_address", None)  # it changes with service_cidr
     for name, value in changed.items():
-        yield f"{name} is {value} in the running cluster and cannot be changed (got {control_host.settings[name]}): restore it"
+        yield Code.IMMUTABLE_SETTING.mark(
+            f"{name} is {value} in the running cluster and cannot be changed (got {control_host.settings[name]}):"
+            " restore it"
+        )
 
 
 def _check_new_cluster(machines: Sequence[Observation], control_host: ControlHost) -> Iterable[str]:
@@ -116,17 +126,18 @@ def _check_new_cluster(machines: Sequence[Observation], control_host: ControlHos
     masters = [machine for machine in machines if machine.node.is_master]
     if unread := [machine for machine in masters if isinstance(machine.found, str)]:
         for machine in unread:
-            yield (
+            yield Code.MASTER_UNREADABLE.mark(
                 f"the master {machine.node.name} may contain the cluster's data and keys, but cannot be read:"
-                f" {machine.found}. To continue, {advise_on_lost(machine.node.name, is_master=True, is_only_master=True)}"
+                f" {machine.found}. To continue,"
+                f" {advise_on_lost(machine.node.name, is_master=True, is_only_master=True)}"
             )
         return
     problem = f"the masters ({', '.join(machine.node.name for machine in masters)}) have no data of etcd"
     restore = "restore the list of masters, or use `kfs cluster restore`"
     if joined := [machine.node.name for machine, found in list_installations(machines) if found.has_joined]:
-        yield (
-            f"{problem}, but a cluster has run on {', '.join(joined)}. An empty cluster would replace it: {restore}."
-            " To create a new cluster, reinstall all machines, or destroy the lab"
+        yield Code.DATA_AT_RISK.mark(
+            f"{problem}, but a cluster has run on {', '.join(joined)}. An empty cluster would replace it:"
+            f" {restore}. To create a new cluster, reinstall all machines, or destroy the lab"
         )
         return
     is_same = control_host.masters == {machine.node.name for machine in masters} and all(
@@ -134,9 +145,10 @@ def _check_new_cluster(machines: Sequence[Observation], control_host: ControlHos
     )
     is_reinstalled = is_same and all(isinstance(each.found, Installation) or each.is_former for each in machines)
     if control_host.has_kubeconfig and control_host.masters and not is_reinstalled:
-        yield (
-            f"{problem}, but {control_host.pki_directory} belongs to a cluster that may still run on other machines: {restore}."
-            " To create a new cluster, choose another `cluster` or `directory`, or destroy the lab"
+        yield Code.DATA_AT_RISK.mark(
+            f"{problem}, but {control_host.pki_directory} belongs to a cluster that may still run on other"
+            f" machines: {restore}. To create a new cluster, choose another `cluster` or `directory`, or destroy"
+            " the lab"
         )
 
 
@@ -145,7 +157,7 @@ def _check_api_address(machines: Sequence[Observation], control_host: ControlHos
     if all(machine.node.address != control_host.api_address for machine in machines if machine.node.is_master):
         for machine in machines:
             if machine.was_master and machine.node.address == control_host.api_address:
-                yield (
-                    f"api_address {control_host.api_address} belongs to {machine.node.name}, which is no longer a master"
-                    " at this address: change or remove api_address"
+                yield Code.API_ADDRESS_OUTDATED.mark(
+                    f"api_address {control_host.api_address} belongs to {machine.node.name}, which is no longer a"
+                    " master at this address: change or remove api_address"
                 )

@@ -11,6 +11,7 @@ from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.check.decisions.machines import FREE_MIN_MB, measure_clock_offset_s
 from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB
 from k8sfromscratch.provisioning.cluster.ip_families import NODE_MASK_SIZES
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.system import PYTHONS, describe_supported_releases
 
@@ -38,8 +39,10 @@ PORTS = {
         10246: "the load balancer's health",
     },
 }
-NO_SUDO = "root's commands fail: its user must be able to use sudo, without a password or with KFS_SUDO_PASSWORD"
-NOT_ROOT = "commands run as user {uid}, not as root: set `sudo: true` (`_sudo`), or connect as root"
+NO_SUDO = Code.NOT_ROOT.mark(
+    "root's commands fail: its user must be able to use sudo, without a password or with KFS_SUDO_PASSWORD"
+)
+NOT_ROOT = Code.NOT_ROOT.mark("commands run as user {uid}, not as root: set `sudo: true` (`_sudo`), or connect as root")
 SYSCTL_ALIASES = {"net.ipv4.conf.all.forwarding": "net.ipv4.ip_forward"}
 RESOLVED_STUBS = ("127.0.0.53", "127.0.0.54")
 """Addresses of systemd-resolved. The kubelet finds the name servers behind them."""
@@ -111,20 +114,26 @@ def list_warnings(facts: MachineFacts, requirements: Requirements) -> list[str]:
 
 def _check_system(facts: MachineFacts) -> Iterable[str]:
     if facts.release not in PYTHONS:
-        yield f"release {facts.release or 'unknown'} is not supported: use {describe_supported_releases()}"
+        yield Code.UNSUPPORTED_SYSTEM.mark(
+            f"release {facts.release or 'unknown'} is not supported: use {describe_supported_releases()}"
+        )
     if facts.architecture not in ARCHITECTURES:
-        yield f"architecture {facts.architecture or 'unknown'} is not supported: use {' or '.join(ARCHITECTURES)}"
+        yield Code.UNSUPPORTED_SYSTEM.mark(
+            f"architecture {facts.architecture or 'unknown'} is not supported: use {' or '.join(ARCHITECTURES)}"
+        )
     if facts.is_opt_noexec:
-        yield "/opt is mounted with noexec, so Python cannot load its libraries there: remove this option"
+        yield Code.UNSUPPORTED_SYSTEM.mark(
+            "/opt is mounted with noexec, so Python cannot load its libraries there: remove this option"
+        )
     if facts.systemd != "systemd":
-        yield f"process 1 is {facts.systemd or 'unknown'}: systemd is required"
+        yield Code.UNSUPPORTED_SYSTEM.mark(f"process 1 is {facts.systemd or 'unknown'}: systemd is required")
     if not facts.apt:
-        yield "apt-get is missing, which installs packages"
+        yield Code.UNSUPPORTED_SYSTEM.mark("apt-get is missing, which installs packages")
     if facts.missing_packages:
         mount_point = "enable the component universe, or " if facts.release.startswith("ubuntu") else ""
-        yield (
-            f"packages {', '.join(facts.missing_packages)} are neither installed nor in apt's lists: {mount_point}`apt-get"
-            " update`, or install them"
+        yield Code.PACKAGES_MISSING.mark(
+            f"packages {', '.join(facts.missing_packages)} are neither installed nor in apt's lists:"
+            f" {mount_point}`apt-get update`, or install them"
         )
 
 
@@ -133,52 +142,70 @@ def _check_resources(facts: MachineFacts, requirements: Requirements) -> Iterabl
     memory_mb = min(memory_mb, MEMORY_MB["workers"]) if requirements.is_compact else memory_mb
     if facts.memory_mb < memory_mb:
         other = ", or `control_plane: compact`" * (facts.memory_mb >= MEMORY_MB["workers"])
-        yield f"memory is {facts.memory_mb} MB: at least {memory_mb} MB are needed{other}"
+        yield Code.MEMORY_LOW.mark(f"memory is {facts.memory_mb} MB: at least {memory_mb} MB are needed{other}")
     needed_mb = FREE_MIN_MB if facts.deployed else DISK_MB
     for mount_point, free_mb in facts.disk_mb.items():
         if free_mb < needed_mb:
-            yield f"{mount_point} has {free_mb} MB free: at least {needed_mb} MB are needed, so free some space"
+            yield Code.DISK_LOW.mark(
+                f"{mount_point} has {free_mb} MB free: at least {needed_mb} MB are needed, so free some space"
+            )
     if facts.swap and not requirements.allows_swap:
-        yield "swap is on: run `swapoff --all` and remove it from /etc/fstab, or set `swap: allow`"
+        yield Code.SWAP_ON.mark("swap is on: run `swapoff --all` and remove it from /etc/fstab, or set `swap: allow`")
 
 
 def _check_clock(facts: MachineFacts, asked_s: tuple[float, float]) -> Iterable[str]:
     if apart_s := measure_clock_offset_s([facts.clock_s], asked_s):
-        yield f"the clock differs by {apart_s:+.0f} s from this host's: correct it, preferably with NTP on both"
+        yield Code.CLOCK_SKEW.mark(
+            f"the clock differs by {apart_s:+.0f} s from this host's: correct it, preferably with NTP on both"
+        )
 
 
 def _check_kernel(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     if facts.missing_modules:
-        yield f"the kernel lacks the modules {', '.join(facts.missing_modules)}: use a kernel that contains them"
+        yield Code.KERNEL_FEATURE_MISSING.mark(
+            f"the kernel lacks the modules {', '.join(facts.missing_modules)}: use a kernel that contains them"
+        )
     if facts.disabled_modules:
-        yield f"the modules {', '.join(facts.disabled_modules)} are disabled: remove their lines in /etc/modprobe.d"
+        yield Code.KERNEL_FEATURE_MISSING.mark(
+            f"the modules {', '.join(facts.disabled_modules)} are disabled: remove their lines in /etc/modprobe.d"
+        )
     if facts.missing_controllers:
-        yield (
-            f"cgroups lack the controllers {', '.join(facts.missing_controllers)}: enable them on the kernel's command"
-            " line (cgroup_enable=)"
+        yield Code.KERNEL_FEATURE_MISSING.mark(
+            f"cgroups lack the controllers {', '.join(facts.missing_controllers)}: enable them on the kernel's"
+            " command line (cgroup_enable=)"
         )
     if not facts.sysctls_writable:
-        yield "/proc/sys cannot be written: a container needs permission to change the sysctls of its network"
+        yield Code.KERNEL_FEATURE_MISSING.mark(
+            "/proc/sys cannot be written: a container needs permission to change the sysctls of its network"
+        )
     for file, key, value in facts.sysctls:
         name = key.replace("/", ".").removeprefix("-")
         expected = requirements.sysctls.get(SYSCTL_ALIASES.get(name, name))
         if expected is not None and value != expected:
-            yield f"{file} sets {key} = {value} at every boot: remove it, because {expected} is required"
+            yield Code.SYSCTL_CONFLICT.mark(
+                f"{file} sets {key} = {value} at every boot: remove it, because {expected} is required"
+            )
 
 
 def _check_network(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     addresses = [address for address, _ in facts.addresses]
     for address in dict.fromkeys(requirements.addresses):
         if address not in addresses:
-            yield f"node_address {address} is not one of the machine's: {', '.join(addresses) or 'none'}"
+            yield Code.ADDRESS_MISSING.mark(
+                f"node_address {address} is not one of the machine's: {', '.join(addresses) or 'none'}"
+            )
     if any(":" in address for address in requirements.addresses) and not facts.has_ipv6_default:
-        yield "the machine has no default route for IPv6, without which it cannot reach Services: add one"
+        yield Code.ROUTE_MISSING.mark(
+            "the machine has no default route for IPv6, without which it cannot reach Services: add one"
+        )
     ports = {port: component for group in requirements.groups for port, component in PORTS.get(group, {}).items()}
     if "external etcd" in requirements.groups:  # it may run on the masters
         ports = {port: component for port, component in ports.items() if not component.startswith("etcd")}
     for port, component in sorted(ports.items()):
         if port in facts.ports:
-            yield f"port {port} for {component} is in use by {facts.ports[port]}: stop that program"
+            yield Code.PORT_IN_USE.mark(
+                f"port {port} for {component} is in use by {facts.ports[port]}: stop that program"
+            )
 
 
 def _list_ranges(requirements: Requirements) -> Iterable[tuple[str, Network]]:
@@ -208,23 +235,25 @@ def _check_ranges(facts: MachineFacts, requirements: Requirements) -> Iterable[s
             if overlap.diverts_pods or not requirements.has_fixed_ranges
         ]
         for overlap in refused:
-            yield f"{overlap.text}: {advise('remove this route')}"
+            yield Code.RANGE_OVERLAP.mark(f"{overlap.text}: {advise('remove this route')}")
         for address, device in facts.addresses:
             is_inside = ip_address(address) in range_ and not device.startswith(OWN_DEVICES)
             is_reported = any(ip_address(address) in overlap.network for overlap in refused)
             if is_inside and not is_reported:
                 problem = f"{setting} {range_} contains {address}, the machine's address on {device}"
-                yield f"{problem}: {advise('change this address')}"
+                yield Code.RANGE_OVERLAP.mark(f"{problem}: {advise('change this address')}")
         for server in facts.name_servers:
             if ip_address(server.partition("%")[0]) in range_:
-                yield f"{setting} {range_} contains {server}, the machine's name server: {advise('use another one')}"
+                yield Code.RANGE_OVERLAP.mark(
+                    f"{setting} {range_} contains {server}, the machine's name server: {advise('use another one')}"
+                )
 
 
 def _check_pod_traffic(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     if not facts.has_default_route and any(each.version == 4 for each in requirements.ranges["service_cidr"]):
-        yield (
-            "the machine has no default route, without which it cannot reach Services: add one, for example `ip route add"
-            " default dev DEVICE`, also to its network configuration; it needs no gateway"
+        yield Code.ROUTE_MISSING.mark(
+            "the machine has no default route, without which it cannot reach Services: add one, for example `ip"
+            " route add default dev DEVICE`, also to its network configuration; it needs no gateway"
         )
     for chain in facts.dropping_chains:
         rules = " and ".join(
@@ -232,17 +261,19 @@ def _check_pod_traffic(facts: MachineFacts, requirements: Requirements) -> Itera
             for pods in requirements.ranges["pod_cidr"]
             for side in ("saddr", "daddr")
         )
-        yield f"nftables' chain {chain} drops the packets of pods: add the rules {rules} to it"
+        yield Code.FIREWALL_BLOCKS.mark(
+            f"nftables' chain {chain} drops the packets of pods: add the rules {rules} to it"
+        )
     if facts.has_legacy_drop:
-        yield (
-            "iptables-legacy drops the packets of pods, but `iptables` changes other tables: run `update-alternatives"
-            " --set iptables /usr/sbin/iptables-legacy`"
+        yield Code.FIREWALL_BLOCKS.mark(
+            "iptables-legacy drops the packets of pods, but `iptables` changes other tables: run"
+            " `update-alternatives --set iptables /usr/sbin/iptables-legacy`"
         )
     is_local = [each.startswith(("127.", "::1")) and each not in RESOLVED_STUBS for each in facts.name_servers]
     if is_local and all(is_local) and not (facts.deployed or requirements.has_resolv_conf):
-        yield (
-            f"pods cannot reach the name server {facts.name_servers[0]} of /etc/resolv.conf: write other servers to a file,"
-            " and add --resolv-conf=FILE to kubelet_flags"
+        yield Code.NAME_SERVER_LOCAL.mark(
+            f"pods cannot reach the name server {facts.name_servers[0]} of /etc/resolv.conf: write other servers"
+            " to a file, and add --resolv-conf=FILE to kubelet_flags"
         )
 
 

@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from k8sfromscratch.provisioning.check.diagnosis import NAMESPACES, build_addon_pods, fail_with, list_causes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import CLUSTER, Change
 from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods, describe
@@ -67,7 +68,9 @@ def settle(deployment: Deployment) -> None:
             return _report_remaining(deployment, found)
         if master.data.patience > 1:  # without KVM, a reading takes longer than the pause
             deployment.clock.sleep(min(deployment.clock.monotonic() - began_s, 2 * POLL_S * master.data.patience))
-    title = f"the add-ons' pods are not available after {within_s:g} s (see `kubectl describe pod`)"
+    title = Code.ADDONS_UNAVAILABLE.mark(
+        f"the add-ons' pods are not available after {within_s:g} s (see `kubectl describe pod`)"
+    )
     if all(problem.partition(": ")[0] in deployment.broken_addons for problem in problems):
         deployment.old_failures += problems
     else:

@@ -14,6 +14,7 @@ from k8sfromscratch.provisioning.check.decisions.findings import list_broken
 from k8sfromscratch.provisioning.check.diagnosis import diagnose, fail_with, wait_or_explain
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.drain import drain, refuse_unmanaged_pods
 from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock, lock_again
@@ -58,7 +59,7 @@ def _resize(machine: Machine) -> str:
     try:
         shell.run(machine.data.machine_resize_command, timeout_s=BOOT_S * machine.data.patience)
     except CommandFailed as error:
-        raise StepFailed(f"{machine.name} cannot be resized: {error}") from error
+        raise StepFailed(f"{machine.name} cannot be resized: {error}", code=Code.REBOOT_FAILED) from error
     return ""  # the earlier boot has ended already
 
 
@@ -67,7 +68,7 @@ resize_machines = Procedure("Resize | One machine at a time", _resize_all, _plan
 
 def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) -> None:
     if unknown := {*names} - {each.name for each in deployment.machines}:
-        raise StepFailed(f"{REFUSED}: the cluster has no machine {min(unknown)}")
+        raise StepFailed(f"{REFUSED}: the cluster has no machine {min(unknown)}", code=Code.UNKNOWN_MACHINE)
     chosen = [each for each in deployment.machines if each.name in names or not names]
     master, chosen = _check(deployment, chosen)
     for number, machine in enumerate(chosen):
@@ -88,10 +89,18 @@ def _check(deployment: Deployment, chosen: Sequence[Machine]) -> tuple[Machine, 
     found = diagnose(deployment, with_pods=False)
     broken = list_broken(found.findings)
     if absent := [each.name for each in chosen if not each.is_active]:
-        fail_with(f"{REFUSED}, because it does not reach {', '.join(absent)}. You can name the others", found.failures)
+        fail_with(
+            Code.MACHINES_MISSING.mark(
+                f"{REFUSED}, because it does not reach {', '.join(absent)}. You can name the others"
+            ),
+            found.failures,
+        )
     lasting = {each.machine for each in found.findings if each.outlasts_restarts}
     if "nodes" in found.skipped or not deployment.active_masters or lasting & {each.name for each in chosen}:
-        fail_with(f"{REFUSED}, because it needs a master's API, and machines that can start", found.failures)
+        fail_with(
+            Code.CLUSTER_UNHEALTHY.mark(f"{REFUSED}, because it needs a master's API, and machines that can start"),
+            found.failures,
+        )
     master = min(deployment.active_masters, key=lambda each: each.name in broken)
     ordered = sorted(chosen, key=lambda each: (each.name not in broken, not each.is_master))
     try:
@@ -131,4 +140,7 @@ def _wait_for_boot(machine: Machine, before: str) -> None:
         with suppress(StepFailed):
             if machine.remote.reconnect() != before:
                 return
-    raise StepFailed(f"{machine.name} is not back {BOOT_S * patience:g} s after its reboot: look at its console")
+    raise StepFailed(
+        f"{machine.name} is not back {BOOT_S * patience:g} s after its reboot: look at its console",
+        code=Code.REBOOT_FAILED,
+    )

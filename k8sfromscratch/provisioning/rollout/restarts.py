@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from k8sfromscratch.machine_tool.layout import ETCD_CLIENT_PORT, PKI
 from k8sfromscratch.provisioning.check.diagnosis import FIRST_WAIT_S, wait_or_explain
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.drain import drain, refuse_unmanaged_pods
@@ -71,7 +72,9 @@ def require_quorum(machine: Machine, units: Iterable[str]) -> None:
 
 def _find_master(machine: Machine) -> Remote:
     if not (masters := machine.deployment.active_masters):
-        raise StepFailed(f"{machine.name} must be drained, which needs a master: add one to --limit")
+        raise StepFailed(
+            f"{machine.name} must be drained, which needs a master: add one to --limit", code=Code.MACHINES_MISSING
+        )
     return masters[0].remote
 
 
@@ -88,7 +91,8 @@ def _require_all_prepared(deployment: Deployment) -> None:
     if failed and any(each.pending.has_code for each in deployment.active):
         raise StepFailed(
             f"the upgrade stops before any restart, because it has failed on {', '.join(failed)}: repair the cause, or"
-            " exclude these machines with --limit"
+            " exclude these machines with --limit",
+            code=Code.MACHINES_MISSING,
         )
 
 

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.diagnosis import fail_with, observe_machines
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.plan import Change
@@ -22,8 +23,11 @@ def _select_machines(deployment: Deployment) -> tuple[list[str], dict[str, Histo
     failures = [each for each in judge_machines(list(observe_machines(deployment).values())) if not each.is_warning]
     if missing := [each.name for each in deployment.machines if not each.is_active]:
         fail_with(
-            f"a rollback needs all machines, so that no node stays newer than the masters: start {', '.join(missing)},"
-            " and use no --limit. Without a lost machine, deploy the earlier version with --allow-downgrade and --prune",
+            Code.MACHINES_MISSING.mark(
+                "a rollback needs all machines, so that no node stays newer than the masters: start"
+                f" {', '.join(missing)}, and use no --limit. Without a lost machine, deploy the earlier version with"
+                " --allow-downgrade and --prune"
+            ),
             failures,
         )
     histories = read_histories(deployment)
@@ -31,7 +35,12 @@ def _select_machines(deployment: Deployment) -> tuple[list[str], dict[str, Histo
     if isinstance(names, str):
         raise StepFailed(f"the rollback stops before any change: {names}")
     if lasting := [each for each in failures if each.outlasts_restarts]:
-        fail_with("the rollback stops before any change, because the services would not become healthy", lasting)
+        fail_with(
+            Code.CLUSTER_UNHEALTHY.mark(
+                "the rollback stops before any change, because the services would not become healthy"
+            ),
+            lasting,
+        )
     return names, histories
 
 
@@ -49,10 +58,11 @@ def _run(deployment: Deployment) -> None:
     try:
         roll_back(deployment, names, histories)
     except MachineBroken as error:
-        raise StepFailed(
-            f"{error}\nThe rollback has stopped at {error.machine}. Repair it and repeat the command, or run"
-            " `kfs cluster apply`, which installs this host's version and settings"
-        ) from error
+        result = Code.ROLLBACK_FAILED.mark(
+            f"The rollback has stopped at {error.machine}. Repair it and repeat the command, or run `kfs cluster"
+            " apply`, which installs this host's version and settings"
+        )
+        raise StepFailed(f"{error}\n{result}") from error
     release = histories[names[-1]].earlier or histories[names[-1]].current
     deployment.report.notify(f"The cluster runs {release} again. The next deployment installs this host's version")
 

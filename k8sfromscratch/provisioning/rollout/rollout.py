@@ -15,6 +15,7 @@ from k8sfromscratch.provisioning.check.decisions.deployments import judge_rotati
 from k8sfromscratch.provisioning.check.diagnosis import CRASHES_MAX, fail_with, list_causes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.rollout import addon_pods, restarts
@@ -57,7 +58,9 @@ def _report_health(deployment: Deployment) -> None:
         for finding in () if keys.rotation else judge_rotation(keys):
             deployment.report.notify(f"Warning: {finding}")
     if deployment.old_failures:
-        title = "all changes are made, but the cluster has failures that it had before them:"
+        title = Code.EARLIER_FAILURES.mark(
+            "all changes are made, but the cluster has failures that it had before them:"
+        )
         fail_with("\n  - ".join((title, *deployment.old_failures)), list_causes(deployment, with_pods=True))
 
 
@@ -92,7 +95,7 @@ def _go_back_on_failure(deployment: Deployment, work: Callable[[Deployment], Non
         work(deployment)
     except restarts.MachineBroken as error:
         # The progress shows only the last lines, so the first one follows the service's log again.
-        headline = str(error).partition("\n")[0].removesuffix("; end of its log:")
+        headline = str(error).partition("\n")[0].replace("; end of its log:", "")
         repeated = f"{headline}\n" if "; end of its log:" in str(error) else ""
         raise StepFailed(f"{error}\n{repeated}{_go_back(deployment, error.machine)}") from error
 
@@ -106,10 +109,14 @@ def _go_back(deployment: Deployment, broken: str) -> str:
             return f"The deployment cannot go back: {problem}"
         restarts.roll_back(deployment, list(reversed(changed)), histories, first=broken)
     except StepFailed as error:
-        return f"Going back has failed too: {error}\nRepair the cause. Then deploy again, or run `kfs cluster rollback`"
+        remedy = Code.ROLLBACK_FAILED.mark("Repair the cause. Then deploy again, or run `kfs cluster rollback`")
+        return f"Going back has failed too: {error}\n{remedy}"
     lasting = "; ".join(deployment.lasting_steps)
     result = f"but these steps remain done: {lasting}" if lasting else "and the cluster runs as before"
-    return f"The deployment has gone back on {', '.join(changed) or 'no machine'}, {result}. Repair the cause and deploy again"
+    return Code.ROLLED_BACK.mark(
+        f"The deployment has gone back on {', '.join(changed) or 'no machine'}, {result}. Repair the cause and deploy"
+        " again"
+    )
 
 
 roll_out = Procedure(

@@ -19,6 +19,7 @@ from k8sfromscratch.core.lifecycle.backups import format_time
 from k8sfromscratch.provisioning.backups.opening import explaining
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.drain import drain, require_unused
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
@@ -69,7 +70,9 @@ def _begin_moves(survey: Survey, api: Remote) -> None:
     if not targets:
         return
     if failed := [target.name for target in targets.values() if not target.is_active]:
-        raise StepFailed(f"no volume moves, because the deployment has failed on {failed[0]}")
+        raise StepFailed(
+            f"no volume moves, because the deployment has failed on {failed[0]}", code=Code.MACHINES_MISSING
+        )
     sources = {volume.node: survey.leaving[volume.node] for volume in targets}
     drain(api, *sources)
     with _serving_after_failure(api, sources):
@@ -105,12 +108,16 @@ def _continue_moves(survey: Survey, api: Remote) -> None:
         else:
             raise StepFailed(
                 f"the volume {move.source.name} is on its way to {move.target}, so no machine leaves: list and"
-                f" {advise_on_lost(move.target, is_master=False)}"
+                f" {advise_on_lost(move.target, is_master=False)}",
+                code=Code.VOLUME_MOVE_INTERRUPTED,
             )
     _finish(survey, api, [(move, machines[move.target]) for move in possible])
     if lost:  # the preflight has planned with other places
         results = [_cancel(survey, api, move) for move in lost]
-        raise StepFailed("\n".join((*results, "No machine has left: run `kfs cluster apply --prune`")))
+        raise StepFailed(
+            "\n".join((*results, "No machine has left: run `kfs cluster apply --prune`")),
+            code=Code.VOLUME_MOVE_CANCELED,
+        )
 
 
 def _finish(survey: Survey, api: Remote, moves: Sequence[tuple[InterruptedMove, Machine]]) -> None:
@@ -162,7 +169,8 @@ def _accept_loss(survey: Survey, volume: LocalVolume, loss: str) -> None:
     if is_listed or not survey.topology.may_discard_volumes:
         raise StepFailed(
             f"{problem}: start {node} with its disks, and deploy again. If the files are lost, remove {node} from the"
-            " file, and run `kfs cluster apply --prune --discard-volumes`"
+            " file, and run `kfs cluster apply --prune --discard-volumes`",
+            code=Code.VOLUME_AT_RISK,
         )
     survey.deployment.report.notify(f"Warning: {problem}")
 
@@ -211,11 +219,12 @@ def _update_copies(targets: Targets, sources: Sources) -> None:
         try:
             _copy(volume.name, sources[volume.node], targets[volume].remote)
         except StepFailed as error:
-            raise StepFailed(f"the {volume} cannot be copied: {error}") from error
+            raise StepFailed(f"the {volume} cannot be copied: {error}", code=Code.VOLUME_COPY_FAILED) from error
     if outdated and (differing := _list_outdated(targets, sources)):
         raise StepFailed(
             f"the copy of the {differing[0]} on {targets[differing[0]].name} differs from it: stop the program that"
-            " writes to it, or use a file system with ACLs and extended attributes"
+            " writes to it, or use a file system with ACLs and extended attributes",
+            code=Code.VOLUME_COPY_FAILED,
         )
 
 

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.rollout.decisions.rollout import parse_version
 
 STEPS = ("stage data", "block deployments", "stop", "install keys", "set aside", "use data", "allow deployments")
@@ -63,41 +64,61 @@ def find_restore_problems(restore: Restore) -> list[str]:
     problems = []
     if restore.has_external_etcd:
         problems.append(
-            "the cluster has `external_etcd`, whose members this tool does not manage. Remove the setting to restore"
-            " into the masters' own etcd, or restore the snapshot from `kfs cluster backup extract` with etcdutl"
+            Code.RESTORE_TO_EXTERNAL_ETCD.mark(
+                "the cluster has `external_etcd`, whose members this tool does not manage. Remove the setting to"
+                " restore into the masters' own etcd, or restore the snapshot from `kfs cluster backup extract` with"
+                " etcdutl"
+            )
         )
     saved, own = parse_version(restore.backup_version), parse_version(restore.version)
     if saved > own or own[:2] > [saved[0], saved[1] + 1]:  # an upgrade also skips no minor version
         problems.append(
-            f"release {restore.backup_version} wrote the backup, and this is {restore.version}: install that release"
+            Code.VERSION_UNSUPPORTED.mark(
+                f"release {restore.backup_version} wrote the backup, and this is {restore.version}: install that"
+                " release"
+            )
         )
     for name, value in restore.backup_settings.items():
         if (wanted := restore.settings.get(name, value)) != value:
-            problems.append(f"{name} is {value} in the backup and cannot be changed (got {wanted}): restore it")
+            problems.append(
+                Code.IMMUTABLE_SETTING.mark(
+                    f"{name} is {value} in the backup and cannot be changed (got {wanted}): restore it"
+                )
+            )
     for target in restore.targets:
         if target.is_master and not target.is_reached:
             problems.append(
-                f"the master {target.name} is not reached, and could serve the old data: start {target.name} and do not use"
-                " --limit, or power it off and replace it in the list"
+                Code.MACHINES_MISSING.mark(
+                    f"the master {target.name} is not reached, and could serve the old data: start {target.name} and"
+                    " do not use --limit, or power it off and replace it in the list"
+                )
             )
         elif not target.is_reached and any(each.other_keys for each in restore.targets):
             problems.append(
-                f"{target.name} is not reached, and would keep other keys than the backup's: start {target.name}. If it is"
-                " lost, remove it from the file"
+                Code.MACHINES_MISSING.mark(
+                    f"{target.name} is not reached, and would keep other keys than the backup's: start {target.name}."
+                    " If it is lost, remove it from the file"
+                )
             )
         elif target.is_master and target.free_bytes < (needed := restore.data_bytes + RESERVE_BYTES):
             problems.append(
-                f"{target.name} has {target.free_bytes // 2**20} MiB for etcd's data, but needs {needed // 2**20} MiB"
-                f" beside the old data: free some space on {target.name}"
+                Code.DISK_LOW.mark(
+                    f"{target.name} has {target.free_bytes // 2**20} MiB for etcd's data, but needs {needed // 2**20}"
+                    f" MiB beside the old data: free some space on {target.name}"
+                )
             )
         if target.other_keys and not restore.may_replace_keys:
             problems.append(
-                f"{target.name} has other keys than the backup ({', '.join(target.other_keys)}): the backup is of another"
-                " cluster, or from before a rotation. To return to the backup's keys, use --replace-keys"
+                Code.KEYS_DIFFER.mark(
+                    f"{target.name} has other keys than the backup ({', '.join(target.other_keys)}): the backup is of"
+                    " another cluster, or from before a rotation. To return to the backup's keys, use --replace-keys"
+                )
             )
     problems += [
-        f"the earlier master {address} still serves, and is not in the list: power it off. If another cluster now uses"
-        f" its address, use --ignore-address {address}"
+        Code.EARLIER_MASTER_RUNS.mark(
+            f"the earlier master {address} still serves, and is not in the list: power it off. If another cluster now"
+            f" uses its address, use --ignore-address {address}"
+        )
         for address in restore.serving
     ]
     return problems

@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from k8sfromscratch.core.lifecycle.keys import MOVED_VOLUMES, Files
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
     DIRECTORY,
     SPARE_BYTES,
@@ -59,7 +60,10 @@ class RestoredVolumes:
             last_node = self.last_nodes.get(volume.name, volume.node)
             if len(holders) > 1:
                 self.problems.append(
-                    f"{' and '.join(holders)} have files of the {volume}: rename the outdated {DIRECTORY}/{volume.name}"
+                    Code.VOLUME_CONFLICT.mark(
+                        f"{' and '.join(holders)} have files of the {volume}: rename the outdated"
+                        f" {DIRECTORY}/{volume.name}"
+                    )
                 )
             elif holders and holders != [volume.node]:
                 self._follow(volume, holders[0], last_node, listed)
@@ -76,11 +80,15 @@ class RestoredVolumes:
         for node, size_bytes in self.taken_bytes.items():
             if node not in storages:
                 self.problems.append(
-                    f"{node} is not reached, and has volumes: start {node}, or remove it from the file"
+                    Code.MACHINES_MISSING.mark(
+                        f"{node} is not reached, and has volumes: start {node}, or remove it from the file"
+                    )
                 )
             elif storages[node].free_bytes < size_bytes + SPARE_BYTES:
                 needed = f"{(size_bytes + SPARE_BYTES) // 2**20} MiB beside its present volumes"
-                self.problems.append(f"{node} needs {needed}: free some space on {node}, or use --keep-volumes")
+                self.problems.append(
+                    Code.DISK_LOW.mark(f"{node} needs {needed}: free some space on {node}, or use --keep-volumes")
+                )
         return waiting
 
     def _follow(self, volume: LocalVolume, holder: str, last_node: str, listed: Collection[str]) -> None:
@@ -89,12 +97,17 @@ class RestoredVolumes:
             self.nodes[volume.name] = holder
         else:
             self.problems.append(
-                f"{holder} has files of the {volume}, which belongs to {last_node}: rename {DIRECTORY}/{volume.name} on"
-                f" {holder}. If these are the right files, first copy them to {last_node}"
+                Code.VOLUME_CONFLICT.mark(
+                    f"{holder} has files of the {volume}, which belongs to {last_node}: rename"
+                    f" {DIRECTORY}/{volume.name} on {holder}. If these are the right files, first copy them to"
+                    f" {last_node}"
+                )
             )
 
     def add_placement(self, placement: Placement) -> None:
         for volume, node in placement.targets.items():
             self.nodes[volume.name] = self.uploads[volume.name] = node
         for volume, reason in placement.obstacles.items():
-            self.problems.append(f"the {volume} has no place, because {reason}: add a node to the file")
+            self.problems.append(
+                Code.VOLUME_HAS_NO_NODE.mark(f"the {volume} has no place, because {reason}: add a node to the file")
+            )

@@ -14,6 +14,7 @@ installed, such as those of a user's own kubelets, are never removed unless a li
 
 from collections.abc import Collection, Iterator
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.members.decisions.membership import MemberPlan, plan_members
 from k8sfromscratch.provisioning.members.decisions.topology import (
     CONFIRM,
@@ -139,8 +140,10 @@ def _make_way(topology: Topology, node: Node) -> Iterator[Step]:
     if namesake and not namesake.is_usable:
         if neighbor:
             raise Refused(
-                f"{neighbor.name} ({neighbor.address}) has the address of the node {node.name}, whose machine takes no"
-                " part in this run: deploy both"
+                Code.NODE_CONFLICT.mark(
+                    f"{neighbor.name} ({neighbor.address}) has the address of the node {node.name}, whose machine"
+                    " takes no part in this run: deploy both"
+                )
             )
         return
     if namesake and (namesake.node_name == node.name or not node.addresses or namesake.ips & node.addresses):
@@ -155,8 +158,10 @@ def _make_way(topology: Topology, node: Node) -> Iterator[Step]:
         return
     if is_running and not topology.may_prune:
         raise Refused(
-            f"{successor.name} ({successor.address}) replaces the node {node.name} ({', '.join(sorted(node.addresses))}),"
-            f" which still runs: restore the list, or {CONFIRM}"
+            Code.NODE_CONFLICT.mark(
+                f"{successor.name} ({successor.address}) replaces the node {node.name}"
+                f" ({', '.join(sorted(node.addresses))}), which still runs: restore the list, or {CONFIRM}"
+            )
         )
     has_network = is_running or bool(renamed and renamed.own_addresses & node.addresses)
     if has_network and not _has_master_moved(topology):
@@ -185,8 +190,14 @@ def _discard_volumes(topology: Topology, names: Collection[str]) -> list[Step]:
     steps = _list_lost_volumes(topology, names)
     if steps and not topology.may_discard_volumes:
         raise Refused(
-            *(f"the {step.subject} would be lost with the node {step.name}" for step in steps),
-            *(f"the volume {name} cannot move, because {reason}" for name, reason in topology.unmovable.items()),
+            *(
+                Code.VOLUME_AT_RISK.mark(f"the {step.subject} would be lost with the node {step.name}")
+                for step in steps
+            ),
+            *(
+                Code.VOLUME_HAS_NO_NODE.mark(f"the volume {name} cannot move, because {reason}")
+                for name, reason in topology.unmovable.items()
+            ),
             "the data of local-path volumes move if their node runs, and another one suits their pods. Copy other data"
             " yourself, and delete their claims. To agree to the loss, also of a dead node,"
             " repeat your command with --discard-volumes for kfs, DISCARD_VOLUMES=yes for make, or"

@@ -13,6 +13,8 @@ a copy            the previous store is lost                   a restore; the ap
 
 from dataclasses import dataclass
 
+from k8sfromscratch.provisioning.codes import Code
+
 GUIDE = "see the guide `Use your own etcd cluster`"
 
 
@@ -35,21 +37,24 @@ def check_store(wanted: Content, previous: Content | None, *, is_changed: bool, 
     they do not respond. `is_serving` is true if an apiserver may be running.
     """
     if wanted.is_foreign:
-        return (
-            "it contains the data of a cluster with another CA. Each cluster needs its own etcd. To continue that cluster,"
-            " get its keys with `kfs cluster take-over --backup`"
+        return Code.OTHER_CLUSTER.mark(
+            "it contains the data of a cluster with another CA. Each cluster needs its own etcd. To continue that"
+            " cluster, get its keys with `kfs cluster take-over --backup`"
         )
     if not wanted.objects and (has_run or (previous is not None and previous.objects)):
-        return f"it is empty, but the cluster exists and would lose all objects: move its data ({GUIDE}), or destroy it first"
+        return Code.DATA_AT_RISK.mark(
+            f"it is empty, but the cluster exists and would lose all objects: move its data ({GUIDE}), or destroy it"
+            " first"
+        )
     if not is_changed or not wanted.objects or (previous is not None and previous.cluster_id == wanted.cluster_id):
         return ""
     if is_serving:
-        return (
+        return Code.EXTERNAL_ETCD_OUTDATED.mark(
             "the apiservers still write to the previous etcd: stop them with `kfs cluster backup create --final`, and"
             f" copy that snapshot; {GUIDE}"
         )
     if previous is not None and previous.digest != wanted.digest:
-        return (
+        return Code.EXTERNAL_ETCD_OUTDATED.mark(
             "its content differs from that of the previous etcd, so writes would be lost: restore the snapshot of"
             f" `kfs cluster backup create --final` there; {GUIDE}"
         )

@@ -19,6 +19,7 @@ one is not safe. Ongaro's thesis describes changes of one server at a time (§4.
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.members.decisions.topology import (
     CONFIRM,
     Action,
@@ -103,7 +104,7 @@ def explain_lost_address(topology: Topology) -> str:
             and not any(each.role is Role.MASTER and each.address == voter.address for each in names)
         )
         if holder and (is_half_moved or (holder.own_addresses and voter.address not in holder.own_addresses)):
-            return (
+            return Code.MEMBER_ADDRESS_CONFLICT.mark(
                 f"no master can join etcd, because {holder.name} no longer has the address {voter.address} of its"
                 " member: deploy it as a master with its new address first"
             )
@@ -129,8 +130,11 @@ def _plan_without_quorum(topology: Topology) -> list[Step]:
         if unread := list_unread_masters(topology):
             raise Refused(
                 *(
-                    f"the master {each.name} ({each.address}) may contain the cluster's data and keys, but cannot be"
-                    " read: start it, or use `kfs cluster restore`. A new cluster needs another name or directory"
+                    Code.MASTER_UNREADABLE.mark(
+                        f"the master {each.name} ({each.address}) may contain the cluster's data and keys, but cannot"
+                        " be read: start it, or use `kfs cluster restore`. A new cluster needs another name or"
+                        " directory"
+                    )
                     for each in unread
                 )
             )
@@ -140,13 +144,18 @@ def _plan_without_quorum(topology: Topology) -> list[Step]:
     down = [each for each in list_unread_masters(topology) if each.was_master]
     if empty and len(down) >= len(holders):
         raise Refused(
-            f"{_join_names(empty)} cannot join etcd, because its members have no quorum: start {_join_names(down)}. If they"
-            " are lost, replace them in the file, and use `kfs cluster restore`"
+            Code.NO_QUORUM.mark(
+                f"{_join_names(empty)} cannot join etcd, because its members have no quorum: start"
+                f" {_join_names(down)}. If they are lost, replace them in the file, and use `kfs cluster restore`"
+            )
         )
     if empty:
         raise Refused(
-            f"{_join_names(empty)} cannot join etcd, because its members have no quorum: first deploy the other machines, and"
-            f" exclude {_join_names(empty)} with --limit. If the data of most masters are lost, use `kfs cluster restore`"
+            Code.NO_QUORUM.mark(
+                f"{_join_names(empty)} cannot join etcd, because its members have no quorum: first deploy the other"
+                f" machines, and exclude {_join_names(empty)} with --limit. If the data of most masters are lost, use"
+                " `kfs cluster restore`"
+            )
         )
     former = {(machine.name, machine.address) for machine in topology.select(Role.FORMER) if machine.was_master}
     moved = [
@@ -156,8 +165,10 @@ def _plan_without_quorum(topology: Topology) -> list[Step]:
     ]
     if moved and len(masters) > 1:
         raise Refused(
-            f"the members of etcd have no quorum, because the addresses of {_join_names(moved)} have changed: add the"
-            " old addresses to the machines until this deployment has ended, or use `kfs cluster restore`"
+            Code.NO_QUORUM.mark(
+                f"the members of etcd have no quorum, because the addresses of {_join_names(moved)} have changed: add"
+                " the old addresses to the machines until this deployment has ended, or use `kfs cluster restore`"
+            )
         )
     return []
 
@@ -194,14 +205,19 @@ def _check_data(topology: Topology) -> None:
     for machine in topology.select(Role.MASTER):
         if machine.data and machine.is_usable and machine.data.cluster_id not in (0, etcd.cluster_id):
             raise Refused(
-                f"{machine.name} has data of the etcd cluster {machine.data.cluster_id:x}, but the other masters form"
-                f" the cluster {etcd.cluster_id:x}: stop etcd on it, and move /var/lib/etcd away if these data are obsolete"
+                Code.ETCD_DATA_CONFLICT.mark(
+                    f"{machine.name} has data of the etcd cluster {machine.data.cluster_id:x}, but the other masters"
+                    f" form the cluster {etcd.cluster_id:x}: stop etcd on it, and move /var/lib/etcd away if these"
+                    " data are obsolete"
+                )
             )
     for holders in topology.holders.values():
         if len(copies := [each for each in holders if each.role is not Role.FORMER]) > 1:
             raise Refused(
-                f"{_join_names(copies)} have the data of the same member of etcd: stop etcd on the copy, and delete its"
-                " /var/lib/etcd"
+                Code.ETCD_DATA_CONFLICT.mark(
+                    f"{_join_names(copies)} have the data of the same member of etcd: stop etcd on the copy, and"
+                    " delete its /var/lib/etcd"
+                )
             )
 
 
@@ -276,7 +292,9 @@ def _list_removals(topology: Topology) -> Iterator[Candidate]:
     missing = [machine for machine in topology.select(Role.MASTER) if machine.address not in voting]
     for member in sorted(leaving, key=lambda each: each.is_leader):
         if missing:
-            yield f"the master {_join_names([member])} cannot leave before {_join_names(missing)} has joined: start it"
+            yield Code.MEMBER_CHANGE_WAITS.mark(
+                f"the master {_join_names([member])} cannot leave before {_join_names(missing)} has joined: start it"
+            )
         else:
             yield _remove(etcd, member, leaving)
 
@@ -284,7 +302,9 @@ def _list_removals(topology: Topology) -> Iterator[Candidate]:
 def _explain_majority(etcd: Etcd, member: Member, change: str) -> str:
     down = _join_names(voter for voter in _list_voters(etcd) if not voter.is_healthy and voter != member)
     remedy = f"repair {down} first" if down else "add masters first, or restore the list"
-    return f"etcd would lose its quorum if the member {_join_names([member])} {change}: {remedy}"
+    return Code.QUORUM_AT_RISK.mark(
+        f"etcd would lose its quorum if the member {_join_names([member])} {change}: {remedy}"
+    )
 
 
 def _hand_over(etcd: Etcd, member: Member, avoided: Sequence[Member] = ()) -> Step | None:
@@ -304,7 +324,7 @@ def _remove(etcd: Etcd, member: Member, leaving: Sequence[Member] = ()) -> Candi
 
 def _move(etcd: Etcd, member: Member, machine: Machine) -> Candidate:
     if others := [each for each in etcd.members if each.address == machine.address]:
-        return (
+        return Code.MEMBER_ADDRESS_CONFLICT.mark(
             f"{machine.name} cannot get the address {machine.address} of the etcd member {_join_names(others)}: move or"
             " remove that member in a deployment of its own"
         )
@@ -318,13 +338,22 @@ def _join(topology: Topology, machine: Machine) -> Candidate:
     for member in _get_etcd(topology).members:
         name = _join_names([member])
         if member.address == machine.address:
-            return f"{problem}, because the member {name} still uses {machine.address}: check the machine's address"
+            return Code.MEMBER_ADDRESS_CONFLICT.mark(
+                f"{problem}, because the member {name} still uses {machine.address}: check the machine's address"
+            )
         if not member.is_healthy and _is_leaving(topology, member):
-            return f"{problem} while the member {name} is down, which has left the file: {CONFIRM}"
+            return Code.MEMBER_CHANGE_WAITS.mark(
+                f"{problem} while the member {name} is down, which has left the file: {CONFIRM}"
+            )
         if member.is_learner:
-            return f"{problem} while the member {name} does not vote yet: start and deploy it first, or remove it from the file"
+            return Code.MEMBER_CHANGE_WAITS.mark(
+                f"{problem} while the member {name} does not vote yet: start and deploy it first, or remove it from"
+                " the file"
+            )
     if machine.data == EtcdData(0, 0):
-        return f"{problem}, because its /var/lib/etcd has unknown data: move them away if they are obsolete"
+        return Code.ETCD_DATA_CONFLICT.mark(
+            f"{problem}, because its /var/lib/etcd has unknown data: move them away if they are obsolete"
+        )
     return explain_lost_address(topology) or Step(
         Action.DISCARD if machine.data else Action.JOIN, machine.name, machine.address
     )

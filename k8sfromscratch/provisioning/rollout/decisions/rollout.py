@@ -9,6 +9,8 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from k8sfromscratch.provisioning.codes import Code
+
 ETCD, APISERVER, KUBELET = "etcd.service", "kube-apiserver.service", "kubelet.service"
 STOPPED = "it does not run"
 """The reason for a start that must follow a restart."""
@@ -64,13 +66,13 @@ def check_version(name: str, installed: Release, wanted: Release) -> str | None:
             " first, or create a new cluster"
         )
     if wanted.data_format < installed.data_format:
-        return (
+        return Code.DATA_FORMAT_NEWER.mark(
             f"{name} runs {installed}, and {wanted} cannot read the data that it has stored: use {installed.version} or"
             " a later version, or restore a backup from before the upgrade on new machines"
         )
     if abs(wanted.minor - installed.minor) > 1:
         step = installed.minor + (1 if wanted.minor > installed.minor else -1)
-        return (
+        return Code.VERSION_UNSUPPORTED.mark(
             f"{name} runs {installed}, and {wanted.version} is more than one minor version away: deploy a version"
             f" {installed.version.split('.')[0]}.{step} first"
         )
@@ -85,9 +87,9 @@ def check_downgrade(name: str, installed: Release, wanted: Release) -> str | Non
     """Returns the problem if the release is older than the installed one. Two builds of one version have no order."""
     if parse_version(wanted.version) >= parse_version(installed.version):
         return None
-    return (
-        f"{name} runs {installed.version}, and this host has the older {wanted.version}: install {installed.version} on this"
-        " host. For a downgrade, add --allow-downgrade (pyinfra: `--data allow_downgrade=true`)"
+    return Code.DOWNGRADE.mark(
+        f"{name} runs {installed.version}, and this host has the older {wanted.version}: install {installed.version}"
+        " on this host. For a downgrade, add --allow-downgrade (pyinfra: `--data allow_downgrade=true`)"
     )
 
 
@@ -108,7 +110,7 @@ def check_quorum(name: str, is_healthy: Mapping[str, bool]) -> str | None:
     if len(is_healthy) < 3 or not is_healthy[name] or others >= majority:
         return None
     sick = ", ".join(other for other, healthy in is_healthy.items() if not healthy)
-    return (
+    return Code.QUORUM_AT_RISK.mark(
         f"etcd would lose its quorum while {name} restarts, because it is not healthy on {sick}: start {sick},"
         " or first replace or remove these masters in a deployment without other changes"
     )
@@ -138,7 +140,7 @@ def check_way_back(machines: Mapping[str, History]) -> str | None:
     """Returns why the stored data do not allow the earlier release, or None. Only masters store data."""
     for name, each in machines.items():
         if each.is_master and each.current and each.earlier and each.earlier.data_format < each.current.data_format:
-            return (
+            return Code.DATA_FORMAT_NEWER.mark(
                 f"{name} has run {each.current}, and {each.earlier} cannot read the data that it has stored: stay with"
                 " this version, or restore a backup from before the upgrade on new machines"
             )
@@ -156,7 +158,9 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
     # The masters are upgraded first and go back last, so the first machine knows the last upgrade.
     first = next((each for each in machines.values() if each.earlier or each.is_going_back), None)
     if first is None or (target := first.earlier or first.current) is None:
-        return "no machine has an earlier version: the cluster has had no upgrade, or has gone back already"
+        return Code.NO_EARLIER_VERSION.mark(
+            "no machine has an earlier version: the cluster has had no upgrade, or has gone back already"
+        )
     instead = f"install {target.version} on this host and deploy instead, with --allow-downgrade"
     chosen = {
         name: each
@@ -167,9 +171,9 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
         chosen = {name: each for name, each in machines.items() if name in chosen or target.is_same_code(each.earlier)}
     for name, each in chosen.items():
         if not each.is_going_back and not target.is_same_code(each.earlier):
-            return f"{name} has not run {target} before its present version: {instead}"
+            return Code.NO_EARLIER_VERSION.mark(f"{name} has not run {target} before its present version: {instead}")
         if not each.is_going_back and each.changed_since:
-            return (
+            return Code.CHANGED_SINCE_UPGRADE.mark(
                 f"{name} has had other changes since the upgrade ({', '.join(each.changed_since)}), which a rollback"
                 f" would lose: take them back in the cluster's file and deploy first, or {instead}"
             )

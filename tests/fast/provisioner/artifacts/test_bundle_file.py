@@ -11,7 +11,9 @@ from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bun
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.artifacts.project import Project
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from tests.support.checks.error_codes import naming
 
 PROJECT = Project({"k8sfromscratch/a.py": b""})
 
@@ -72,17 +74,17 @@ def test_only_packages_that_are_missing_or_older_are_sent(file: Path) -> None:
     files, index = system.select_packages(["runc"], {"libc6": {"10"}, "libseccomp2": {"1"}})
     assert [each.name for each in files] == ["libseccomp2_2+b1~x_arm64.deb", "runc_2+b1~x_arm64.deb"]
     assert index.count("\n\n") == 1 and "Filename: runc_2+b1~x_arm64.deb\n" in index
-    with pytest.raises(ProvisioningError, match="does not contain nfs-common: write it with --package"):
+    with pytest.raises(ProvisioningError, match=naming(Code.BUNDLE_MISMATCH, "nfs-common", "--package")):
         system.select_packages(["nfs-common"], {})
 
 
 def test_another_system_or_release_is_rejected(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(
-        ProvisioningError, match="is for debian 13 amd64, debian 13 arm64, but the machine has debian 12 amd64"
+        ProvisioningError, match=naming(Code.BUNDLE_MISMATCH, "debian 13 amd64, debian 13 arm64", "debian 12 amd64")
     ):
         open_bundle(file).select("debian 12", "amd64")
     monkeypatch.setattr(bundle, "read_project", lambda: Project({}))
-    with pytest.raises(ProvisioningError, match="install the same wheel on both hosts"):
+    with pytest.raises(ProvisioningError, match=naming(Code.BUNDLE_MISMATCH, "same wheel")):
         open_bundle(file)
 
 
@@ -90,13 +92,16 @@ def test_a_damaged_bundle_is_rejected_and_leaves_nothing_that_a_good_one_would_u
     good = file.read_bytes()
     cut = good.index(b"content of other_2+b1~x_arm64")
     for content, message in (
-        (good.replace(b"content of project", b"CONTENT of project"), "project has another checksum"),
-        (good[: cut + 3], "is damaged"),
-        (good[: cut - 512], "is damaged"),
-        (good.replace(b'"format":2', b'"format":1'), "not a bundle of this release"),
-        (good.replace(b'"project"', b'"../a/bc"'), "not a bundle of this release"),
-        (b"name: a cluster file\n", "is not a bundle"),
-        (b"", "is not a bundle"),
+        (
+            good.replace(b"content of project", b"CONTENT of project"),
+            naming(Code.BUNDLE_DAMAGED, "project", "checksum"),
+        ),
+        (good[: cut + 3], naming(Code.BUNDLE_DAMAGED)),
+        (good[: cut - 512], naming(Code.BUNDLE_DAMAGED)),
+        (good.replace(b'"format":2', b'"format":1'), naming(Code.BUNDLE_DAMAGED, "`kfs cluster bundle`")),
+        (good.replace(b'"project"', b'"../a/bc"'), naming(Code.BUNDLE_DAMAGED, "`kfs cluster bundle`")),
+        (b"name: a cluster file\n", naming(Code.BUNDLE_DAMAGED)),
+        (b"", naming(Code.BUNDLE_DAMAGED)),
     ):
         file.write_bytes(content)
         with pytest.raises(ProvisioningError, match=message):

@@ -17,7 +17,9 @@ from k8sfromscratch.provisioning.artifacts.debian_formats import Index, compare_
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Recipe, build_base
 from k8sfromscratch.provisioning.artifacts.tree import Tree, make_file, make_link
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from tests.support.checks.error_codes import naming
 
 ASCENDING = (
     *("0.9", "1.0~~", "1.0~rc1", "1.0", "1.0-1~deb12u1", "1.0-1", "1.0-1+b1", "1.0-1+deb12u2", "1.0-1+deb12u10"),
@@ -130,7 +132,7 @@ def test_a_fix_in_the_lock_gives_a_new_image_that_names_its_packages(
         return image.reference, config["comment"]
 
     first = build("1")
-    with pytest.raises(ProvisioningError, match=r"the mirror has libc 1\+deb12u1, but .* requires 2: try again later"):
+    with pytest.raises(ProvisioningError, match=naming(Code.MIRROR_OUTDATED, "libc 1+deb12u1", "requires 2")):
         build("2")
     mirror.publish("-security", {"Package: libc\nVersion: 2+b1\nSource: libc (2)": {"lib/libc.so": b"fixed again"}})
     assert build("1") == first
@@ -142,9 +144,9 @@ def test_a_fix_in_the_lock_gives_a_new_image_that_names_its_packages(
 @pytest.mark.parametrize(
     ("file", "message"),
     [
-        ("debian/tool.deb", "tool.deb differs from the file that Debian signed"),
-        ("debian/dists/bookworm/main/binary-arm64/Packages.xz", "Packages.xz differs from the file that Debian signed"),
-        ("debian/dists/bookworm/InRelease", "InRelease has no valid signature"),
+        ("debian/tool.deb", naming(Code.DOWNLOAD_UNTRUSTED, "tool.deb")),
+        ("debian/dists/bookworm/main/binary-arm64/Packages.xz", naming(Code.DOWNLOAD_UNTRUSTED, "Packages.xz")),
+        ("debian/dists/bookworm/InRelease", naming(Code.DOWNLOAD_UNTRUSTED, "InRelease", "signature")),
     ],
 )
 def test_a_changed_file_is_rejected(mirror: Mirror, file: str, message: str) -> None:
@@ -160,14 +162,14 @@ def test_releases_that_are_expired_misplaced_or_signed_by_others_are_rejected(mi
             debian.Archive("bookworm", "arm64").extract(["tool"])
 
     mirror.publish("-security", {}, "Valid-Until: Thu, 31 Dec 2020 15:42:51 UTC\n")
-    refuse("expired on Thu, 31 Dec 2020")
+    refuse(naming(Code.MIRROR_OUTDATED, "Thu, 31 Dec 2020"))
     security = mirror.directory / "debian-security/dists/bookworm-security/InRelease"
     security.write_bytes((mirror.directory / "debian/dists/bookworm/InRelease").read_bytes())
-    refuse("describes bookworm, not bookworm-security")
+    refuse(naming(Code.DOWNLOAD_UNTRUSTED, "bookworm, not bookworm-security"))
     Mirror(mirror.directory).publish("-security", {})
-    refuse("no valid signature")
+    refuse(naming(Code.DOWNLOAD_UNTRUSTED, "InRelease", "signature"))
     security.unlink()
-    refuse("cannot download .* or use a bundle")
+    refuse(naming(Code.DOWNLOAD_FAILED, "`kfs cluster bundle`"))
 
 
 def test_a_damaged_file_in_the_cache_is_downloaded_again(mirror: Mirror) -> None:
@@ -186,7 +188,7 @@ def test_dependencies_prefer_packages_that_are_needed_anyway() -> None:
         ]
     )
     assert [each["Package"] for each in index.resolve(["a"])] == ["a", "b", "mawk", "new", "small"]
-    with pytest.raises(ProvisioningError, match="Debian has no package gone, which broken needs"):
+    with pytest.raises(ProvisioningError, match=naming(Code.MIRROR_OUTDATED, "gone", "broken")):
         index.resolve(["broken"])
 
 

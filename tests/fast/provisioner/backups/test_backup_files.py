@@ -30,6 +30,7 @@ from k8sfromscratch.machine_tool import cluster_state
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.backups.opening import PASSPHRASE, open_backup, select_cipher
 from k8sfromscratch.provisioning.backups.restored_data import build_members
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands.own import OwnCluster
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.runner.run import Outcome
@@ -37,6 +38,7 @@ from k8sfromscratch.storage.disk.lmdb_backend import read_identity
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.fast.provisioner.backups.conftest import ENCRYPTION, PASSWORD, Source
 from tests.fast.provisioner.backups.test_volume_archives import pack_volume
+from tests.support.checks.error_codes import naming
 from tests.support.programs.etcd_process import EtcdProcess
 
 
@@ -116,7 +118,10 @@ def test_restore_starts_the_cluster_before_it_fails_for_a_volume(
 )
 def test_a_damaged_file_is_refused(source: Source, tmp_path: Path, damage: Callable[[bytes], bytes]) -> None:
     (file := tmp_path / "damaged").write_bytes(damage(source.backup.read_bytes()))
-    with pytest.raises(ProvisioningError, match=r"damaged|is not a backup"), open_backup(file, str(source.identity)):
+    with (
+        pytest.raises(ProvisioningError, match=naming(Code.BACKUP_UNUSABLE, str(file))),
+        open_backup(file, str(source.identity)),
+    ):
         pass
 
 
@@ -125,13 +130,20 @@ def test_a_damaged_snapshot_in_an_intact_file_is_refused(source: Source, tmp_pat
         (folder / archive.SNAPSHOT).write_bytes(b"!" + (folder / archive.SNAPSHOT).read_bytes()[1:])
 
     file = repack(source, tmp_path / "b", source.flags.recipients, damage)
-    with pytest.raises(ProvisioningError, match="checksum does not match"), open_backup(file, str(source.identity)):
+    with (
+        pytest.raises(ProvisioningError, match=naming(Code.BACKUP_UNUSABLE, "checksum")),
+        open_backup(file, str(source.identity)),
+    ):
         pass
 
 
 @pytest.mark.parametrize(
     ("key", "expected"),
-    [(archive.create_identity()[0], "the key is wrong"), ("age1abc", "not a private key"), (None, "--identity")],
+    [
+        (archive.create_identity()[0], naming(Code.BACKUP_UNUSABLE, "the key")),
+        ("age1abc", naming(Code.BACKUP_UNUSABLE, "private key")),
+        (None, naming(Code.BACKUP_KEY_MISSING, "--identity")),
+    ],
     ids=["other", "public", "none"],
 )
 def test_a_wrong_key_is_refused(source: Source, tmp_path: Path, key: str | None, expected: str) -> None:
@@ -145,13 +157,13 @@ def test_a_wrong_key_is_refused(source: Source, tmp_path: Path, key: str | None,
 
 def test_a_passphrase_opens_its_backup(source: Source, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(PASSPHRASE, raising=False)
-    with pytest.raises(ProvisioningError, match="always encrypted"):
+    with pytest.raises(ProvisioningError, match=naming(Code.BACKUP_KEY_MISSING)):
         select_cipher([])
     monkeypatch.setenv(PASSPHRASE, "right")
     with open_backup(file := repack(source, tmp_path / "b", [])) as backup:
         assert backup.manifest.cluster == "shop"
     monkeypatch.setenv(PASSPHRASE, "wrong")
-    with pytest.raises(ProvisioningError, match="the passphrase is wrong"), open_backup(file):
+    with pytest.raises(ProvisioningError, match=naming(Code.BACKUP_UNUSABLE, "passphrase")), open_backup(file):
         pass
 
 

@@ -1,5 +1,6 @@
 """Retention of backups, and the conditions of a restore and of a move to an external etcd."""
 
+import re
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
@@ -9,7 +10,9 @@ from k8sfromscratch.core.lifecycle.backups import name_backup, select_expired, s
 from k8sfromscratch.core.lifecycle.keys import KeySet
 from k8sfromscratch.provisioning.backups.decisions.restore import Restore, Target, choose_bump, find_restore_problems
 from k8sfromscratch.provisioning.backups.decisions.restored_keys import IDENTITY, list_other_keys, select_restored_keys
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.members.decisions.external_etcd import Content, check_store
+from tests.support.checks.error_codes import naming
 
 NOW = datetime(2027, 1, 10, 3, tzinfo=UTC)
 
@@ -49,19 +52,19 @@ def test_an_unreachable_worker_does_not_prevent_a_restore() -> None:
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
-        ({"targets": [replace(MASTER, is_reached=False)]}, "m1 is not reached"),
-        ({"data_bytes": 2**30}, "m1 has 1024 MiB for etcd's data, but needs 1280 MiB"),
-        ({"targets": [replace(MASTER, other_keys=["sa.key"])]}, "other keys than the backup (sa.key)"),
-        ({"serving": ["192.0.2.1"]}, "192.0.2.1 still serves"),
-        ({"settings": {"a": "2"}}, "a is 1 in the backup"),
-        ({"backup_version": "0.11.0"}, "release 0.11.0 wrote the backup"),
-        ({"backup_version": "0.8.0"}, "release 0.8.0 wrote the backup"),
-        ({"has_external_etcd": True}, "external_etcd"),
+        ({"targets": [replace(MASTER, is_reached=False)]}, naming(Code.MACHINES_MISSING, "m1")),
+        ({"data_bytes": 2**30}, naming(Code.DISK_LOW, "m1", "1024 MiB", "1280 MiB")),
+        ({"targets": [replace(MASTER, other_keys=["sa.key"])]}, naming(Code.KEYS_DIFFER, "(sa.key)")),
+        ({"serving": ["192.0.2.1"]}, naming(Code.EARLIER_MASTER_RUNS, "192.0.2.1")),
+        ({"settings": {"a": "2"}}, naming(Code.IMMUTABLE_SETTING, "a is 1")),
+        ({"backup_version": "0.11.0"}, naming(Code.VERSION_UNSUPPORTED, "0.11.0")),
+        ({"backup_version": "0.8.0"}, naming(Code.VERSION_UNSUPPORTED, "0.8.0")),
+        ({"has_external_etcd": True}, naming(Code.RESTORE_TO_EXTERNAL_ETCD)),
     ],
 )
 def test_a_restore_is_refused(change: dict, expected: str) -> None:
     (problem,) = find_restore_problems(replace(GOOD, **change))
-    assert expected in problem
+    assert re.match(expected, problem)
 
 
 SAVED = KeySet("c", 0, 3, files={**dict.fromkeys(IDENTITY, "old"), "encryption.secret": "e1", "spec.json": "{}"})

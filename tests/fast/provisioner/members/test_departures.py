@@ -1,12 +1,15 @@
 """The steps for nodes and machines that leave, are renamed or are replaced, and the changes that are refused."""
 
+import re
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData, Machine, Member, Node, Role, Topology
+from tests.support.checks.error_codes import naming
 
 NODES = (Node("m1", frozenset({"a1"}), is_master=True), Node("w", frozenset({"a9"})))
 
@@ -106,7 +109,7 @@ def test_a_changed_name_or_address_is_followed(machines: list[Machine], steps: s
 
 def test_a_replacement_that_loses_something_needs_confirmation() -> None:
     machines = master(1), machine("w", "a8", node_name=""), machine("w", "a9", Role.FORMER)
-    assert "which still runs" in plan(*machines)
+    assert re.match(naming(Code.NODE_CONFLICT, "--prune"), plan(*machines))
     assert plan(*machines, prune=True) == "DRAIN w, REVOKE w, DELETE_NODE w | CLEAN w, FORGET w"
 
 
@@ -126,9 +129,7 @@ DATA = "pv-1 of the claim shop/data"
 )
 def test_lost_volumes_need_a_consent_of_their_own(machines: list[Machine], nodes: tuple[Node, ...]) -> None:
     options = {"nodes": nodes, "prune": True, "volumes": {"w": (DATA,)}}
-    assert plan(master(1), *machines, **options).startswith(
-        f"the volume {DATA} would be lost with the node w | the data"
-    )
+    assert re.match(naming(Code.VOLUME_AT_RISK, DATA, "--discard-volumes"), plan(master(1), *machines, **options))
     assert "DISCARD_VOLUME w" in plan(master(1), *machines, **options, may_discard_volumes=True)
 
 
@@ -141,20 +142,24 @@ def test_the_question_names_the_volumes_that_no_other_node_can_use() -> None:
 @pytest.mark.parametrize(
     ("others", "prune", "said"),
     [
-        ([unread("m2", "a2"), master(3), machine("m4", "a4", Role.MASTER)], False, "has left the file: confirm"),
-        ([unread("m2", "a2", Role.MASTER), replace(master(3), address="a4")], True, "would lose its quorum"),
+        (
+            [unread("m2", "a2"), master(3), machine("m4", "a4", Role.MASTER)],
+            False,
+            naming(Code.MEMBER_CHANGE_WAITS, "m2", "--prune"),
+        ),
+        ([unread("m2", "a2", Role.MASTER), replace(master(3), address="a4")], True, naming(Code.QUORUM_AT_RISK)),
         (
             [master(2), master(3, Role.FORMER), unread("m4", "a4", Role.MASTER)],
             True,
-            "cannot leave before m4 has joined",
+            naming(Code.MEMBER_CHANGE_WAITS, "m4"),
         ),
-        ([master(2, data=EtcdData(8, 2)), master(3)], True, "has data of the etcd cluster 8"),
-        ([master(2, data=EtcdData(7, 3)), master(3)], True, "m2, m3 have the data of the same member"),
+        ([master(2, data=EtcdData(8, 2)), master(3)], True, naming(Code.ETCD_DATA_CONFLICT, "cluster 8")),
+        ([master(2, data=EtcdData(7, 3)), master(3)], True, naming(Code.ETCD_DATA_CONFLICT, "m2, m3")),
     ],
 )
 def test_unsafe_changes_of_the_masters_are_refused(others: list[Machine], prune: bool, said: str) -> None:
     found = plan(master(1), *others, size=3, down=2, prune=prune)
-    assert said in found and "REMOVE_MEMBER" not in found
+    assert re.match(said, found) and "REMOVE_MEMBER" not in found
 
 
 def test_a_master_joins_while_one_of_three_is_down() -> None:
@@ -163,4 +168,7 @@ def test_a_master_joins_while_one_of_three_is_down() -> None:
 
 
 def test_an_empty_machine_does_not_replace_a_member_that_responds_at_its_address() -> None:
-    assert "the member m3 still uses a3" in plan(master(1), master(2), machine("m3", "a3", Role.MASTER), size=3)
+    assert re.match(
+        naming(Code.MEMBER_ADDRESS_CONFLICT, "m3", "a3"),
+        plan(master(1), master(2), machine("m3", "a3", Role.MASTER), size=3),
+    )

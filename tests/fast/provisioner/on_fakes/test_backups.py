@@ -9,6 +9,7 @@ from k8sfromscratch import tasks
 from k8sfromscratch.core.lifecycle.keys import REVOCATIONS
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.backups.opening import open_backup
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import read_key_set
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
@@ -25,6 +26,7 @@ from tests.fast.provisioner.on_fakes.conftest import (
     use_external_etcd,
     write_identity,
 )
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.site import NEXT_RELEASE, Listed, Site
 
@@ -42,10 +44,14 @@ def test_a_backup_has_the_keys_and_changes_no_machine(site: Site, names: tuple[s
 
 def test_a_backup_overwrites_no_file_and_needs_its_directory(site: Site) -> None:
     content = back_up(site).read_bytes()
-    refuse(site, "exists already", lambda: back_up(site, final=True))
+    refuse(site, naming(Code.OUTPUT_PATH_UNUSABLE, "backup"), lambda: back_up(site, final=True))
     assert site.directory.with_name("backup").read_bytes() == content
     missing = str(site.directory / "missing" / "backup")
-    refuse(site, "missing is missing", lambda: site.run(lambda: tasks.backup(missing, RECIPIENT, True)))
+    refuse(
+        site,
+        naming(Code.OUTPUT_PATH_UNUSABLE, "/missing"),
+        lambda: site.run(lambda: tasks.backup(missing, RECIPIENT, True)),
+    )
 
 
 def test_a_backup_prefers_a_master_with_a_quorum(three: Site) -> None:
@@ -56,15 +62,15 @@ def test_a_backup_prefers_a_master_with_a_quorum(three: Site) -> None:
 def test_a_backup_without_a_quorum_warns_and_is_never_final(three: Site) -> None:
     for name in THREE[:2]:
         three[name].stop(ETCD)
-    refuse(three, "must contain all writes, but etcd has no quorum", lambda: back_up(three, final=True))
+    refuse(three, naming(Code.NO_QUORUM, "final"), lambda: back_up(three, final=True))
     back_up(three)
     assert "may lack the last writes" in three.notes
     three["master-3"].stop(ETCD)
-    refuse(three, "no master can read from etcd.*\nmaster-1: no member", lambda: back_up(three, "second"))
+    refuse(three, naming(Code.NO_QUORUM, "master-1"), lambda: back_up(three, "second"))
 
 
 def test_a_final_backup_stops_all_apiservers_before_the_snapshot(three: Site) -> None:
-    refuse(three, "master-3 is not reached", lambda: back_up(three, final=True, without=["master-3"]))
+    refuse(three, naming(Code.MACHINES_MISSING, "master-3"), lambda: back_up(three, final=True, without=["master-3"]))
     back_up(three, final=True)
     stops = [f"{name} disable_service" for name in THREE[:3]]
     assert three.list_calls("disable_service", "download_snapshot") == [*stops, "master-1 download_snapshot"]
@@ -77,14 +83,14 @@ def test_a_backup_uses_this_hosts_keys_only_if_they_fit(site: Site) -> None:
     del site["master-1"].files[layout.KEYS]
     back_up(site)
     (site.pki_directory / "encryption.secret").write_text("another key")
-    refuse(site, "has no copy of the keys", lambda: back_up(site, "second"))
+    refuse(site, naming(Code.KEYS_MISSING, "master-1"), lambda: back_up(site, "second"))
     shutil.rmtree(site.pki_directory)
-    refuse(site, "has no copy of the keys", lambda: back_up(site, "second"))
+    refuse(site, naming(Code.KEYS_MISSING, "master-1"), lambda: back_up(site, "second"))
 
 
 def test_a_backup_needs_the_masters_version(site: Site) -> None:
     site["master-1"].code = None
-    refuse(site, "the installation of master-1 is incomplete", lambda: back_up(site))
+    refuse(site, naming(Code.INSTALLATION_INCOMPLETE, "master-1"), lambda: back_up(site))
 
 
 def test_a_backup_uses_the_recipients_of_the_scheduled_ones(site: Site, tmp_path) -> None:
@@ -104,7 +110,7 @@ def test_a_backup_passes_over_a_master_without_a_quorum(three: Site) -> None:
 
 
 def test_scheduled_backups_are_listed_and_fetched(three: Site, tmp_path) -> None:
-    refuse(three, "no scheduled backups", partial(three.run, tasks.stored_backups))
+    refuse(three, naming(Code.BACKUP_NOT_FOUND, "`backups`"), partial(three.run, tasks.stored_backups))
     three.settings["backups"] = {"recipients": [RECIPIENT]}
     names = {each: f"shop_2027010{number}T000000Z_{each}.tar.gz.age" for number, each in enumerate(THREE[:2], 1)}
     for master, name in names.items():
@@ -183,7 +189,7 @@ def test_no_rollback_returns_to_the_time_before_a_restore(site: Site) -> None:
     site.apply()
     build_restore(site, file)()
     site.apply()
-    refuse(site, "no machine has an earlier version", partial(site.run, tasks.rollback))
+    refuse(site, naming(Code.NO_EARLIER_VERSION), partial(site.run, tasks.rollback))
 
 
 def leave_out_a_master(site: Site) -> None:
@@ -198,33 +204,33 @@ def replace_a_running_worker(site: Site) -> None:
 @pytest.mark.parametrize(
     ("damage", "problem"),
     [
-        (lambda site: setattr(site["master-2"], "is_on", False), "the master master-2 is not reached"),
-        (lambda site: setattr(site["master-2"], "free_bytes", 2**28), "master-2 has 256 MiB for etcd's data"),
-        (lambda site: site["worker-1"].facts.update(memory_mb=64), "worker-1: memory is 64 MB"),
-        (leave_out_a_master, "the earlier master 192.0.2.13 still serves"),
-        (replace_a_running_worker, "which still runs: start the listed machines"),
-        (use_external_etcd, "the cluster has `external_etcd`"),
-        (lambda site: (site.pki_directory / REVOCATIONS).write_text("{"), "revoked-nodes.json .* is damaged"),
+        (lambda site: setattr(site["master-2"], "is_on", False), naming(Code.MACHINES_MISSING, "master-2")),
+        (lambda site: setattr(site["master-2"], "free_bytes", 2**28), naming(Code.DISK_LOW, "master-2", "256 MiB")),
+        (lambda site: site["worker-1"].facts.update(memory_mb=64), naming(Code.MEMORY_LOW, "worker-1", "64 MB")),
+        (leave_out_a_master, naming(Code.EARLIER_MASTER_RUNS, "192.0.2.13")),
+        (replace_a_running_worker, naming(Code.NODE_CONFLICT, "worker-1")),
+        (use_external_etcd, naming(Code.RESTORE_TO_EXTERNAL_ETCD)),
+        (lambda site: (site.pki_directory / REVOCATIONS).write_text("{"), naming(Code.KEYS_DAMAGED, REVOCATIONS)),
     ],
 )
 def test_an_unsafe_restore_changes_nothing(three: Site, damage, problem: str) -> None:
     file = back_up(three)
     damage(three)
-    refuse(three, f"(?s)the restore stops before any change:.*{problem}", build_restore(three, file))
+    refuse(three, problem, build_restore(three, file))
 
 
 def test_a_restore_keeps_the_ranges_of_the_backup(site: Site) -> None:
     file = back_up(site)
     lose_everything(site, *ONE)
     site.settings["pod_cidr"] = "10.200.0.0/16"
-    refuse(site, "pod_cidr is 10.244.0.0/16 in the backup", build_restore(site, file))
+    refuse(site, naming(Code.IMMUTABLE_SETTING, "pod_cidr", "10.244.0.0/16"), build_restore(site, file))
 
 
 def test_a_backup_of_a_later_release_is_refused(site: Site) -> None:
     site["master-1"].code = NEXT_RELEASE
     refuse(
         site,
-        f"release {NEXT_RELEASE.version} wrote the backup",
+        naming(Code.VERSION_UNSUPPORTED, NEXT_RELEASE.version),
         build_restore(site, back_up(site)),
         allow_downgrade=True,
     )
@@ -238,7 +244,7 @@ def test_a_master_that_joined_after_the_backup_must_not_serve(site: Site, source
     site.list_machines(*(["master-1"] if source == "this host" else ONE))
     if source == "balancer":
         shutil.rmtree(site.pki_directory)
-    refuse(site, "192.0.2.12 still serves", build_restore(site, file))
+    refuse(site, naming(Code.EARLIER_MASTER_RUNS, "192.0.2.12"), build_restore(site, file))
 
 
 def test_an_address_of_another_cluster_can_be_ignored(three: Site) -> None:
@@ -253,7 +259,7 @@ def test_the_keys_from_before_a_rotation_return_only_on_request(site: Site) -> N
     file, earlier = back_up(site), read_key_set(site.pki_directory)
     rotate_completely(site)
     later = read_key_set(site.pki_directory)
-    problems = refuse(site, "--replace-keys", build_restore(site, file))
+    problems = refuse(site, naming(Code.KEYS_DIFFER, "--replace-keys"), build_restore(site, file))
     assert all(f"{name} has other keys than the backup" in problems for name in (*ONE, site.pki_directory))
     build_restore(site, file, replace_keys=True)()
     assert "has the backup's keys again" in site.notes
@@ -273,7 +279,7 @@ def test_a_failed_upload_leaves_the_cluster_running(three: Site) -> None:
 def test_no_deployment_starts_a_half_restored_cluster(three: Site, call: str) -> None:
     with pytest.raises(StepFailed, match="has failed"):
         build_restore(three, back_up(three))(failing=(call,))
-    refuse(three, "master-1: a restore was interrupted: run `kfs cluster restore` again")
+    refuse(three, naming(Code.RESTORE_INTERRUPTED, "master-1", "`kfs cluster restore`"))
 
 
 def test_all_services_stop_before_any_data_move(three: Site) -> None:

@@ -5,16 +5,18 @@ from functools import partial
 import pytest
 
 from k8sfromscratch import tasks
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import PAUSE_S, Site
 
 
 def test_an_earlier_failure_takes_no_change_back(three: Site) -> None:
     three["worker-1"].crashes[KUBELET], three.flags = "", {APISERVER: ("--new",), KUBELET: ("--new",)}
-    with pytest.raises(StepFailed, match=r"(?s)all changes are made.*Cause: kubelet.service on worker-1 ends again"):
+    with pytest.raises(StepFailed, match=naming(Code.EARLIER_FAILURES, "Cause: kubelet.service on worker-1")):
         three.apply()
     assert three.list_calls("undo") == [] and len(three.list_calls("commit")) == len(THREE)
 
@@ -22,7 +24,7 @@ def test_an_earlier_failure_takes_no_change_back(three: Site) -> None:
 def test_a_new_failure_beside_an_earlier_one_does(three: Site) -> None:
     three["master-1"].crashes[KUBELET], three["worker-1"].crashes[KUBELET] = "", "--new"
     three.flags = {KUBELET: ("--new",)}
-    with pytest.raises(StepFailed, match="has gone back on master-1, master-2, master-3, worker-1"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, "master-1, master-2, master-3, worker-1")):
         three.apply()
 
 
@@ -53,7 +55,7 @@ def test_masters_that_die_during_a_run_end_its_wait(three: Site) -> None:
         three["master-2"].is_on = three["master-3"].is_on = False
 
     before_s = three.elapsed_s
-    with pytest.raises(StepFailed, match="Cause: master-2 is down") as raised:
+    with pytest.raises(StepFailed, match=naming(Code.SERVICE_UNHEALTHY, "Cause: master-2")) as raised:
         three.apply(without=THREE[1:], after={"master-1 apply_objects": lose_quorum})
     assert "end of its log" not in str(raised.value) and three.elapsed_s - before_s < PAUSE_S + 30
 
@@ -67,7 +69,7 @@ def test_a_full_etcd_is_defragmented_one_member_at_a_time_without_a_restart(thre
 
 def test_a_quota_below_the_data_is_refused(site: Site) -> None:
     site.settings["etcd_flags"] = "--quota-backend-bytes=1000"
-    refuse(site, "more data than the quota of master-1 allows")
+    refuse(site, naming(Code.ETCD_FULL, "master-1"))
 
 
 @both_shapes
@@ -80,12 +82,18 @@ def test_each_machine_reboots_after_its_drain(site: Site, names: tuple[str, ...]
 
 def test_a_reboot_keeps_the_quorum_and_pods_without_a_controller(three: Site) -> None:
     three["master-3"].is_on, three.store.nodes["worker-1"].unmanaged_pods = False, ("default/alone",)
-    for nodes, problem in (("", "not reach master-3"), ("master-1", "lose its quorum"), ("worker-1", "default/alone")):
+    for nodes, problem in (
+        ("", naming(Code.MACHINES_MISSING, "master-3")),
+        ("master-1", naming(Code.QUORUM_AT_RISK)),
+        ("worker-1", naming(Code.UNMANAGED_PODS, "default/alone")),
+    ):
         refuse(three, problem, partial(three.run, partial(tasks.reboot, nodes)))
 
 
 def test_a_reboot_stops_at_a_machine_that_does_not_return(site: Site) -> None:
-    with pytest.raises(StepFailed, match=f"(?s)master-1 is not back.*`kfs cluster reboot {' '.join(ONE)}`"):
+    with pytest.raises(
+        StepFailed, match=naming(Code.REBOOT_FAILED, "master-1", f"`kfs cluster reboot {' '.join(ONE)}`")
+    ):
         site.run(tasks.reboot, after={"master-1 reboot": lambda: setattr(site["master-1"], "is_on", False)})
     assert site["worker-1"].boots == 0
 
@@ -98,7 +106,7 @@ def test_machines_get_a_new_size_one_at_a_time(site: Site, names: tuple[str, ...
 
 
 def test_a_failed_resize_stops_before_the_next_machine(three: Site) -> None:
-    with pytest.raises(StepFailed, match=r"(?s)master-1 cannot be resized.*deploy again"):
+    with pytest.raises(StepFailed, match=naming(Code.REBOOT_FAILED, "size of master-1")):
         three.apply(machine_resize="cpus from 1 to 2", machine_resize_command=["false"])
     assert len(three.list_calls("drain")) == 1
     three.apply()

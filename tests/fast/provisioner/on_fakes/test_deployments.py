@@ -1,11 +1,13 @@
 """A new cluster and a run without changes: the order of deploy.py, the lock, and the preflight."""
 
+import re
 import shutil
 
 import pytest
 
 from k8sfromscratch import tasks
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, KUBELET, Release
 from tests.fast.provisioner.on_fakes.conftest import (
@@ -19,6 +21,7 @@ from tests.fast.provisioner.on_fakes.conftest import (
     require_data,
     rotate,
 )
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.roles import BACKUP, RENEWAL
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site, build_release
 
@@ -58,10 +61,10 @@ def test_waiting_for_a_cluster_fails_with_a_stopped_kubelet_or_a_broken_addon(si
     site.run(tasks.wait_until_ready)
     assert site.executor.done[-1] == "checks"
     site.world.broken_addons = RELEASE.version
-    refuse(site, "add-ons' pods are not available after 120 s", lambda: site.run(tasks.wait_until_ready))
+    refuse(site, naming(Code.ADDONS_UNAVAILABLE, "120 s"), lambda: site.run(tasks.wait_until_ready))
     site.world.broken_addons = ""
     site["worker-1"].stop(KUBELET)
-    refuse(site, "worker-1: kubelet.service is not healthy", lambda: site.run(tasks.wait_until_ready))
+    refuse(site, naming(Code.SERVICE_UNHEALTHY, "worker-1: kubelet.service"), lambda: site.run(tasks.wait_until_ready))
 
 
 # The lock
@@ -80,18 +83,18 @@ COMMANDS = {
 @pytest.mark.parametrize("command", COMMANDS)
 def test_no_command_runs_beside_another_deployment(site: Site, command: str) -> None:
     file, site["worker-1"].lock = back_up(site), OTHER_LOCK
-    refuse(site, "locked worker-1: anna@laptop.*`kill 4711` on worker-1", lambda: COMMANDS[command](site, file))
+    refuse(site, naming(Code.LOCKED, "anna@laptop", "`kill 4711` on worker-1"), lambda: COMMANDS[command](site, file))
 
 
 def test_the_first_master_decides_between_two_deployments(three: Site) -> None:
     three.list_machines(*reversed(THREE))
     three["master-1"].lock = OTHER_LOCK
-    refuse(three, "locked master-1")
+    refuse(three, naming(Code.LOCKED, "master-1"))
     assert three.list_calls("lock") == ["master-1 lock"]
 
 
 def test_a_machine_that_cannot_be_locked_stops_the_run(site: Site) -> None:
-    refuse(site, "cannot be locked: worker-1", failing=("worker-1 lock",))
+    refuse(site, naming(Code.LOCK_FAILED, "worker-1"), failing=("worker-1 lock",))
 
 
 def test_a_dry_run_names_the_lock_and_takes_none(site: Site) -> None:
@@ -107,20 +110,20 @@ def test_a_dry_run_names_the_lock_and_takes_none(site: Site) -> None:
 @pytest.mark.parametrize(
     ("damage", "problem"),
     [
-        ({"is_on": False}, "it could not be reached"),
-        ({"hangs": True}, "the machine does not respond"),
-        ({"is_root": False}, "root's commands fail"),
-        ({"facts": {"memory_mb": 64}}, "memory is 64 MB"),
-        ({"facts": {"clock_s": 0}}, "the clock differs"),
-        ({"facts": {"ports": {10250: "nginx"}}}, "port 10250 for the kubelet is in use by nginx"),
+        ({"is_on": False}, naming(Code.UNREACHABLE)),
+        ({"hangs": True}, naming(Code.UNREACHABLE)),
+        ({"is_root": False}, naming(Code.NOT_ROOT)),
+        ({"facts": {"memory_mb": 64}}, naming(Code.MEMORY_LOW, "64 MB")),
+        ({"facts": {"clock_s": 0}}, naming(Code.CLOCK_SKEW)),
+        ({"facts": {"ports": {10250: "nginx"}}}, naming(Code.PORT_IN_USE, "10250", "nginx")),
     ],
 )
 def test_one_bad_machine_stops_all_until_it_is_excluded(site: Site, damage: dict, problem: str) -> None:
     vars(site["worker-1"]).update(damage)
     site.release = NEXT_RELEASE
-    assert "exclude them with --limit" in refuse(site, f"before any change:\n  - worker-1: {problem}")
+    assert re.match(naming("- worker-1: ", "--limit"), refuse(site, problem))
     site.apply(is_dry=True)
-    assert site.deployment.report.problems["worker-1"].startswith(problem)
+    assert re.match(problem, site.deployment.report.problems["worker-1"])
     site.apply(without=["worker-1"])
     assert (site["master-1"].code, site["worker-1"].code) == (NEXT_RELEASE, RELEASE)
 
@@ -133,7 +136,7 @@ def test_a_firewall_stops_a_new_machine(site: Site) -> None:
     site.list_machines(*ONE, "master-2")
     site["master-2"].blocked_ports = (2380, 10250)
     site["worker-1"].blocked_ports = (10250,)  # only new machines are tested
-    assert "worker-1" not in refuse(site, "master-2: master-1 cannot reach the TCP ports 2380, 10250")
+    assert "worker-1" not in refuse(site, naming(Code.FIREWALL_BLOCKS, "master-2: master-1", "2380, 10250"))
 
 
 def test_the_pods_range_may_overlap_routes_only_of_the_users_running_plugin(empty: Site) -> None:
@@ -141,7 +144,7 @@ def test_the_pods_range_may_overlap_routes_only_of_the_users_running_plugin(empt
     empty.list_machines("master-1")
     routes = {"routes": (("10.244.1.0/24", "cali0"),)}
     empty["master-1"].facts = routes
-    assert "--limit" not in refuse(empty, "pod_cidr 10.244.0.0/16 overlaps")
+    assert "--limit" not in refuse(empty, naming(Code.RANGE_OVERLAP, "pod_cidr 10.244.0.0/16"))
     empty["master-1"].facts = {}
     empty.apply()
     empty["master-1"].facts = routes
@@ -154,21 +157,21 @@ def test_the_pods_range_may_overlap_routes_only_of_the_users_running_plugin(empt
 @pytest.mark.parametrize(
     ("installed", "wanted", "problem"),
     [
-        (RELEASE, build_release(2), "more than one minor version away"),
-        (build_release(1, RELEASE.data_format + 1), RELEASE, "cannot read the data that it has stored"),
+        (RELEASE, build_release(2), naming(Code.VERSION_UNSUPPORTED)),
+        (build_release(1, RELEASE.data_format + 1), RELEASE, naming(Code.DATA_FORMAT_NEWER)),
         (Release(RELEASE.version, 0, "old"), RELEASE, "runs code from before commit"),
     ],
 )
 @pytest.mark.parametrize("name", ONE)
 def test_an_unsafe_version_is_refused(site: Site, name: str, installed: Release, wanted: Release, problem: str) -> None:
     site[name].code, site.release = installed, wanted
-    refuse(site, f"{name} .*{problem}")
+    assert name in refuse(site, problem)
 
 
 def test_a_worker_becomes_no_master_during_an_upgrade(site: Site) -> None:
     site.change("worker-1", is_master=True)
     site.release = NEXT_RELEASE
-    refuse(site, "worker-1 would become a master during an upgrade")
+    refuse(site, naming(Code.ROLE_CHANGE_IN_UPGRADE, "worker-1"))
 
 
 # The guards, with what the preflight reads
@@ -176,34 +179,34 @@ def test_a_worker_becomes_no_master_during_an_upgrade(site: Site) -> None:
 
 def test_a_control_host_without_the_keys_is_refused(site: Site) -> None:
     shutil.rmtree(site.pki_directory)
-    refuse(site, "contains no keys, but a cluster is installed on master-1, worker-1")
+    refuse(site, naming(Code.KEYS_MISSING, "master-1, worker-1"))
 
 
 def test_a_machine_with_other_keys_is_refused(site: Site) -> None:
     site["worker-1"].files[f"{layout.PKI}/ca.crt"] = (site.pki_directory / "etcd/ca.crt").read_text()
-    refuse(site, r"worker-1 has other keys than .* \(ca.crt\)")
+    refuse(site, naming(Code.KEYS_DIFFER, "worker-1", "(ca.crt)"))
 
 
 def test_a_running_cluster_keeps_its_range_of_pods(site: Site) -> None:
     site.settings["pod_cidr"] = "10.200.0.0/16"
-    refuse(site, "pod_cidr is 10.244.0.0/16 in the running cluster")
+    refuse(site, naming(Code.IMMUTABLE_SETTING, "pod_cidr", "10.244.0.0/16"))
 
 
 @pytest.mark.parametrize("without", [[], ["worker-1"]])
 def test_no_empty_cluster_replaces_a_lost_master(site: Site, without: list[str]) -> None:
     site.reinstall("master-1")
-    refuse(site, "a cluster has run on worker-1", without=without)
+    refuse(site, naming(Code.DATA_AT_RISK, "worker-1"), without=without)
 
 
 def test_an_excluded_master_with_other_keys_is_refused(three: Site) -> None:
     three["master-3"].files[f"{layout.PKI}/ca.crt"] = (three.pki_directory / "etcd/ca.crt").read_text()
-    refuse(three, "master-3 has other keys", without=["master-3"])
+    refuse(three, naming(Code.KEYS_DIFFER, "master-3"), without=["master-3"])
 
 
 def test_the_api_address_does_not_stay_with_a_master_that_becomes_a_worker(three: Site) -> None:
     three.settings["api_address"] = "192.0.2.13"
     three.change("master-3", is_master=False)
-    refuse(three, "api_address 192.0.2.13 belongs to master-3", prune=True)
+    refuse(three, naming(Code.API_ADDRESS_OUTDATED, "192.0.2.13", "master-3"), prune=True)
 
 
 def test_an_excluded_worker_is_not_contacted(site: Site) -> None:
@@ -222,7 +225,7 @@ def test_a_deployment_starts_stopped_services(site: Site, names: tuple[str, ...]
 def test_a_service_that_never_works_fails_the_first_deployment(empty: Site) -> None:
     empty.list_machines("master-1")
     empty["master-1"].crashes[APISERVER] = ""
-    with pytest.raises(StepFailed, match=r"kube-apiserver\.service is not healthy"):
+    with pytest.raises(StepFailed, match=naming(Code.SERVICE_UNHEALTHY, "kube-apiserver.service")):
         empty.apply()
     empty["master-1"].crashes.clear()
     empty.apply()

@@ -2,10 +2,12 @@
 
 import pytest
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import THREE, back_up, build_restore, refuse, require_data
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import Site
 
 
@@ -43,7 +45,7 @@ def test_an_etcd_with_room_keeps_its_history(site: Site) -> None:
 def test_only_a_restore_accepts_a_quota_below_the_present_data(site: Site) -> None:
     file, site.store.objects_bytes = back_up(site), QUOTA_BYTES // 2
     site.settings["etcd_flags"] = f"--quota-backend-bytes={QUOTA_BYTES // 4}"
-    refuse(site, "more data than the quota of master-1 allows")
+    refuse(site, naming(Code.ETCD_FULL, "master-1"))
     build_restore(site, file)()
     site.apply()
     require_data(site)
@@ -52,7 +54,7 @@ def test_only_a_restore_accepts_a_quota_below_the_present_data(site: Site) -> No
 @pytest.mark.parametrize(("names", "advice"), [(THREE, "start master-3"), (THREE[:2], "add a third master")])
 def test_no_member_restarts_for_a_larger_quota_if_that_ends_the_quorum(site: Site, advice: str) -> None:
     fill(site, needs_larger_quota=True)
-    with pytest.raises(StepFailed, match=f"lose its quorum while master-1 gets the larger quota: {advice}"):
+    with pytest.raises(StepFailed, match=naming(Code.QUORUM_AT_RISK, "master-1", advice)):
         site.apply(after={"master-3 defragment_member": lambda: site["master-3"].stop(ETCD)})
     assert site.list_calls("start_member", "clear_space_alarm") == []
 
@@ -68,7 +70,7 @@ def test_a_third_master_lets_two_get_the_larger_quota(site: Site) -> None:
 
 def test_a_member_that_fails_with_the_larger_quota_is_the_last_to_restart(three: Site) -> None:
     fill(three, needs_larger_quota=True)
-    with pytest.raises(StepFailed, match="its member on master-1 has no quorum"):
+    with pytest.raises(StepFailed, match=naming(Code.NO_QUORUM, "master-1")):
         three.apply(after={"master-1 start_member": lambda: three["master-1"].stop(ETCD)})
     assert three.list_calls("start_member", "clear_space_alarm") == ["master-1 start_member"]
 
@@ -76,13 +78,13 @@ def test_a_member_that_fails_with_the_larger_quota_is_the_last_to_restart(three:
 def test_a_repair_needs_a_working_member_in_the_run(three: Site) -> None:
     fill(three)
     three["master-1"].crashes[ETCD] = ""
-    with pytest.raises(StepFailed, match="no master of this run has a working member"):
+    with pytest.raises(StepFailed, match=naming(Code.NO_QUORUM, "`kfs cluster check`")):
         three.apply(without=THREE[1:])
 
 
 def test_a_deployment_that_goes_back_reports_that_the_repair_remains(site: Site) -> None:
     fill(site, needs_larger_quota=True)
     site.flags[KUBELET], site["worker-1"].crashes[KUBELET] = ("--wrong",), "--wrong"
-    with pytest.raises(StepFailed, match=f"remain done: master-1: restart {ETCD}; compact etcd"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, f"master-1: restart {ETCD}; compact etcd")):
         site.apply()
     assert site.list_calls("start_member") == ["master-1 start_member"] and not site.store.has_alarm

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from k8sfromscratch.core.lifecycle.keys import EXPOSED
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import read_key_set
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
@@ -19,13 +20,14 @@ from tests.fast.provisioner.on_fakes.conftest import (
     rotate,
     use_external_etcd,
 )
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import Site
 
 
 def test_a_new_cluster_uses_only_an_empty_store(empty: Site) -> None:
     empty.list_machines(*ONE)
     use_external_etcd(empty, authority="the CA of another cluster")
-    with pytest.raises(StepFailed, match="the data of a cluster with another CA"):
+    with pytest.raises(StepFailed, match=naming(Code.OTHER_CLUSTER)):
         empty.apply()
     assert APISERVER not in empty["master-1"].config
     use_external_etcd(empty, authority="")
@@ -44,7 +46,7 @@ def test_the_data_move_to_an_external_etcd_and_back(site: Site) -> None:
     assert site["master-1"].data_aside == (data,) and ETCD not in site["master-1"].config and not site.store.members
     require_data(site)
     del site.settings["external_etcd"]
-    refuse(site, "the cluster's data are in an external etcd, and ours would be empty")
+    refuse(site, naming(Code.DATA_AT_RISK, "`external_etcd`"))
     build_restore(site, file)()
     site.apply()
     require_data(site)
@@ -53,10 +55,14 @@ def test_the_data_move_to_an_external_etcd_and_back(site: Site) -> None:
 @pytest.mark.parametrize(
     ("is_final", "fields", "problem"),
     [
-        (False, {}, "the apiservers still write to the previous etcd"),
-        (True, {"objects": {}, "nodes": {}}, "it is empty, but the cluster exists"),
-        (True, {"objects": {"configmaps/orders": "16 orders"}}, "its content differs"),
-        (True, {"authority": "another"}, "the data of a cluster with another CA"),
+        (False, {}, naming(Code.EXTERNAL_ETCD_OUTDATED, "stop them")),
+        (True, {"objects": {}, "nodes": {}}, naming(Code.DATA_AT_RISK)),
+        (
+            True,
+            {"objects": {"configmaps/orders": "16 orders"}},
+            naming(Code.EXTERNAL_ETCD_OUTDATED, "restore the snapshot"),
+        ),
+        (True, {"authority": "another"}, naming(Code.OTHER_CLUSTER)),
     ],
 )
 def test_a_move_that_would_lose_data_is_refused(site: Site, is_final: bool, fields: dict, problem: str) -> None:
@@ -68,24 +74,24 @@ def test_a_move_that_would_lose_data_is_refused(site: Site, is_final: bool, fiel
 def test_a_store_that_does_not_respond_is_refused(site: Site) -> None:
     use_external_etcd(site)
     site.world.external.clear()
-    refuse(site, "cannot be used: master-1: no member of etcd responds")
+    refuse(site, naming(Code.EXTERNAL_ETCD_UNUSABLE, "master-1"))
 
 
 def test_the_masters_own_members_are_no_external_etcd(site: Site) -> None:
     use_external_etcd(site)
     site.world.external = dict.fromkeys(site.world.external, site["master-1"].data.cluster_id)
-    refuse(site, "these are the masters' own members")
+    refuse(site, naming(Code.EXTERNAL_ETCD_UNUSABLE, "remove the setting"))
 
 
 def test_a_move_needs_all_masters(three: Site) -> None:
     back_up(three, final=True)
     use_external_etcd(three)
-    refuse(three, "a move needs all masters, but master-3 is not reached", without=["master-3"])
+    refuse(three, naming(Code.MACHINES_MISSING, "master-3"), without=["master-3"])
 
 
 def test_a_plan_checks_the_store_and_names_the_members_end(site: Site) -> None:
     use_external_etcd(site)
-    refuse(site, "the apiservers still write to the previous etcd", is_dry=True)
+    refuse(site, naming(Code.EXTERNAL_ETCD_OUTDATED, "stop them"), is_dry=True)
     back_up(site, final=True)
     site.apply(is_dry=True)
     assert ("delete", ETCD) in [(each.action, each.subject) for each in site.deployment.report.changes["master-1"]]
@@ -110,7 +116,7 @@ def test_each_sign_of_a_cluster_refuses_an_empty_store(empty: Site, sign: str) -
         (empty.directory / "admin.kubeconfig").unlink()
     empty.world.external.clear()  # the previous store is lost
     use_external_etcd(empty, nodes={})
-    refuse(empty, "it is empty, but the cluster exists")
+    refuse(empty, naming(Code.DATA_AT_RISK))
 
 
 def test_other_endpoints_of_the_same_store_need_neither_all_masters_nor_a_stop(empty: Site) -> None:

@@ -4,10 +4,12 @@ import inspect
 
 import pytest
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import Unreachable
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import THREE, both_shapes
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.contract import Machines, RemoteContract
 from tests.support.fake_machines.remote import FakeRemote
 from tests.support.fake_machines.site import NEXT_RELEASE, Site
@@ -36,7 +38,7 @@ def test_the_fake_overrides_each_call_with_the_same_signature() -> None:
 
 def test_a_machine_that_hangs_costs_its_time_limit(site: Site) -> None:
     site["worker-1"].hangs, before_s = True, site.network.clock.monotonic()
-    with pytest.raises(Unreachable, match="does not respond"):
+    with pytest.raises(Unreachable, match=naming(Code.UNREACHABLE)):
         site.connect("worker-1").read_release()
     assert site.network.clock.monotonic() == before_s + 300
 

@@ -11,6 +11,7 @@ from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.core.lifecycle.keys import EXPOSED, REVOCATIONS, KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.backups.opening import open_backup
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import read_key_set
 from k8sfromscratch.provisioning.keys.rotation import REREAD_S
@@ -25,6 +26,7 @@ from tests.fast.provisioner.on_fakes.conftest import (
     rotate_completely,
     write_identity,
 )
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.fast_keys import read_tree, write_tree
 from tests.support.fake_machines.site import Site
 from tests.support.fake_machines.store import FakeNode
@@ -54,7 +56,7 @@ def test_a_rotation_replaces_all_keys_and_keeps_the_secrets_readable(site: Site)
 def test_a_stage_ends_only_when_the_cluster_has_followed(site: Site) -> None:
     rotate(site)
     site.world.rotation_obstacles = tuple(f"the pod web-{number} lacks the new CA" for number in range(22))
-    with pytest.raises(StepFailed, match=r"(?s)stops before its next stage.*web-19 lacks the new CA\n  - and 2 more"):
+    with pytest.raises(StepFailed, match=naming(Code.ROTATION_BLOCKED, "web-19", "and 2 more")):
         rotate(site)
     assert get_stage(site) == parse_key_set(site["master-1"].files[layout.KEYS]).rotation.stage == "trust"
     expected = next(call.arguments[0] for call in site.network.calls if "obstacles" in call.method)
@@ -75,25 +77,25 @@ def test_a_pod_that_keeps_its_old_token_stops_the_rotation(site: Site) -> None:
     rotate(site, "service-account")
     rotate(site)
     site["worker-1"].has_stale_tokens = True
-    with pytest.raises(StepFailed, match="a pod on worker-1 has an old token"):
+    with pytest.raises(StepFailed, match=naming(Code.ROTATION_BLOCKED, "worker-1", "old token")):
         rotate(site, after={"worker-1 restart_service": lambda: setattr(site["worker-1"], "has_stale_tokens", True)})
     assert get_stage(site) == "switch"
 
 
 def test_a_rotation_needs_all_machines_and_nodes(site: Site) -> None:
-    refuse(site, "worker-1 is unreachable, has failed or is excluded", partial(rotate, site), without=["worker-1"])
-    with pytest.raises(StepFailed, match="worker-1 is unreachable, has failed"):
+    refuse(site, naming(Code.ROTATION_BLOCKED, "worker-1"), partial(rotate, site), without=["worker-1"])
+    with pytest.raises(StepFailed, match=naming(Code.ROTATION_BLOCKED, "worker-1")):
         rotate(site, failing=("worker-1 wait_until_healthy",))
     site.store.nodes["by-hand"] = FakeNode()
-    with pytest.raises(StepFailed, match="the node by-hand is not in the list"):
+    with pytest.raises(StepFailed, match=naming(Code.ROTATION_BLOCKED, "by-hand")):
         rotate(site)
     assert get_stage(site) is None
 
 
 def test_a_rotation_needs_keys_and_known_parts(site: Site) -> None:
-    refuse(site, "passwords cannot be rotated", partial(rotate, site, "passwords"))
+    refuse(site, naming(Code.INVALID_ARGUMENTS, "passwords"), partial(rotate, site, "passwords"))
     shutil.rmtree(site.pki_directory)
-    refuse(site, "contains no keys: create the cluster, or take it over", partial(rotate, site))
+    refuse(site, naming(Code.KEYS_MISSING), partial(rotate, site))
 
 
 @pytest.mark.parametrize("is_reinstalled", [False, True])
@@ -126,7 +128,7 @@ def test_a_worker_that_leaves_before_it_has_new_keys_repeats_nothing(site: Site)
 def test_damaged_revocations_are_not_overwritten(site: Site) -> None:
     (site.pki_directory / REVOCATIONS).write_text("{")
     site.store.revoked["stolen"] = "2020-01-01T00:00:00Z"
-    with pytest.raises(StepFailed, match="is damaged"):
+    with pytest.raises(StepFailed, match=naming(Code.KEYS_DAMAGED)):
         site.apply()
     assert (site.pki_directory / REVOCATIONS).read_text() == "{"
 
@@ -202,10 +204,15 @@ def edit_copy(site: Site, name: str, **fields) -> None:
 
 def test_a_take_over_mixes_no_clusters(three: Site) -> None:
     edit_copy(three, "master-2", cluster="another")
-    refuse(three, "the masters belong to different clusters", partial(take_over, three))
-    refuse(three, "contains the keys of another cluster", partial(take_over, three), without=["master-1", "master-3"])
+    refuse(three, naming(Code.OTHER_CLUSTER, "list of masters"), partial(take_over, three))
+    refuse(
+        three,
+        naming(Code.OTHER_CLUSTER, str(three.pki_directory)),
+        partial(take_over, three),
+        without=["master-1", "master-3"],
+    )
     three["master-1"].files[f"{layout.PKI}/ca.crt"] = (three.pki_directory / "etcd/ca.crt").read_text()
-    refuse(three, "master-1 has another CA", partial(take_over, three), without=THREE[1:])
+    refuse(three, naming(Code.KEYS_DIFFER, "master-1"), partial(take_over, three), without=THREE[1:])
 
 
 def test_a_backup_gives_the_keys_only_if_the_masters_have_no_others(site: Site) -> None:
@@ -213,8 +220,8 @@ def test_a_backup_gives_the_keys_only_if_the_masters_have_no_others(site: Site) 
     from_backup = partial(take_over, site, str(file), write_identity(file.parent))
     write_tree(site.directory, {}, read_tree(site.directory))
     edit_copy(site, "master-1", files={**keys.files, "sa.key": "rotated"})
-    refuse(site, r"the masters have other keys than .* \(sa.key\)", from_backup)
+    refuse(site, naming(Code.KEYS_DIFFER, "(sa.key)"), from_backup)
     del site[ONE[0]].files[layout.KEYS]
-    refuse(site, "no master that was reached has a copy", partial(take_over, site))
+    refuse(site, naming(Code.KEYS_MISSING), partial(take_over, site))
     from_backup()
     assert read_key_set(site.pki_directory) == keys

@@ -6,10 +6,12 @@ import pytest
 
 from k8sfromscratch.core.lifecycle.keys import REVOCATIONS, format_key_set
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import record_changes
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.site import Listed, Site
 from tests.support.fake_machines.world import BALANCER
@@ -51,7 +53,7 @@ def test_a_member_that_does_not_start_never_votes(site: Site) -> None:
 
 def test_a_member_that_ends_again_and_again_stops_the_run(site: Site) -> None:
     site.list_machines(*ONE, "master-2")
-    with pytest.raises(StepFailed, match="master-2 does not stay healthy"):
+    with pytest.raises(StepFailed, match=naming(Code.MEMBER_CHANGE_FAILED, "master-2")):
         site.apply(after={"master-2 wait_for_member": lambda: site["master-2"].stop(ETCD)})
     assert len(site.store.voters) == 1
 
@@ -103,7 +105,7 @@ def test_a_master_with_an_empty_disk_gets_a_new_member(three: Site) -> None:
 def test_a_new_master_replaces_a_dead_one(three: Site) -> None:
     three["master-1"].is_on = False
     three.list_machines("master-2", "master-3", "master-4", "worker-1")
-    refuse(three, "master-4 cannot join etcd while the member master-1 is down")
+    refuse(three, naming(Code.MEMBER_CHANGE_WAITS, "master-4", "master-1"))
     three.apply(prune=True)
     assert "master-1 (192.0.2.11) is no longer in the cluster, but was not cleaned" in three.notes
     assert read_revocations(three).keys() == three.store.revoked.keys() == {"master-1"}
@@ -124,19 +126,19 @@ def test_a_removed_master_returns_with_its_old_data(three: Site) -> None:
 def test_no_master_leaves_if_that_ends_the_quorum(three: Site) -> None:
     three["master-2"].crashes[ETCD] = ""
     three.list_machines("master-1", "master-2", "worker-1")
-    refuse(three, "etcd would lose its quorum if the member master-3 left: repair master-2 first", prune=True)
+    refuse(three, naming(Code.QUORUM_AT_RISK, "master-3", "repair master-2"), prune=True)
 
 
 def test_no_master_leaves_if_another_one_fails_during_the_run(three: Site) -> None:
     three.list_machines("master-1", "master-2", "worker-1")
-    with pytest.raises(StepFailed, match="etcd would lose its quorum if the member master-3 left"):
+    with pytest.raises(StepFailed, match=naming(Code.QUORUM_AT_RISK, "master-3")):
         three.apply(prune=True, after={"worker-1 commit": lambda: three["master-2"].stop(ETCD)})
     assert three.list_calls(*LEAVING_STEPS) == []
 
 
 def test_no_machine_leaves_if_the_quorum_ends_during_the_run(three: Site) -> None:
     three.list_machines(*THREE[:3])
-    with pytest.raises(StepFailed, match="no machine is removed, because etcd has no quorum"):
+    with pytest.raises(StepFailed, match=naming(Code.NO_QUORUM)):
         three.apply(prune=True, after={"master-3 commit": lambda: [three[name].stop(ETCD) for name in THREE[:2]]})
     assert three.list_calls(*LEAVING_STEPS) == []
 
@@ -144,7 +146,7 @@ def test_no_machine_leaves_if_the_quorum_ends_during_the_run(three: Site) -> Non
 def test_no_master_joins_without_a_quorum(three: Site) -> None:
     three["master-2"].is_on = False
     three.reinstall("master-3")
-    refuse(three, "master-3 cannot join etcd, because its members have no quorum", without=["master-2"])
+    refuse(three, naming(Code.NO_QUORUM, "master-3"), without=["master-2"])
 
 
 def test_masters_join_after_the_deployment_has_started_etcd(site: Site) -> None:
@@ -240,7 +242,7 @@ def test_the_users_revocations_are_stored_with_the_keys(site: Site) -> None:
 def test_volumes_are_lost_only_with_the_users_agreement(site: Site) -> None:
     site.store.nodes["worker-1"].volumes = ("pv-1",)
     site.list_machines("master-1")
-    refuse(site, "volume pv-1 would be lost with the node worker-1", prune=True)
+    refuse(site, naming(Code.VOLUME_AT_RISK, "pv-1", "worker-1"), prune=True)
     site.apply(prune=True, discard_volumes=True)
     assert "volume pv-1 has left with worker-1" in site.notes
 
@@ -248,7 +250,7 @@ def test_volumes_are_lost_only_with_the_users_agreement(site: Site) -> None:
 def test_a_node_that_cannot_be_drained_stays(site: Site) -> None:
     site.store.nodes["worker-1"].protected_pods = ("default/db",)
     site.list_machines("master-1")
-    with pytest.raises(StepFailed, match="worker-1 cannot be drained"):
+    with pytest.raises(StepFailed, match=naming(Code.DRAIN_FAILED, "worker-1")):
         site.apply(prune=True)
     assert site.list_calls(*LEAVING_STEPS) == ["master-1 drain"]
 
@@ -296,7 +298,7 @@ def replace_worker(site: Site) -> None:
 
 def test_a_running_worker_is_replaced_only_with_a_confirmation(site: Site) -> None:
     replace_worker(site)
-    refuse(site, "replaces the node worker-1 .* which still runs")
+    refuse(site, naming(Code.NODE_CONFLICT, "worker-1", "--prune"))
     site.apply(prune=True)
     assert site["worker-1"].code is None
     require_data(site)
@@ -314,7 +316,7 @@ def test_a_replacement_is_judged_again_when_the_apiserver_has_started(site: Site
     site.store.nodes["worker-1"].volumes = ("pv-1",)
     site["master-1"].stop(APISERVER)
     rename(site)
-    with pytest.raises(StepFailed, match="volume pv-1 would be lost"):
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_AT_RISK, "pv-1")):
         site.apply()
     assert site.list_calls(*LEAVING_STEPS) == []
 
@@ -330,6 +332,6 @@ def test_a_voter_keeps_its_data_if_it_was_not_read_before_its_removal(three: Sit
         three.network.failing = ("master-3 read_installation",)
 
     three.change("master-3", is_master=False)
-    with pytest.raises(StepFailed, match="master-3 is still a member of etcd"):
+    with pytest.raises(StepFailed, match=naming(Code.MEMBER_CHANGE_FAILED, "master-3")):
         three.apply(prune=True, after={"master-3 stop_services": fail_reads})
     assert three["master-3"].data.member_id in three.store.voters

@@ -2,10 +2,12 @@
 
 import pytest
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 from tests.fast.provisioner.on_fakes.conftest import THREE, require_data
 from tests.fast.provisioner.on_fakes.test_members import MEMBER_STEPS, move, rename
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import NEXT_RELEASE, Site
 
 
@@ -23,7 +25,7 @@ def test_a_removal_waits_for_a_member_that_is_starting(three: Site) -> None:
 
 def test_a_voter_keeps_its_data_if_the_quorum_ends_before_its_removal(three: Site) -> None:
     three.list_machines("master-1", "master-2", "worker-1")
-    with pytest.raises(StepFailed, match="etcd has no quorum"):
+    with pytest.raises(StepFailed, match=naming(Code.NO_QUORUM)):
         three.apply(
             prune=True, after={"master-3 stop_services": lambda: [three[each].stop(ETCD) for each in THREE[:2]]}
         )

@@ -5,12 +5,14 @@ from typing import Any
 import pytest
 
 from k8sfromscratch import __version__
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import RESPONSE_S
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.preflight.checks import preflight
 from k8sfromscratch.provisioning.preflight.survey import PAUSE_S, READINGS, Survey, get_survey
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
 from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, refuse, use_external_etcd
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines import site as sites
 from tests.support.fake_machines.fast_keys import read_tree, write_tree
 from tests.support.fake_machines.site import NEXT_RELEASE, Site
@@ -49,27 +51,27 @@ def stop(site: Site, *units: str, off: tuple[str, ...] = ()) -> None:
 def test_only_the_pinned_version_creates_a_cluster(empty: Site) -> None:
     empty.list_machines("master-1")
     empty.settings["kfs_version"] = NEXT_RELEASE.version
-    reject(empty, f"install {NEXT_RELEASE.version}")
+    reject(empty, naming(Code.VERSION_PINNED, f"install {NEXT_RELEASE.version}"))
     empty.settings["kfs_version"] = __version__
     check(empty)
 
 
 def test_a_bundle_replaces_the_lists_of_apt(site: Site) -> None:
     site["worker-1"].facts["missing_packages"] = ("runc",)
-    assert "--skip-unreachable" not in reject(site, "packages runc are neither installed")
+    assert "--skip-unreachable" not in reject(site, naming(Code.PACKAGES_MISSING, "runc"))
     check(site, bundle="offline.tar")
 
 
 def test_an_external_etcd_on_a_master_may_use_only_the_ports_of_etcd(site: Site) -> None:
     site["master-1"].facts["ports"] = {2379: "etcd", 6443: "nginx"}
-    reject(site, "port 2379")
+    reject(site, naming(Code.PORT_IN_USE, "2379"))
     use_external_etcd(site)
-    assert "port 2379" not in reject(site, "port 6443")
+    assert "port 2379" not in reject(site, naming(Code.PORT_IN_USE, "6443"))
 
 
 def test_a_new_route_into_the_range_of_flannel_is_refused(site: Site) -> None:
     site["worker-1"].facts["routes"] = (("10.244.1.0/24", "tun0"),)
-    reject(site, "pod_cidr .* overlaps 10.244.1.0/24.*remove this route")
+    reject(site, naming(Code.RANGE_OVERLAP, "10.244.1.0/24", "remove this route"))
 
 
 @pytest.mark.parametrize("route", ["10.0.0.0/8", "10.244.0.0/16", "10.244.0.0/20", "10.96.5.0/24"])
@@ -85,14 +87,14 @@ def test_a_worker_becomes_a_master_only_with_its_release(site: Site) -> None:
     site.change("worker-1", is_master=True)
     check(site)
     site.release = NEXT_RELEASE
-    reject(site, "would become a master during an upgrade")
+    reject(site, naming(Code.ROLE_CHANGE_IN_UPGRADE))
     site["worker-1"].facts["architecture"] = "riscv64"  # no release can be built for it
     assert "riscv64" in check(site, is_dry=True).deployment.report.problems["worker-1"]
 
 
 def test_the_api_address_does_not_stay_with_a_master_that_becomes_a_worker(three: Site) -> None:
     three.change("master-3", is_master=False)
-    reject(three, "belongs to master-3", api_address="192.0.2.13")
+    reject(three, naming(Code.API_ADDRESS_OUTDATED, "master-3"), api_address="192.0.2.13")
     check(three, api_address="192.0.2.101")
 
 
@@ -103,7 +105,7 @@ def test_skipped_machines_are_named(site: Site) -> None:
     check(site, skip_unreachable=True)
     assert site.notes == ""
     stop(site, off=("worker-1",))
-    reject(site, "add --skip-unreachable")
+    reject(site, naming(Code.UNREACHABLE, "--skip-unreachable"))
     check(site, skip_unreachable=True)
     assert "Skipped: worker-1." in site.notes
 
@@ -111,7 +113,7 @@ def test_skipped_machines_are_named(site: Site) -> None:
 @pytest.mark.parametrize("options", [{"skip_unreachable": True}, {"is_dry": True}, {"without": OTHERS}], ids=str)
 def test_only_a_restore_continues_without_most_masters(three: Site, options: dict[str, Any]) -> None:
     stop(three, off=OTHERS)
-    reject(three, "(?s)2 of 3 masters are down.*start master-2, master-3", **options)
+    reject(three, naming(Code.NO_QUORUM, "2 of 3", "start master-2, master-3"), **options)
     assert "Skipped" not in three.notes
     check(three, is_restore=True, **options)
 
@@ -132,7 +134,7 @@ def test_one_master_suffices_with_an_external_etcd(three: Site) -> None:
 def test_the_only_master_is_not_skipped_with_an_external_etcd(site: Site) -> None:
     use_external_etcd(site)
     stop(site, off=("master-1",))
-    reject(site, "the only master is down: start master-1", skip_unreachable=True)
+    reject(site, naming(Code.NO_APISERVER, "start master-1"), skip_unreachable=True)
 
 
 def test_masters_that_reject_sudo_do_not_count_as_down(three: Site) -> None:
@@ -140,7 +142,7 @@ def test_masters_that_reject_sudo_do_not_count_as_down(three: Site) -> None:
     three["master-1"].stop(ETCD)
     check(three, without=OTHERS)
     stop(three, APISERVER)
-    assert "are down" not in reject(three, "must be able to use sudo")
+    assert "are down" not in reject(three, naming(Code.NOT_ROOT, "sudo"))
 
 
 def test_the_plan_of_a_lab_accepts_a_stopped_master_and_does_not_replace_it(site: Site) -> None:
@@ -169,13 +171,13 @@ def test_the_preflight_waits_only_if_a_starting_member_could_explain_a_problem(t
     three.store.volumes["db"], three["worker-1"].volumes["db"] = "worker-1", b"rows"
     three.settings["masters_run_pods"] = False
     three.list_machines(*THREE[:3])
-    assert count_pauses("would be lost", prune=True) == 0
+    assert count_pauses(naming(Code.VOLUME_AT_RISK), prune=True) == 0
     three.list_machines(*THREE)
     three["master-3"].stop(ETCD)
     assert count_pauses("") == 0
     three.list_machines(*THREE, "master-4")
     stop(three, off=OTHERS)
-    assert count_pauses("cannot join") == READINGS - 1
+    assert count_pauses(naming(Code.NO_QUORUM, "master-4")) == READINGS - 1
     three.settings["pod_cidr"] = "10.200.0.0/16"
     assert count_pauses("cannot be changed") == 0
     three.settings.clear()

@@ -5,11 +5,13 @@ from functools import partial
 import pytest
 
 from k8sfromscratch import tasks
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import ONE, RECIPIENT, refuse
 from tests.fast.provisioner.on_fakes.test_rollout import interrupt_upgrade, upgrade
 from tests.fast.provisioner.on_fakes.test_unusual_runs import list_planned
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.roles import BACKUP, RENEWAL
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
 
@@ -28,34 +30,36 @@ def test_a_plan_names_the_machines_that_reboot(site: Site, nodes: tuple[str, ...
 
 
 def test_a_wrong_name_stops_all_reboots(site: Site) -> None:
-    refuse(site, "has no machine worker-9", partial(site.run, partial(tasks.reboot, "worker-1,worker-9")))
+    refuse(
+        site, naming(Code.UNKNOWN_MACHINE, "worker-9"), partial(site.run, partial(tasks.reboot, "worker-1,worker-9"))
+    )
 
 
 def test_a_reboot_needs_the_api(site: Site) -> None:
     site["master-1"].stop(APISERVER)
-    refuse(site, "needs a master's API", partial(site.run, tasks.reboot))
+    refuse(site, naming(Code.CLUSTER_UNHEALTHY), partial(site.run, tasks.reboot))
 
 
 def test_a_machine_that_could_not_start_again_does_not_reboot(site: Site) -> None:
     site["worker-1"].has_expired_certificates = True
-    refuse(site, "machines that can start", partial(site.run, tasks.reboot))
+    refuse(site, naming(Code.CLUSTER_UNHEALTHY), partial(site.run, tasks.reboot))
 
 
 def test_no_worker_reboots_if_etcd_cannot_spare_a_master_that_follows(three: Site) -> None:
     three["master-3"].stop(ETCD)
     three["worker-1"].stop(KUBELET)  # a broken machine is first
-    refuse(three, "before any change: .*quorum", partial(three.run, partial(tasks.reboot, "master-1,worker-1")))
+    refuse(three, naming(Code.QUORUM_AT_RISK), partial(three.run, partial(tasks.reboot, "master-1,worker-1")))
 
 
 @pytest.mark.parametrize("call", ["master-1 uncordon", "master-2 update_system"])
 def test_reboots_stop_as_soon_as_another_member_fails(three: Site, call: str) -> None:
-    with pytest.raises(StepFailed, match=r"(?s)quorum while master-2.*Complete: master-1\."):
+    with pytest.raises(StepFailed, match=naming(Code.QUORUM_AT_RISK, "master-2", "Complete: master-1.")):
         three.run(partial(tasks.reboot, update=True), after={call: lambda: three["master-3"].stop(ETCD)})
     assert three.list_calls()[-1] == call
 
 
 def test_a_node_that_is_broken_after_its_reboot_stays_cordoned_and_is_the_last(site: Site) -> None:
-    with pytest.raises(StepFailed, match=r"(?s)kubelet.*Complete: no machine"):
+    with pytest.raises(StepFailed, match=naming(Code.SERVICE_UNHEALTHY, "kubelet", "Complete: no machine")):
         site.run(tasks.reboot, after={"master-1 reboot": lambda: site["master-1"].crashes.update({KUBELET: ""})})
     assert site.store.nodes["master-1"].cordoned_by and site["worker-1"].boots == 0
 
@@ -91,7 +95,7 @@ def test_a_new_machine_gets_all_roles_and_a_record_for_the_reset(empty: Site) ->
 def test_a_first_deployment_fails_if_the_addons_do_not_start(empty: Site) -> None:
     empty.list_machines("master-1")
     empty.world.broken_addons = RELEASE.version
-    with pytest.raises(StepFailed, match="add-ons' pods are not available"):
+    with pytest.raises(StepFailed, match=naming(Code.ADDONS_UNAVAILABLE)):
         empty.apply()
 
 
@@ -120,12 +124,14 @@ def test_a_run_with_only_the_checks_of_a_killed_one_uncordons_its_node(site: Sit
 
 def test_the_cause_of_going_back_follows_the_log_again(site: Site) -> None:
     site["master-1"].crashes[KUBELET] = NEXT_RELEASE.version
-    with pytest.raises(StepFailed, match=r"(?s)^master-1: .*Traceback.*ended 3 times\nThe deployment has gone back"):
+    with pytest.raises(
+        StepFailed, match=r"(?s)^master-1: .*Traceback.*ended 3 times \[SERVICE_UNHEALTHY\]\n.*\[ROLLED_BACK\]"
+    ):
         upgrade(site)
 
 
 def test_a_failure_of_the_first_restart_has_changed_no_machine(site: Site) -> None:
-    with pytest.raises(StepFailed, match="gone back on no machine"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, "on no machine")):
         upgrade(site, failing=("master-1 switch",))
 
 
@@ -135,7 +141,7 @@ def test_a_failure_of_the_first_restart_has_changed_no_machine(site: Site) -> No
 @pytest.mark.parametrize("is_upgrade", [True, False])
 def test_a_rollback_names_the_version_to_which_it_returns(site: Site, is_upgrade: bool) -> None:
     site.flags[KUBELET], site.release = ("--v=2",), NEXT_RELEASE if is_upgrade else RELEASE
-    with pytest.raises(StepFailed, match="Going back has failed"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLBACK_FAILED)):
         site.apply(failing=("worker-1 switch", "master-1 undo"))
     site.run(tasks.rollback)
     assert list_planned(site, "master-1") == [("restore", f"k8sfromscratch {RELEASE}")]
@@ -145,12 +151,12 @@ def test_a_rollback_names_the_version_to_which_it_returns(site: Site, is_upgrade
 def test_a_rollback_is_refused_if_services_could_not_start(site: Site) -> None:
     upgrade(site)
     site["worker-1"].has_expired_certificates = True
-    refuse(site, "would not become healthy", partial(site.run, tasks.rollback))
+    refuse(site, naming(Code.CLUSTER_UNHEALTHY), partial(site.run, tasks.rollback))
 
 
 def test_a_rollback_fails_at_the_first_machine_that_breaks(site: Site) -> None:
     upgrade(site)
     site["worker-1"].crashes[KUBELET] = RELEASE.version
-    with pytest.raises(StepFailed, match="rollback has stopped at worker-1"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLBACK_FAILED, "at worker-1")):
         site.run(tasks.rollback)
     assert site["master-1"].code == NEXT_RELEASE

@@ -9,7 +9,9 @@ from unittest.mock import patch
 
 from k8sfromscratch import tasks
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.codes import Code
 from tests.fast.provisioner.on_fakes.conftest import both_shapes, refuse
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.site import Site
 
@@ -24,13 +26,13 @@ def test_a_reset_leaves_machines_for_a_new_cluster(site: Site, names: tuple[str,
 
 def test_a_machine_of_another_cluster_stops_the_reset(site: Site) -> None:
     site["worker-1"].files[f"{layout.PKI}/ca.crt"] = (site.pki_directory / "etcd/ca.crt").read_text()
-    refuse(site, "worker-1 has the certificate authority of another cluster", partial(site.run, tasks.reset))
+    refuse(site, naming(Code.OTHER_CLUSTER, "worker-1"), partial(site.run, tasks.reset))
 
 
 def test_without_keys_only_the_clusters_name_allows_a_reset(site: Site) -> None:
     site.name = "blog"
     keys = site.pki_directory.rename(site.directory / "keys")
-    refuse(site, "master-1 belongs to the cluster shop, and not to blog", partial(site.run, tasks.reset))
+    refuse(site, naming(Code.OTHER_CLUSTER, "master-1", "shop", "blog"), partial(site.run, tasks.reset))
     shutil.copytree(keys, site.pki_directory)
     site.run(tasks.reset)
     assert site["master-1"].code is None
@@ -38,7 +40,7 @@ def test_without_keys_only_the_clusters_name_allows_a_reset(site: Site) -> None:
 
 def test_a_machine_without_root_stops_the_reset(site: Site) -> None:
     site["worker-1"].is_root = False
-    refuse(site, "worker-1: root's commands fail", partial(site.run, tasks.reset))
+    refuse(site, naming(Code.NOT_ROOT, "worker-1"), partial(site.run, tasks.reset))
 
 
 def collect(site: Site, file: Path, **options) -> dict[str, str]:
@@ -61,7 +63,7 @@ def test_a_bug_report_has_logs_and_no_secrets(site: Site, tmp_path: Path) -> Non
     assert texts["deployments/apply.log"].startswith("deployed with") and "unknown" not in texts["summary.txt"]
     assert not [name for name, text in texts.items() if "password-of" in text or key_line in text]
     assert site.list_calls() == [] and "read it before you publish it" in site.notes
-    refuse(site, "exists already: choose another name", lambda: collect(site, tmp_path / "report.tgz"))
+    refuse(site, naming(Code.OUTPUT_PATH_UNUSABLE, "report.tgz"), lambda: collect(site, tmp_path / "report.tgz"))
 
 
 def test_a_bug_report_names_the_parts_that_fail(three: Site, tmp_path: Path) -> None:

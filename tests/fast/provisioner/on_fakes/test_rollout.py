@@ -8,11 +8,13 @@ import pytest
 
 from k8sfromscratch import tasks
 from k8sfromscratch.machine_tool.layout import PKI
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
 from k8sfromscratch.roles import addons
 from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.host import ADDONS
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site, build_release
 
@@ -55,9 +57,7 @@ def test_a_changed_flag_restarts_only_its_service(three: Site) -> None:
 @pytest.mark.parametrize("damage", [{"is_on": False}, {"crashes": {ETCD: ""}}], ids=["off", "crashes"])
 def test_no_member_restarts_while_another_one_is_down(three: Site, damage: dict) -> None:
     vars(three["master-3"]).update(damage)
-    with pytest.raises(
-        StepFailed, match="lose its quorum while master-1 restarts, because it is not healthy on master-3"
-    ):
+    with pytest.raises(StepFailed, match=naming(Code.QUORUM_AT_RISK, "master-1", "start master-3")):
         upgrade(three, without=["master-3"])
     assert three.list_calls("switch") == []
 
@@ -84,7 +84,7 @@ def test_the_broken_member_restarts_first(three: Site) -> None:
 def test_masters_that_have_left_the_file_count_for_the_quorum(three: Site, listed: tuple[str, ...]) -> None:
     three.list_machines(*listed)
     three["master-3"].is_on = False
-    with pytest.raises(StepFailed, match=r"would lose its quorum .* not healthy on 192\.0\.2\.13"):
+    with pytest.raises(StepFailed, match=naming(Code.QUORUM_AT_RISK, "192.0.2.13")):
         upgrade(three)
     three["master-3"].is_on = True
     three.apply()
@@ -114,7 +114,7 @@ def test_changed_flags_reach_the_others_if_a_machine_has_failed(site: Site) -> N
 
 @pytest.mark.parametrize("name", ["master-1", "worker-1"])
 def test_an_upgrade_stops_if_a_machine_has_failed(three: Site, name: str) -> None:
-    with pytest.raises(StepFailed, match=f"before any restart, because it has failed on {name}"):
+    with pytest.raises(StepFailed, match=naming(Code.MACHINES_MISSING, name)):
         upgrade(three, failing=(f"{name} role base",))
     assert three.list_calls("switch") == []
 
@@ -146,7 +146,7 @@ def test_the_addons_wait_for_all_machines(site: Site, monkeypatch, code, image: 
 
 def test_a_limited_upgrade_does_not_go_back_for_its_last_check(site: Site) -> None:
     breaking = {"master-1 switch": lambda: setattr(site.world, "broken_addons", RELEASE.version)}
-    with pytest.raises(StepFailed, match="add-ons' pods are not available"):
+    with pytest.raises(StepFailed, match=naming(Code.ADDONS_UNAVAILABLE)):
         upgrade(site, without=["worker-1"], after=breaking)
     assert site.list_calls("undo", "commit") == []
 
@@ -166,7 +166,7 @@ def test_a_node_is_drained_if_its_containers_must_restart(site: Site, names: tup
 
 @pytest.mark.parametrize(
     ("pods", "problem"),
-    [("unmanaged_pods", "no controller would replace its pods default/db"), ("protected_pods", "cannot be drained")],
+    [("unmanaged_pods", naming(Code.UNMANAGED_PODS, "default/db")), ("protected_pods", naming(Code.DRAIN_FAILED))],
 )
 def test_pods_that_may_not_end_stop_the_rollout(site: Site, pods: str, problem: str) -> None:
     setattr(site.store.nodes["worker-1"], pods, ("default/db",))
@@ -178,13 +178,13 @@ def test_pods_that_may_not_end_stop_the_rollout(site: Site, pods: str, problem: 
 
 def test_a_drain_needs_a_master(site: Site) -> None:
     site.settings["cgroup_driver"] = "systemd"
-    refuse(site, "worker-1 must be drained, which needs a master", without=["master-1"])
+    refuse(site, naming(Code.MACHINES_MISSING, "worker-1", "--limit"), without=["master-1"])
 
 
 def test_going_back_drains_all_nodes_but_the_broken_one(site: Site) -> None:
     site.settings["cgroup_driver"] = "systemd"
     site["worker-1"].crashes[KUBELET] = "--cgroup-driver=systemd"
-    with pytest.raises(StepFailed, match="has gone back on master-1, worker-1"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, "on master-1, worker-1")):
         site.apply()
     drained = [call.arguments[0] for call in site.network.calls if call.method == "drain"]
     assert drained == [("master-1",), ("worker-1",), ("master-1",)]
@@ -208,7 +208,7 @@ def test_going_back_drains_all_nodes_but_the_broken_one(site: Site) -> None:
 )
 def test_a_broken_upgrade_goes_back(three: Site, broken: str, unit: str, order: list[str]) -> None:
     three[broken].crashes[unit] = NEXT_RELEASE.version
-    with pytest.raises(StepFailed, match=f"(?s){unit} has ended 3 times.*the cluster runs as before"):
+    with pytest.raises(StepFailed, match=naming(Code.SERVICE_UNHEALTHY, unit, Code.ROLLED_BACK, "runs as before")):
         upgrade(three)
     others = [f"{name} undo" for name in THREE if name not in order]
     steps = [f"{name} {step}" for name in order for step in ("undo", "wait_until_healthy")]
@@ -219,14 +219,14 @@ def test_a_broken_upgrade_goes_back(three: Site, broken: str, unit: str, order: 
 @both_shapes
 def test_broken_addons_take_the_whole_upgrade_back(site: Site) -> None:
     site.world.broken_addons = NEXT_RELEASE.version
-    with pytest.raises(StepFailed, match=r"(?s)add-ons' pods are not available.*has gone back"):
+    with pytest.raises(StepFailed, match=naming(Code.ADDONS_UNAVAILABLE, Code.ROLLED_BACK)):
         upgrade(site)
     assert site.list_calls("undo")[0] == "master-1 undo"
     require_data(site, RELEASE)
 
 
 def test_a_service_that_breaks_later_takes_the_upgrade_back(site: Site) -> None:
-    with pytest.raises(StepFailed, match="has gone back on master-1, worker-1"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, "on master-1, worker-1")):
         upgrade(
             site, after={"worker-1 switch": lambda: site["master-1"].crashes.update({KUBELET: NEXT_RELEASE.version})}
         )
@@ -234,21 +234,21 @@ def test_a_service_that_breaks_later_takes_the_upgrade_back(site: Site) -> None:
 
 
 def test_a_failed_switch_goes_back(site: Site) -> None:
-    with pytest.raises(StepFailed, match="has gone back on master-1,"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, "on master-1,")):
         upgrade(site, failing=("worker-1 switch",))
     require_data(site, RELEASE)
 
 
 def test_going_back_keeps_the_quorum(three: Site) -> None:
     three["master-2"].crashes[APISERVER] = NEXT_RELEASE.version
-    with pytest.raises(StepFailed, match="Going back has failed too: etcd would lose its quorum while master-2"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLBACK_FAILED, Code.QUORUM_AT_RISK, "master-2")):
         upgrade(three, after={"master-2 switch": lambda: three["master-3"].stop(ETCD)})
     assert three.list_calls("undo") == []
 
 
 def test_data_in_a_new_format_prevent_going_back(site: Site) -> None:
     site.release, site["worker-1"].crashes = build_release(1, RELEASE.data_format + 1), {KUBELET: NEXT_RELEASE.version}
-    with pytest.raises(StepFailed, match="cannot go back: master-1 has run"):
+    with pytest.raises(StepFailed, match=naming(Code.DATA_FORMAT_NEWER, "master-1")):
         site.apply()
     assert site.list_calls("undo") == []
 
@@ -256,7 +256,9 @@ def test_data_in_a_new_format_prevent_going_back(site: Site) -> None:
 def test_going_back_names_the_steps_that_remain(site: Site) -> None:
     site.list_machines(*THREE)
     site.flags[KUBELET], site["worker-1"].crashes = ("--v=2",), {KUBELET: "--v=2"}
-    with pytest.raises(StepFailed, match="remain done: master-2: add etcd member; master-2: promote") as raised:
+    with pytest.raises(
+        StepFailed, match=naming(Code.ROLLED_BACK, "master-2: add etcd member; master-2: promote")
+    ) as raised:
         site.apply()
     assert "runs as before" not in str(raised.value)
 
@@ -264,7 +266,7 @@ def test_going_back_names_the_steps_that_remain(site: Site) -> None:
 def test_only_the_first_master_restores_the_addons(three: Site) -> None:
     three.flags[KUBELET], three["worker-1"].crashes = ("--v=2",), {KUBELET: "--v=2"}
     for without, calls in (([], ["master-1 restore_objects"]), (["master-1"], [])):
-        with pytest.raises(StepFailed, match="has gone back"):
+        with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK)):
             three.apply(without=without)
         assert three.list_calls("restore_objects") == calls
 
@@ -278,7 +280,7 @@ def interrupt_upgrade(site: Site, call: str) -> None:
 def test_the_next_run_checks_what_a_killed_one_has_restarted(site: Site) -> None:
     interrupt_upgrade(site, "worker-1 switch")
     site["worker-1"].crashes[KUBELET] = NEXT_RELEASE.version
-    with pytest.raises(StepFailed, match="has gone back on master-1, worker-1"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, "on master-1, worker-1")):
         site.apply()
     require_data(site, RELEASE)
 
@@ -286,7 +288,7 @@ def test_the_next_run_checks_what_a_killed_one_has_restarted(site: Site) -> None
 def test_no_other_master_restarts_before_that_of_a_killed_run_is_healthy(three: Site) -> None:
     interrupt_upgrade(three, "master-1 switch")
     three["master-1"].crashes[APISERVER] = NEXT_RELEASE.version
-    with pytest.raises(StepFailed, match="has gone back on master-1,"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, "on master-1,")):
         three.apply()
     assert three.list_calls("switch") == ["master-1 switch"]
 
@@ -313,7 +315,7 @@ def test_a_rollback_begins_with_the_workers_and_works_once(site: Site, names: tu
         names
     )
     require_data(site, RELEASE)
-    refuse(site, "no machine has an earlier version", partial(site.run, tasks.rollback))
+    refuse(site, naming(Code.NO_EARLIER_VERSION), partial(site.run, tasks.rollback))
 
 
 def test_a_rollback_takes_back_the_files_of_machines_that_have_not_restarted(three: Site) -> None:
@@ -327,25 +329,27 @@ def test_a_rollback_takes_back_the_files_of_machines_that_have_not_restarted(thr
 
 def test_a_rollback_needs_all_machines(site: Site) -> None:
     upgrade(site)
-    refuse(site, "needs all machines.*start worker-1", partial(site.run, tasks.rollback), without=["worker-1"])
+    refuse(
+        site, naming(Code.MACHINES_MISSING, "start worker-1"), partial(site.run, tasks.rollback), without=["worker-1"]
+    )
 
 
 def test_a_rollback_loses_no_later_change(site: Site) -> None:
     upgrade(site)
     site.flags[KUBELET] = ("--v=2",)
     site.apply()
-    refuse(site, "other changes since the upgrade", partial(site.run, tasks.rollback))
+    refuse(site, naming(Code.CHANGED_SINCE_UPGRADE), partial(site.run, tasks.rollback))
 
 
 def test_a_rollback_keeps_data_in_a_new_format_readable(site: Site) -> None:
     site.release = build_release(1, RELEASE.data_format + 1)
     site.apply()
-    refuse(site, "cannot read the data that it has stored", partial(site.run, tasks.rollback))
+    refuse(site, naming(Code.DATA_FORMAT_NEWER), partial(site.run, tasks.rollback))
 
 
 def test_a_rollback_keeps_the_quorum(three: Site) -> None:
     upgrade(three)
     three["master-1"].crashes[ETCD] = ""
-    with pytest.raises(StepFailed, match="lose its quorum while master-3 restarts"):
+    with pytest.raises(StepFailed, match=naming(Code.QUORUM_AT_RISK, "master-3")):
         three.run(tasks.rollback)
     assert three.list_calls("undo") == ["worker-1 undo"]

@@ -6,6 +6,7 @@ from contextlib import contextmanager
 import pytest
 
 from k8sfromscratch import __version__, tasks
+from k8sfromscratch.provisioning.codes import Code
 from tests.fast.provisioner.on_fakes.conftest import (
     ONE,
     back_up,
@@ -14,6 +15,7 @@ from tests.fast.provisioner.on_fakes.conftest import (
     require_data,
     rotate_completely,
 )
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
 
 
@@ -68,8 +70,8 @@ def test_an_older_release_needs_the_users_consent(site: Site) -> None:
     site.apply()
     site.release = RELEASE
     for options in ({}, {"is_dry": True}, {"without": ["master-1"]}):
-        refuse(site, "add --allow-downgrade", **options)
-    refuse(site, "add --allow-downgrade", build_restore(site, file))
+        refuse(site, naming(Code.DOWNGRADE, "--allow-downgrade"), **options)
+    refuse(site, naming(Code.DOWNGRADE, "--allow-downgrade"), build_restore(site, file))
     upgraded = site.save()
     site.run(tasks.rollback)
     require_data(site)
@@ -81,6 +83,6 @@ def test_an_older_release_needs_the_users_consent(site: Site) -> None:
 
 def test_the_file_pins_the_version(site: Site) -> None:
     site.settings["kfs_version"] = NEXT_RELEASE.version
-    refuse(site, f"kfs_version is {NEXT_RELEASE.version}, but this host has {__version__}")
+    refuse(site, naming(Code.VERSION_PINNED, NEXT_RELEASE.version, __version__))
     site.settings["kfs_version"] = __version__
     site.apply()

@@ -9,6 +9,7 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.core.lifecycle.keys import MACHINES, REVOCATIONS, Rotation, format_key_set
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import read_key_set
@@ -18,6 +19,7 @@ from k8sfromscratch.provisioning.preflight.survey import get_survey
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER
 from tests.fast.provisioner.on_fakes.conftest import THREE, back_up, build_restore, install, refuse, require_data
 from tests.fast.provisioner.on_fakes.test_volumes import ROWS
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.remote import FakeRemote
 from tests.support.fake_machines.site import Site
 from tests.support.fake_machines.store import build_volume_object
@@ -94,7 +96,7 @@ def test_a_restore_gives_no_volume_to_a_worker_that_reports_its_files(site: Site
     site["worker-2"].volumes["db"] = b"planted"
     if not has_api:
         site["master-1"].stop(APISERVER)
-    refuse(site, "worker-2 has files of the volume db .* belongs to worker-1", build_restore(site, file))
+    refuse(site, naming(Code.VOLUME_CONFLICT, "worker-2", "volume db", "worker-1"), build_restore(site, file))
 
 
 @pytest.mark.parametrize("is_on", [True, False])
@@ -114,7 +116,7 @@ def test_a_restore_without_the_api_knows_that_a_volume_has_moved(site: Site, is_
 def test_a_canceled_move_does_not_return_to_a_worker_that_reports_the_files(site: Site) -> None:
     site.store.moves["db"] = build_volume_object("db", "worker-9")
     site["worker-2"].volumes["db"] = b"planted"
-    with pytest.raises(StepFailed, match="db is on worker-1 again"):
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_MOVE_CANCELED, "db is on worker-1")):
         site.apply(prune=True)
 
 

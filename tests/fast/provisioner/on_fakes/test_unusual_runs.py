@@ -12,10 +12,12 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.core.lifecycle.keys import format_key_set, parse_key_set
 from k8sfromscratch.machine_tool.layout import KEYS
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import ONE, RECIPIENT, THREE, back_up, refuse, require_data
 from tests.fast.provisioner.on_fakes.test_members import move, rename
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import RELEASE, Site
 from tests.support.fake_machines.world import BALANCER
 
@@ -45,7 +47,7 @@ def test_an_excluded_master_whose_keys_change_gets_no_copy(site: Site, change: C
 
 def test_reboots_stop_if_another_deployment_locks_a_rebooted_machine(site: Site) -> None:
     locks = {f"{name} reconnect": partial(setattr, site[name], "lock", ("42", "ann@laptop")) for name in ONE}
-    with pytest.raises(StepFailed, match=r"another deployment has locked .*ann@laptop"):
+    with pytest.raises(StepFailed, match=naming(Code.LOCKED, "ann@laptop")):
         site.run(tasks.reboot, after=locks)
     assert len(site.list_calls("reboot")) == 1
 
@@ -58,7 +60,10 @@ def test_the_lock_names_its_user(site: Site, monkeypatch: pytest.MonkeyPatch, ha
     assert holder.startswith("ann@" if has_name else f"{os.getuid()}@")
 
 
-@pytest.mark.parametrize(("stops_pods", "problem"), [(True, "needs an API that runs"), (False, "omit --volumes")])
+@pytest.mark.parametrize(
+    ("stops_pods", "problem"),
+    [(True, naming(Code.INVALID_ARGUMENTS, "--final")), (False, naming(Code.NO_APISERVER, "omit --volumes"))],
+)
 def test_a_final_backup_that_cannot_save_volumes_stops_nothing(site: Site, stops_pods: bool, problem: str) -> None:
     task = partial(tasks.backup, str(site.directory / "b"), RECIPIENT, final=True, volumes=True, stop_pods=stops_pods)
     refuse(site, problem, partial(site.run, task), failing=("master-1 list_volume_objects",))
@@ -78,7 +83,7 @@ def test_a_check_with_a_file_stores_the_failures_and_succeeds(site: Site) -> Non
 
 def test_addons_that_were_broken_before_fail_a_run_but_keep_its_changes(site: Site) -> None:
     site.world.broken_addons, site.flags[KUBELET] = RELEASE.version, ("--v=2",)
-    with pytest.raises(StepFailed, match=r"failures that it had before them:\s+- DaemonSet/addons"):
+    with pytest.raises(StepFailed, match=naming(Code.EARLIER_FAILURES, "DaemonSet/addons")):
         site.apply()
     assert "--v=2" in site["worker-1"].running[KUBELET].unit.flags
 
@@ -145,7 +150,7 @@ def test_a_master_with_an_empty_disk_reports_the_keys_on_its_old_one(three: Site
 def test_a_deployment_that_goes_back_reports_the_deleted_node(site: Site) -> None:
     rename(site)
     site.flags[APISERVER], site["master-1"].crashes[APISERVER] = ("--wrong",), "--wrong"
-    with pytest.raises(StepFailed, match=r"remain done: .*worker-1: delete"):
+    with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, "worker-1: delete")):
         site.apply()
 
 

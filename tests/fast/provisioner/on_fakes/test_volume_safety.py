@@ -7,10 +7,12 @@ import pytest
 
 from k8sfromscratch import tasks
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
 from tests.fast.provisioner.on_fakes.conftest import RECIPIENT, build_restore, install, refuse, require_data
 from tests.fast.provisioner.on_fakes.test_volumes import ROWS, back_up
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines import repair_calls
 from tests.support.fake_machines.interruptions import interrupt
 from tests.support.fake_machines.site import Site
@@ -36,7 +38,7 @@ def test_a_backup_names_a_volume_whose_node_has_left(site: Site) -> None:
 def test_a_check_names_the_claim_of_a_volume_without_a_directory(site: Site) -> None:
     site.run(tasks.check)
     del site["worker-1"].volumes["db"]
-    refuse(site, "claim default/db has no directory on worker-1", partial(site.run, tasks.check))
+    refuse(site, naming(Code.CLUSTER_UNHEALTHY, "default/db", "worker-1"), partial(site.run, tasks.check))
 
 
 def test_a_released_volume_needs_no_directory(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -55,12 +57,12 @@ def test_one_volume_fails_a_backup_and_blocks_no_other(site: Site, cause: str) -
         site["master-1"].deep_volumes = ("bad",)
     file = site.directory.with_name("backup")
     failing = ("master-1 download_volume",) if cause == "cannot be read" else ()
-    with pytest.raises(StepFailed, match=f"claim default/bad.* {cause}"):
+    with pytest.raises(StepFailed, match=naming(Code.BACKUP_INCOMPLETE, "default/bad", cause)):
         site.run(partial(tasks.backup, str(file), RECIPIENT, volumes=True), failing=failing)
     assert not file.exists()
     site["master-1"].volumes["bad"] = b"present"
     site["worker-1"].volumes["db"] = b"later"
-    with pytest.raises(StepFailed, match=r"(?s)keep their present files.* claim default/bad"):
+    with pytest.raises(StepFailed, match=naming(Code.RESTORE_INCOMPLETE, "default/bad")):
         build_restore(site, file.with_name("backup.incomplete"))()
     site.apply()
     require_data(site)
@@ -70,20 +72,20 @@ def test_one_volume_fails_a_backup_and_blocks_no_other(site: Site, cause: str) -
 def test_a_backup_waits_for_the_end_of_an_interrupted_move(site: Site) -> None:
     site.store.moves["db"] = build_volume_object("db", "worker-2")
     del site.store.volumes["db"]
-    refuse(site, "the move of the volumes db was interrupted", partial(back_up, site, volumes=True))
+    refuse(site, naming(Code.VOLUME_MOVE_INTERRUPTED, "db"), partial(back_up, site, volumes=True))
 
 
 def test_a_backup_stops_no_pod_without_a_controller(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     (pod,) = site.store.list_volume_pods()
     del pod["metadata"]["ownerReferences"]
     monkeypatch.setattr(Store, "list_volume_pods", lambda _: [pod])
-    refuse(site, "no controller would start the pods default/db", partial(back_up, site, volumes=True, stop_pods=True))
+    refuse(site, naming(Code.UNMANAGED_PODS, "default/db"), partial(back_up, site, volumes=True, stop_pods=True))
     assert back_up(site, volumes=True).exists()
 
 
 def test_a_backup_fails_if_a_pod_does_not_stop(site: Site) -> None:
     site["worker-1"].pinned_volumes = ("db",)
-    with pytest.raises(StepFailed, match="still uses the volume db"):
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_IN_USE, "volume db")):
         back_up(site, volumes=True, stop_pods=True)
     assert not site.store.nodes["worker-1"].cordoned_by
 
@@ -176,7 +178,7 @@ def test_a_pod_may_write_after_each_step_of_a_move(site: Site) -> None:
 def test_a_copy_that_cannot_be_compared_needs_the_consent_of_the_user(site: Site) -> None:
     for _ in interrupt_before_the_copy_is_used(site):
         site["worker-1"].is_on = False
-        with pytest.raises(StepFailed, match=r"cannot be read on worker-1 .* may lack its last writes"):
+        with pytest.raises(StepFailed, match=naming(Code.VOLUME_AT_RISK, "worker-1", "last writes")):
             site.apply()
         assert site.store.volumes == {"db": "worker-1"}
         site.apply(prune=True, discard_volumes=True)
@@ -200,7 +202,7 @@ def test_a_write_during_the_copy_of_another_volume_stops_the_move(site: Site) ->
         if len(uploaded := site["worker-2"].uploaded) == 2:
             site["worker-1"].volumes[next(iter(uploaded))] = b"later"
 
-    with pytest.raises(StepFailed, match="differs"):
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_COPY_FAILED)):
         site.apply(prune=True, after={"*": write_after_both_copies})
 
 
@@ -209,14 +211,14 @@ def test_no_machine_leaves_before_a_move_that_the_preflight_could_not_see(site: 
     del site.store.volumes["db"]
     site.connect("master-1").stop_services(["kube-apiserver"])
     site.list_machines("master-1", "worker-2")
-    with pytest.raises(StepFailed, match="the move of a volume was interrupted"):
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_MOVE_INTERRUPTED)):
         site.apply(prune=True)
     assert "worker-1" in site.store.nodes
 
 
 def test_no_pod_stops_if_the_deployment_has_failed_on_the_target(site: Site) -> None:
     site.list_machines("master-1", "worker-3")
-    with pytest.raises(StepFailed, match=r"no volume moves, .* failed on worker-3"):
+    with pytest.raises(StepFailed, match=naming(Code.MACHINES_MISSING, "worker-3")):
         site.apply(prune=True, failing=("worker-3 role renewal",))
     assert site.list_calls("drain") == []
 
@@ -228,7 +230,7 @@ def test_a_move_to_a_machine_that_is_down_is_kept(site: Site, case: str) -> None
     if case != "target fails":
         site["worker-2"].is_on = False
         site.list_machines("master-1", "worker-1")
-    with pytest.raises(StepFailed, match="db is on its way to worker-2"):
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_MOVE_INTERRUPTED, "db", "worker-2")):
         site.apply(prune=case != "no confirmation", without=without, failing=("worker-2 role renewal",))
     assert "db" in site.store.moves and site.store.volumes == {"db": "worker-1"} and "worker-2" in site.store.nodes
 
@@ -237,6 +239,6 @@ def test_a_move_to_a_lost_machine_restores_the_object_and_names_the_last_copy(si
     site.store.moves["db"], site["worker-2"].is_on = build_volume_object("db", "worker-2"), False
     del site.store.volumes["db"], site["worker-1"].volumes["db"]
     site.list_machines("master-1", "worker-1")
-    with pytest.raises(StepFailed, match=f"worker-2 was lost .* has a copy in {layout.VOLUMES}"):
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_MOVE_CANCELED, "worker-2", layout.VOLUMES)):
         site.apply(prune=True)
     assert (site.store.volumes, site.store.moves) == ({"db": "worker-2"}, {})

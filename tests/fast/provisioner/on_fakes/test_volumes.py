@@ -6,9 +6,11 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch import tasks
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
 from tests.fast.provisioner.on_fakes.conftest import RECIPIENT, build_restore, install, refuse, require_data
+from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.interruptions import interrupt
 from tests.support.fake_machines.site import Site
 
@@ -63,18 +65,18 @@ def test_the_volume_of_the_last_worker_moves_to_the_master(site: Site) -> None:
 def test_a_volume_without_a_place_keeps_its_node(site: Site) -> None:
     site.settings["masters_run_pods"] = False
     site.list_machines("master-1")
-    refuse(site, "(?s)would be lost.*no other node accepts its pods", prune=True)
+    refuse(site, naming(Code.VOLUME_AT_RISK, Code.VOLUME_HAS_NO_NODE, "no other node"), prune=True)
     site.list_machines("master-1", "worker-2")
     site["worker-2"].free_bytes = 400 * 2**20
-    refuse(site, "no node that accepts its pods has 512 MiB free", prune=True)
+    refuse(site, naming(Code.VOLUME_HAS_NO_NODE, "512 MiB"), prune=True)
 
 
-@pytest.mark.parametrize("cause", ["differs", "still uses"])
-def test_the_source_serves_again_after_a_failed_copy(site: Site, cause: str) -> None:
+@pytest.mark.parametrize(("cause", "code"), [("differs", Code.VOLUME_COPY_FAILED), ("still uses", Code.VOLUME_IN_USE)])
+def test_the_source_serves_again_after_a_failed_copy(site: Site, cause: str, code: Code) -> None:
     site.list_machines("master-1", "worker-2")
     site["worker-1"].pinned_volumes = ("db",) * (cause == "still uses")
     damage = {"worker-2 upload_volume": lambda: site["worker-2"].uploaded.update(db=b"16 rows")}
-    with pytest.raises(StepFailed, match=f"(?s){cause}.*No volume has moved"):
+    with pytest.raises(StepFailed, match=naming(code, "No volume has moved")):
         site.apply(prune=True, discard_volumes=True, after=damage)
     assert site["worker-1"].volumes == {"db": ROWS} and site.store.volumes == {"db": "worker-1"}
     assert KUBELET in site["worker-1"].running and not site.store.nodes["worker-1"].cordoned_by
@@ -82,7 +84,7 @@ def test_the_source_serves_again_after_a_failed_copy(site: Site, cause: str) -> 
 
 def test_a_volume_that_is_created_during_the_run_keeps_its_node(site: Site) -> None:
     site.list_machines("master-1", "worker-2")
-    with pytest.raises(StepFailed, match=r"volume late .* would be lost"):
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_AT_RISK, "volume late")):
         site.apply(prune=True, after={"master-1 drain": lambda: site.store.volumes.update(late="worker-1")})
     assert "worker-1" in site.store.nodes
 
@@ -96,8 +98,8 @@ def test_a_backup_states_its_consistency(site: Site) -> None:
 
 def test_a_backup_needs_the_nodes_of_its_volumes(site: Site) -> None:
     site["worker-1"].is_on = False
-    refuse(site, "would lack the volumes of worker-1", partial(back_up, site, volumes=True))
-    refuse(site, "--stop-pods needs --volumes", partial(back_up, site, stop_pods=True))
+    refuse(site, naming(Code.BACKUP_INCOMPLETE, "start worker-1"), partial(back_up, site, volumes=True))
+    refuse(site, naming(Code.INVALID_ARGUMENTS, "--stop-pods", "--volumes"), partial(back_up, site, stop_pods=True))
     assert not site.directory.with_name("backup").exists()
 
 
@@ -114,10 +116,10 @@ def test_a_restore_keeps_the_present_files_aside(site: Site) -> None:
 def test_a_restore_finds_a_new_node_or_refuses(site: Site) -> None:
     file = back_up(site, volumes=True)
     site["worker-1"].is_on = False
-    refuse(site, "worker-1 is not reached, and has volumes", build_restore(site, file))
+    refuse(site, naming(Code.MACHINES_MISSING, "worker-1"), build_restore(site, file))
     site.settings["masters_run_pods"] = False
     site.list_machines("master-1")
-    refuse(site, "has no place", build_restore(site, file))
+    refuse(site, naming(Code.VOLUME_HAS_NO_NODE), build_restore(site, file))
     site.list_machines("master-1", "worker-2")
     build_restore(site, file)()
     site.apply(prune=True)
@@ -142,7 +144,7 @@ def test_a_restore_does_not_return_to_the_source_of_a_move(site: Site) -> None:
     site.apply()
     require_rows(site, "worker-2")
     site["worker-1"].volumes["db"] = b"outdated"
-    refuse(site, "worker-1 and worker-2 have files of the volume db", build_restore(site, file))
+    refuse(site, naming(Code.VOLUME_CONFLICT, "worker-1 and worker-2", "volume db"), build_restore(site, file))
 
 
 def test_volumes_stay_together_if_their_node_returns_after_an_interrupted_move(site: Site) -> None:
@@ -160,7 +162,7 @@ def test_volumes_stay_together_if_their_node_returns_after_an_interrupted_move(s
 
 def test_a_backup_does_not_omit_the_volumes_of_a_node_that_is_only_unlisted(site: Site) -> None:
     site.list_machines("master-1", "worker-2")
-    refuse(site, "list worker-1 in the file", partial(back_up, site, volumes=True))
+    refuse(site, naming(Code.BACKUP_INCOMPLETE, "list worker-1"), partial(back_up, site, volumes=True))
 
 
 def test_a_volume_survives_the_loss_of_its_target_during_the_move(site: Site) -> None:
@@ -171,7 +173,7 @@ def test_a_volume_survives_the_loss_of_its_target_during_the_move(site: Site) ->
             places.add(site.store.volumes["db"])
             site["worker-2"].is_on = False
             site.list_machines("master-1", "worker-3")
-            with pytest.raises(StepFailed, match="db is on worker-1 again"):
+            with pytest.raises(StepFailed, match=naming(Code.VOLUME_MOVE_CANCELED, "db is on worker-1")):
                 site.apply(prune=True, discard_volumes=site.store.volumes["db"] == "worker-2")
             site.apply(prune=True)
             require_rows(site, "worker-3")

@@ -9,6 +9,7 @@ import pytest
 from pyinfra.api.exceptions import PyinfraError
 
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.operations.decorators import procedure, rehearsal, role
@@ -18,6 +19,7 @@ from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.node import node
 from k8sfromscratch.roles.pki import pki
+from tests.support.checks.error_codes import naming
 from tests.support.deploys.run import build_artifacts, build_hosts, cluster_data, run_deploy
 from tests.support.deploys.simulated_host import SimulatedHost
 
@@ -49,7 +51,7 @@ def add_hooks(host: SimulatedHost, folder: Path, name: str) -> None:
 
 def test_a_deploy_that_ends_with_pending_restarts_fails(hosts: list[SimulatedHost]) -> None:
     run_deploy(node, hosts)
-    with pytest.raises(PyinfraError, match="services on master-1, worker-1, worker-2 have not restarted"):
+    with pytest.raises(PyinfraError, match=naming(Code.DEPLOY_INCOMPLETE, "master-1, worker-1, worker-2")):
         run_deploy(node, hosts, artifacts=build_artifacts("p2"))
 
 
@@ -89,7 +91,7 @@ def test_a_rehearsal_runs_the_checks_of_a_role(hosts: list[SimulatedHost]) -> No
             api_address()
 
     hosts[0].data["api_virtual_address"], hosts[0].failing = "192.0.2.10", "ip route"
-    with pytest.raises(PyinfraError, match="is in no network of master-1"):
+    with pytest.raises(PyinfraError, match=naming(Code.ADDRESS_MISSING, "master-1")):
         run_deploy(deploy, hosts)
 
 

@@ -6,9 +6,11 @@ from typing import Any
 import pytest
 from pyinfra.api.exceptions import PyinfraError
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.operations.decorators import procedure
 from k8sfromscratch.provisioning.preflight.checks import preflight
 from k8sfromscratch.roles.pki import pki
+from tests.support.checks.error_codes import naming
 from tests.support.deploys.run import build_hosts, cluster_data, run_deploy
 from tests.support.deploys.simulated_host import SimulatedHost
 
@@ -45,7 +47,7 @@ def test_an_unreachable_machine_of_a_plain_inventory_stops_the_run(tmp_path: Pat
     hosts = build_hosts({"directory": str(tmp_path)})
     hosts[1].is_reachable = False
     with pytest.raises(
-        PyinfraError, match=r"worker-1: no route to it\n.*start worker-1.*\n.*exclude them with --limit"
+        PyinfraError, match=naming(Code.UNREACHABLE, "worker-1: no route to it", "start worker-1", "--limit")
     ):
         run_deploy(deploy, hosts)
     assert hosts[0].ran == []
@@ -71,14 +73,14 @@ def test_all_problems_are_reported_together(tmp_path: Path) -> None:
     hosts = build_hosts(cluster_data(tmp_path, swap="refuse"), masters=3)
     hosts[0].facts |= {"swap": True, "memory_mb": 700}
     hosts[3].facts |= {"ports": {6444: "haproxy"}}
-    lines = ("master-1: memory is 700 MB", "master-1: swap is on", "worker-1: port 6444 for the load balancer")
+    lines = ("master-1: .*MEMORY_LOW", "master-1: .*SWAP_ON", "worker-1: .*6444.*PORT_IN_USE")
     with pytest.raises(PyinfraError, match=".*\n.*".join(lines)):
         run_deploy(deploy, hosts)
 
 
 def test_a_deployed_machine_needs_less_free_space(hosts: list[SimulatedHost]) -> None:
     hosts[0].facts["disk_mb"] = {"/opt": 700}
-    with pytest.raises(PyinfraError, match="/opt has 700 MB free"):
+    with pytest.raises(PyinfraError, match=naming(Code.DISK_LOW, "/opt", "700 MB")):
         run_deploy(deploy, hosts)
     hosts[0].facts["deployed"] = True
     assert run_deploy(deploy, hosts).has_changed

@@ -3,6 +3,7 @@
 `on_fakes` runs them in whole deployments, and `tests/real/provisioner/lab/test_lab_guards.py` on real machines.
 """
 
+import re
 from dataclasses import replace
 from typing import Any
 
@@ -10,6 +11,7 @@ import pytest
 
 from k8sfromscratch.provisioning.cluster.host_data import Node
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, parse_installation
 from k8sfromscratch.provisioning.keys.fingerprints import CERTIFICATES, ENCRYPTION_KEY, IDENTITY, SHIPPED_KEYS
 from k8sfromscratch.provisioning.members.decisions import topology
@@ -18,6 +20,7 @@ from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdDat
 from k8sfromscratch.provisioning.preflight import survey
 from k8sfromscratch.provisioning.preflight.guards import ControlHost, find_problems
 from k8sfromscratch.provisioning.preflight.observed import Observation
+from tests.support.checks.error_codes import naming
 
 KEYS = {name: f"fingerprint of {name}" for name in (*CERTIFICATES, *SHIPPED_KEYS, ENCRYPTION_KEY)}
 SETTINGS = {
@@ -120,33 +123,35 @@ def test_ordinary_deployments_pass(machines: list[Observation]) -> None:
 
 def test_a_new_cluster_needs_no_keys_but_all_masters() -> None:
     assert judge(master(FRESH), worker(OFF), here=SECOND_CHECKOUT) == ""
-    assert f"cannot be read: {OFF}" in judge(master(OFF), worker(FRESH), here=SECOND_CHECKOUT)
+    assert re.match(naming(Code.MASTER_UNREADABLE, OFF), judge(master(OFF), worker(FRESH), here=SECOND_CHECKOUT))
 
 
 @pytest.mark.parametrize("name", IDENTITY)
 @pytest.mark.parametrize("found", [MASTER, OFF], ids=["master read", "master unreachable"])
 def test_each_key_must_exist(name: str, found: Installation | str) -> None:
     keys = {other: key for other, key in HERE.keys.items() if other != name}
-    assert f"pki lacks {name}, but" in judge(master(found), worker(), here=replace(HERE, keys=keys))
+    assert re.match(
+        naming(Code.KEYS_MISSING, f"lacks {name},"), judge(master(found), worker(), here=replace(HERE, keys=keys))
+    )
 
 
 @pytest.mark.parametrize("name", sorted(MASTER.keys))
 def test_each_key_must_be_the_same(name: str) -> None:
     here = replace(HERE, keys={**HERE.keys, name: "another"})
-    assert f"master-1 has other keys than pki ({name})" in judge(master(), here=here)
+    assert re.match(naming(Code.KEYS_DIFFER, "master-1", f"({name})"), judge(master(), here=here))
 
 
 def test_restored_data_need_their_keys() -> None:
-    assert "pki contains no keys" in judge(master(replace(FRESH, has_etcd_data=True)), here=SECOND_CHECKOUT)
+    assert re.match(naming(Code.KEYS_MISSING), judge(master(replace(FRESH, has_etcd_data=True)), here=SECOND_CHECKOUT))
 
 
 def test_a_single_master_without_data_starts_no_empty_cluster() -> None:
-    assert "a cluster has run on worker-1" in judge(master(FRESH), worker())
-    assert "a cluster has run on master-1" in judge(master(replace(MASTER, has_etcd_data=False)))
-    assert "may still run on other machines" in judge(master(FRESH), worker(OFF))
-    assert "may still run on other machines" in judge(master(FRESH, number=12))
+    assert re.match(naming(Code.DATA_AT_RISK, "on worker-1"), judge(master(FRESH), worker()))
+    assert re.match(naming(Code.DATA_AT_RISK, "on master-1"), judge(master(replace(MASTER, has_etcd_data=False))))
+    assert re.match(naming(Code.DATA_AT_RISK, "`directory`"), judge(master(FRESH), worker(OFF)))
+    assert re.match(naming(Code.DATA_AT_RISK, "`directory`"), judge(master(FRESH, number=12)))
     with_two = replace(HERE, masters=frozenset({"master-1", "master-2"}))
-    assert "may still run on other machines" in judge(master(FRESH), here=with_two)
+    assert re.match(naming(Code.DATA_AT_RISK, "`directory`"), judge(master(FRESH), here=with_two))
 
 
 def former(machine: Observation) -> Observation:
@@ -168,9 +173,14 @@ def test_a_new_cluster_is_created_on_one_master() -> None:
 
 def test_no_cluster_is_created_while_a_former_master_may_have_the_data() -> None:
     here = replace(HERE, has_kubeconfig=False)
-    assert "master-1 (192.0.2.11) may contain" in judge(master(FRESH, "new", 12), former(master(OFF)), here=here)
-    assert "new cannot join etcd" in judge(master(FRESH, "new", 12), former(master()), here=here)
-    assert "new cannot join etcd" in judge(master(FRESH, "new", 12), worker(MASTER, "master-1", 11), here=here)
+    assert re.match(
+        naming(Code.MASTER_UNREADABLE, "master-1 (192.0.2.11)"),
+        judge(master(FRESH, "new", 12), former(master(OFF)), here=here),
+    )
+    assert re.match(naming(Code.NO_QUORUM, "new"), judge(master(FRESH, "new", 12), former(master()), here=here))
+    assert re.match(
+        naming(Code.NO_QUORUM, "new"), judge(master(FRESH, "new", 12), worker(MASTER, "master-1", 11), here=here)
+    )
 
 
 def test_empty_masters_form_no_cluster_beside_a_restored_one() -> None:
@@ -180,9 +190,7 @@ def test_empty_masters_form_no_cluster_beside_a_restored_one() -> None:
 
 def test_an_empty_master_does_not_join_without_a_quorum() -> None:
     alone, empty = master(replace(SILENT, is_etcd_started=True)), master(FRESH, "master-3", 13)
-    assert "master-3 cannot join etcd, because its members have no quorum" in judge(
-        alone, master(OFF, "master-2", 12), empty
-    )
+    assert re.match(naming(Code.NO_QUORUM, "master-3"), judge(alone, master(OFF, "master-2", 12), empty))
     assert judge(alone, master(OFF, "master-2", 12), replace(empty, is_excluded=True)) == ""
 
 
@@ -196,7 +204,10 @@ def test_the_members_of_three_masters_are_recognized() -> None:
     assert list_steps(first, second, third, *new)[:2] == ["JOIN master-4", "PROMOTE master-4"]
 
     # The other members still reach master-3, so the empty machine is another one with the same address.
-    assert "the member master-3 still uses 192.0.2.13" in judge(first, second, master(FRESH, "master-3", 13))
+    assert re.match(
+        naming(Code.MEMBER_ADDRESS_CONFLICT, "master-3", "192.0.2.13"),
+        judge(first, second, master(FRESH, "master-3", 13)),
+    )
 
     leaving = plan_changes(replace(HERE, may_prune=True).build_topology([former(first), second, former(third)]))
     assert {step.name for step in leaving.removals if step.action.name == "REMOVE_MEMBER"} == {"master-1", "master-3"}
@@ -234,8 +245,9 @@ def test_the_users_own_etcd_needs_no_data_on_the_masters() -> None:
 
 def test_the_api_address_does_not_stay_with_a_former_master() -> None:
     machines = master(), former(master(OFF, "master-2", 12))
-    assert "api_address 192.0.2.12 belongs to master-2" in judge(
-        *machines, here=replace(HERE, api_address="192.0.2.12")
+    assert re.match(
+        naming(Code.API_ADDRESS_OUTDATED, "192.0.2.12", "master-2"),
+        judge(*machines, here=replace(HERE, api_address="192.0.2.12")),
     )
     assert judge(*machines, here=replace(HERE, api_address="192.0.2.11")) == ""
 
@@ -248,7 +260,7 @@ def test_a_node_makes_way_for_another_name_or_machine(first: Observation) -> Non
     assert list_steps(first, worker(OFF, "renamed")) == []
     assert list_steps(first, worker(number=7)) == [], "the machine lacks this address, so the preflight rejects it"
     successor = worker(FRESH, number=7)
-    assert "replaces the node worker-1 (192.0.2.101), which still runs" in judge(first, successor, former(worker()))
+    assert re.match(naming(Code.NODE_CONFLICT, "worker-1 (192.0.2.101)"), judge(first, successor, former(worker())))
 
 
 @pytest.mark.parametrize(
@@ -261,4 +273,4 @@ def test_a_node_makes_way_for_another_name_or_machine(first: Observation) -> Non
 )
 def test_a_running_cluster_keeps_its_ranges_and_its_domain(changes: dict[str, str], said: str) -> None:
     (problem,) = find_problems([master(), worker()], replace(HERE, settings={**HERE.settings, **changes}))
-    assert problem.startswith(f"{said} in the running cluster and cannot be changed")
+    assert re.match(naming(Code.IMMUTABLE_SETTING, said), problem)

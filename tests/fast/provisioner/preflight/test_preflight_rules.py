@@ -7,6 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from k8sfromscratch.provisioning.codes import Code, find_codes
 from k8sfromscratch.provisioning.preflight.guards import check_store, find_problems
 from k8sfromscratch.provisioning.preflight.observed import Observation
 from k8sfromscratch.provisioning.preflight.volume_placement import place
@@ -33,7 +34,7 @@ def test_an_unusual_network_that_works_is_accepted(facts: dict[str, Any], wanted
 
 def test_facts_that_cannot_be_read_leave_no_gap_in_a_message() -> None:
     architecture, systemd, address = judged(replace(GOOD, architecture="", systemd="", addresses=()))
-    assert "architecture unknown" in architecture and "is unknown" in systemd and address.endswith(": none")
+    assert "architecture unknown" in architecture and "is unknown" in systemd and ": none" in address
 
 
 @pytest.mark.parametrize("has_data", [False, True])
@@ -43,11 +44,11 @@ def test_a_master_leaves_an_external_etcd_only_with_restored_data(has_data: bool
 
 
 @pytest.mark.parametrize(
-    ("first", "cause"), [(master(OFF), "cannot be read"), (master(FRESH, number=12), "a cluster has run on")]
+    ("first", "cause"), [(master(OFF), Code.MASTER_UNREADABLE), (master(FRESH, number=12), Code.DATA_AT_RISK)]
 )
-def test_missing_data_are_reported_with_one_cause(first: Observation, cause: str) -> None:
+def test_missing_data_are_reported_with_one_cause(first: Observation, cause: Code) -> None:
     (problem,) = find_problems([first, worker()], HERE)
-    assert cause in problem
+    assert find_codes(problem) == [cause]
 
 
 def test_a_lost_former_worker_or_a_leftover_kubeconfig_does_not_prevent_a_new_cluster() -> None:

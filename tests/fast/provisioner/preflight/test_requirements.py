@@ -1,5 +1,6 @@
 """Problems that the preflight finds in a machine's facts, and the scripts that read these facts."""
 
+import re
 import socket
 import subprocess
 from dataclasses import replace
@@ -14,12 +15,14 @@ from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections import installation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
 from k8sfromscratch.provisioning.connections.shell import build_script
 from k8sfromscratch.provisioning.preflight.checks import _check_machine
 from k8sfromscratch.provisioning.preflight.requirements import Requirements, find_unmet_requirements
 from k8sfromscratch.provisioning.system import SYSCTLS
+from tests.support.checks.error_codes import naming
 from tests.support.deploys.local_shell import connect_locally
 from tests.support.deploys.units import render_unit
 
@@ -64,73 +67,46 @@ def test_allowed_swap_and_a_sysctl_with_the_required_value_are_no_problem() -> N
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "code", "facts"),
     [
-        ({"uid": 1000}, "commands run as user 1000, not as root: set `sudo: true`"),
-        ({"release": "ubuntu 20.04"}, "release ubuntu 20.04 is not supported: use debian 12, 13; ubuntu 22.04, 24.04"),
-        ({"release": "rocky 9.4"}, "release rocky 9.4 is not supported"),
-        ({"release": ""}, "release unknown is not supported"),
-        ({"architecture": "riscv64"}, "architecture riscv64 is not supported: use x86_64 or aarch64"),
-        ({"is_opt_noexec": True}, "/opt is mounted with noexec"),
-        ({"disabled_modules": ("overlay",)}, "the modules overlay are disabled: remove their lines in /etc/modprobe.d"),
-        ({"has_default_route": False}, "the machine has no default route"),
-        ({"dropping_chains": ("inet filter forward",)}, "add the rules `ip saddr 10.244.0.0/16 accept` and `ip daddr"),
-        ({"has_legacy_drop": True}, "update-alternatives --set iptables /usr/sbin/iptables-legacy"),
-        ({"name_servers": ("127.0.0.1",), "deployed": False}, "pods cannot reach the name server 127.0.0.1"),
-        ({"sysctls": (("/etc/sysctl.d/99-a.conf", "net.ipv4.conf.all.forwarding", "0"),)}, "because 1 is required"),
-        ({"systemd": "init"}, "process 1 is init"),
-        ({"apt": False}, "apt-get is missing"),
-        (
-            {"missing_packages": ("conntrack", "runc")},
-            "packages conntrack, runc are neither installed nor in apt's lists: `apt-get update`",
-        ),
-        (
-            {"release": "ubuntu 22.04", "missing_packages": ("python3.11",)},
-            "python3.11 are neither installed nor in apt's lists: enable the component universe",
-        ),
-        ({"memory_mb": 800}, "memory is 800 MB: at least 900 MB are needed, or `control_plane: compact`"),
-        (
-            {"disk_mb": {"/opt": 100, "/var/lib": 9000}, "deployed": False},
-            "/opt has 100 MB free: at least 1500 MB are needed",
-        ),
-        (
-            {"disk_mb": {"/opt": 100, "/var/lib": 9000}, "deployed": True},
-            "/opt has 100 MB free: at least 300 MB are needed",
-        ),
-        ({"clock_s": NOW_S - 3600}, "the clock differs by -3600 s from this host's: correct it"),
-        ({"clock_s": NOW_S + 9}, "the clock differs by +7 s from this host's"),
-        ({"swap": True}, "swap is on: run `swapoff --all`"),
-        ({"missing_modules": ("vxlan", "br_netfilter")}, "the kernel lacks the modules vxlan, br_netfilter"),
-        ({"missing_controllers": ("memory",)}, "cgroups lack the controllers memory: enable them"),
-        ({"sysctls_writable": False}, "/proc/sys cannot be written"),
-        (
-            {"sysctls": (("/etc/sysctl.d/99-mine.conf", "net/ipv4/ip_forward", "0"),)},
-            ("/etc/sysctl.d/99-mine.conf sets net/ipv4/ip_forward = 0 at every boot: remove it, because 1 is required"),
-        ),
-        (
-            {"addresses": (("127.0.0.1", "lo"), ("192.0.2.12", "eth0"))},
-            "node_address 192.0.2.11 is not one of the machine's: 127.0.0.1, 192.0.2.12",
-        ),
-        ({"ports": {6443: "nginx"}}, "port 6443 for the apiserver is in use by nginx: stop that program"),
-        ({"ports": {10250: "kubelet"}}, "port 10250 for the kubelet is in use by kubelet"),
-        (
-            {"routes": (("10.244.0.0/20", "eth1"),)},
-            "pod_cidr 10.244.0.0/16 overlaps 10.244.0.0/20, which the machine routes to eth1",
-        ),
-        (
-            {"routes": (("10.0.0.0/8", "tun0"),)},
-            "service_cidr 10.96.0.0/16 overlaps 10.0.0.0/8, which the machine routes to tun0",
-        ),
-        (
-            {"addresses": (("192.0.2.11", "eth0"), ("10.96.3.4", "wg0"))},
-            "service_cidr 10.96.0.0/16 contains 10.96.3.4, the machine's address on wg0",
-        ),
-        ({"name_servers": ("10.96.0.53",)}, "service_cidr 10.96.0.0/16 contains 10.96.0.53, the machine's name server"),
+        ({"uid": 1000}, Code.NOT_ROOT, ["1000", "`sudo: true`"]),
+        ({"release": "ubuntu 20.04"}, Code.UNSUPPORTED_SYSTEM, ["ubuntu 20.04", "debian 12, 13; ubuntu 22.04, 24.04"]),
+        ({"release": "rocky 9.4"}, Code.UNSUPPORTED_SYSTEM, ["rocky 9.4"]),
+        ({"release": ""}, Code.UNSUPPORTED_SYSTEM, ["release unknown"]),
+        ({"architecture": "riscv64"}, Code.UNSUPPORTED_SYSTEM, ["riscv64", "x86_64 or aarch64"]),
+        ({"is_opt_noexec": True}, Code.UNSUPPORTED_SYSTEM, ["/opt", "noexec"]),
+        ({"disabled_modules": ("overlay",)}, Code.KERNEL_FEATURE_MISSING, ["overlay", "/etc/modprobe.d"]),
+        ({"has_default_route": False}, Code.ROUTE_MISSING, ["`ip route add"]),
+        ({"dropping_chains": ("inet filter forward",)}, Code.FIREWALL_BLOCKS, ["saddr 10.244.0.0/16 accept", "daddr"]),
+        ({"has_legacy_drop": True}, Code.FIREWALL_BLOCKS, ["--set iptables /usr/sbin/iptables-legacy"]),
+        ({"name_servers": ("127.0.0.1",), "deployed": False}, Code.NAME_SERVER_LOCAL, ["127.0.0.1", "--resolv-conf"]),
+        ({"sysctls": (("/etc/a.conf", "net.ipv4.conf.all.forwarding", "0"),)}, Code.SYSCTL_CONFLICT, ["/etc/a.conf"]),
+        ({"sysctls": (("/etc/a.conf", "net/ipv4/ip_forward", "0"),)}, Code.SYSCTL_CONFLICT, ["ip_forward = 0", " 1 "]),
+        ({"systemd": "init"}, Code.UNSUPPORTED_SYSTEM, ["init", "systemd"]),
+        ({"apt": False}, Code.UNSUPPORTED_SYSTEM, ["apt-get"]),
+        ({"missing_packages": ("conntrack", "runc")}, Code.PACKAGES_MISSING, ["conntrack, runc", "`apt-get update`"]),
+        ({"release": "ubuntu 22.04", "missing_packages": ("python3.11",)}, Code.PACKAGES_MISSING, ["universe"]),
+        ({"memory_mb": 800}, Code.MEMORY_LOW, ["800 MB", "900 MB", "`control_plane: compact`"]),
+        ({"disk_mb": {"/opt": 100, "/var/lib": 9000}, "deployed": False}, Code.DISK_LOW, ["/opt", "100 MB", "1500 MB"]),
+        ({"disk_mb": {"/opt": 100, "/var/lib": 9000}, "deployed": True}, Code.DISK_LOW, ["/opt", "100 MB", "300 MB"]),
+        ({"clock_s": NOW_S - 3600}, Code.CLOCK_SKEW, ["-3600 s", "NTP"]),
+        ({"clock_s": NOW_S + 9}, Code.CLOCK_SKEW, ["+7 s"]),
+        ({"swap": True}, Code.SWAP_ON, ["`swapoff --all`"]),
+        ({"missing_modules": ("vxlan", "br_netfilter")}, Code.KERNEL_FEATURE_MISSING, ["vxlan, br_netfilter"]),
+        ({"missing_controllers": ("memory",)}, Code.KERNEL_FEATURE_MISSING, ["memory", "cgroup_enable="]),
+        ({"sysctls_writable": False}, Code.KERNEL_FEATURE_MISSING, ["/proc/sys"]),
+        ({"addresses": (("192.0.2.12", "eth0"),)}, Code.ADDRESS_MISSING, ["192.0.2.11", "192.0.2.12"]),
+        ({"ports": {6443: "nginx"}}, Code.PORT_IN_USE, ["6443", "apiserver", "nginx"]),
+        ({"ports": {10250: "kubelet"}}, Code.PORT_IN_USE, ["10250", "kubelet"]),
+        ({"routes": (("10.244.0.0/20", "eth1"),)}, Code.RANGE_OVERLAP, ["pod_cidr", "10.244.0.0/20", "eth1"]),
+        ({"routes": (("10.0.0.0/8", "tun0"),)}, Code.RANGE_OVERLAP, ["service_cidr", "10.0.0.0/8", "tun0"]),
+        ({"addresses": (("10.96.3.4", "wg0"),)}, Code.RANGE_OVERLAP, ["service_cidr", "10.96.3.4", "wg0"]),
+        ({"name_servers": ("10.96.0.53",)}, Code.RANGE_OVERLAP, ["service_cidr", "10.96.0.53"]),
     ],
 )
-def test_each_problem_contains_its_remedy(change: dict[str, Any], said: str) -> None:
+def test_each_problem_has_a_code_and_its_facts(change: dict[str, Any], code: Code, facts: list[str]) -> None:
     found = judged(replace(GOOD, **change))
-    assert any(said in problem for problem in found), found
+    assert any(re.match(naming(code, *facts), problem) for problem in found), found
 
 
 @pytest.mark.parametrize(
@@ -165,9 +141,8 @@ def test_the_settings_of_a_cluster_are_read_from_its_units(
 
 def test_a_route_that_overlaps_a_range_is_reported_once() -> None:
     taken = replace(GOOD, addresses=(*GOOD.addresses, ("10.244.9.9", "eth1")), routes=(("10.244.0.0/16", "eth1"),))
-    assert judged(taken) == [
-        "pod_cidr 10.244.0.0/16 overlaps 10.244.0.0/16, which the machine routes to eth1: choose another range"
-    ]
+    (problem,) = judged(taken)
+    assert re.match(naming(Code.RANGE_OVERLAP, "10.244.0.0/16", "eth1", "choose another range"), problem)
 
 
 @pytest.mark.parametrize(
@@ -181,7 +156,7 @@ def test_a_route_that_overlaps_a_range_is_reported_once() -> None:
 def test_an_existing_cluster_gets_no_advice_to_change_its_ranges(change: dict[str, Any], remedy: str) -> None:
     facts = replace(GOOD, **{"routes": (("10.0.0.0/8", "tun0"),), **change})
     (problem,) = judged(facts, replace(WANTED, has_fixed_ranges=True))
-    assert problem.endswith(remedy)
+    assert re.match(naming(Code.RANGE_OVERLAP, remedy), problem)
 
 
 def test_a_dual_stack_machine_needs_an_address_and_a_route_of_each_family() -> None:
@@ -189,12 +164,10 @@ def test_a_dual_stack_machine_needs_an_address_and_a_route_of_each_family() -> N
     wanted = replace(WANTED, addresses=("192.0.2.11", "2001:db8::11"), ranges=ranges)
     both = replace(GOOD, addresses=(*GOOD.addresses, ("2001:db8::11", "eth0")), has_ipv6_default=True)
     assert judged(both, wanted) == []
-    assert judged(replace(both, routes=(("fd00::/16", "wg0"),)), wanted) == [
-        "pod_cidr fd00:10:244::/56 overlaps fd00::/16, which the machine routes to wg0: choose another range"
-    ]
-    missing = judged(GOOD, wanted)
-    assert any(problem.startswith("node_address 2001:db8::11 is not one of the machine's") for problem in missing)
-    assert any("has no default route for IPv6" in problem for problem in missing)
+    (problem,) = judged(replace(both, routes=(("fd00::/16", "wg0"),)), wanted)
+    assert re.match(naming(Code.RANGE_OVERLAP, "fd00:10:244::/56", "fd00::/16", "wg0"), problem)
+    missing = "\n".join(judged(GOOD, wanted))
+    assert re.match(naming(Code.ADDRESS_MISSING, "2001:db8::11", Code.ROUTE_MISSING, "IPv6"), missing)
 
 
 def test_a_slow_response_does_not_count_as_a_clock_difference() -> None:

@@ -12,6 +12,7 @@ from pyinfra.api.exceptions import PyinfraError
 
 from k8sfromscratch.machine_tool.layout import NEXT_VENV, PKI, VENV
 from k8sfromscratch.provisioning.cluster.health_checks import HAS_CRI
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.operations.packages import FINISH_DPKG, UPDATE
 from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
 from k8sfromscratch.roles.addons import addons
@@ -28,6 +29,7 @@ from k8sfromscratch.roles.registry import registry
 from k8sfromscratch.roles.renewal import renewal
 from k8sfromscratch.roles.runtime import runtime
 from tests.fast.provisioner.roles.configurations import FILES, RECIPIENT
+from tests.support.checks.error_codes import naming
 from tests.support.deploys.run import build_artifacts, build_hosts, cluster_data, run_cluster, run_role
 from tests.support.deploys.simulated_host import SYSTEMD, SimulatedHost
 
@@ -315,8 +317,13 @@ def test_health_is_not_awaited_before_a_pending_restart(master: SimulatedHost) -
 @pytest.mark.parametrize(
     ("role", "settings", "failing", "error"),
     [
-        (api_address, {"api_virtual_address": "192.0.2.10"}, "ip route", "192.0.2.10 is in no network of master-1"),
-        (backup, {"backups": {"recipients": [RECIPIENT]}}, "calendar", "systemd does not understand 'daily'"),
+        (
+            api_address,
+            {"api_virtual_address": "192.0.2.10"},
+            "ip route",
+            naming(Code.ADDRESS_MISSING, "192.0.2.10", "master-1"),
+        ),
+        (backup, {"backups": {"recipients": [RECIPIENT]}}, "calendar", naming(Code.INVALID_SETTING, "'daily'")),
         (base, {"manifests": ["/no/such.yaml"]}, "", "/no/such.yaml does not exist"),
     ],
 )
@@ -333,6 +340,6 @@ def test_a_damaged_authority_is_not_replaced(fresh: SimulatedHost) -> None:
     (folder := Path(fresh.data["pki_directory"])).mkdir()
     for name in ("ca.crt", "ca.key"):
         (folder / name).write_text("damaged")
-    with pytest.raises(PyinfraError, match="creating the certificates failed"):
+    with pytest.raises(PyinfraError, match=naming(Code.KEYS_DAMAGED)):
         run_role(pki, fresh)
     assert (folder / "ca.crt").read_text() == "damaged"

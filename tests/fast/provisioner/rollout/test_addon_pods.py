@@ -14,10 +14,12 @@ from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.provisioning.check.decisions.findings import Diagnosis
 from k8sfromscratch.provisioning.cluster.clock import Clock
 from k8sfromscratch.provisioning.cluster.report import Report
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.rollout import addon_pods
 from tests.fast.provisioner.machine_tool.test_nodes import Running
+from tests.support.checks.error_codes import naming
 
 BOTH = ["node-1", "node-2"]
 VALUES = {"cluster_domain": "a", "dns_address": "", "corefile": "", "configuration": "", "configuration_hash": ""}
@@ -100,7 +102,7 @@ def test_replicas_spread_and_a_dead_node_fails_only_its_own_deployment(addons: A
     assert addons.list_places() == [["node-1", "node-1"]] * 2
     addons.install("local-path", image="addons:2")
     addons.settle("node-1")
-    with pytest.raises(StepFailed, match="DaemonSet/local-path-provisioner: 1 of 2"):
+    with pytest.raises(StepFailed, match=naming(Code.ADDONS_UNAVAILABLE, "DaemonSet/local-path-provisioner: 1 of 2")):
         addons.settle(*BOTH, patience=0)
 
 
@@ -111,7 +113,7 @@ def test_a_dead_node_hides_no_broken_addon(addons: Addons, name: str) -> None:
     addons.cluster.advance(seconds=60)
     addons.install(name, is_broken=True)
     addons.cluster.advance(seconds=5)
-    with pytest.raises(StepFailed, match="on node-1: not ready"):
+    with pytest.raises(StepFailed, match=naming(Code.ADDONS_UNAVAILABLE, "on node-1")):
         addons.settle("node-1", patience=0)
 
 

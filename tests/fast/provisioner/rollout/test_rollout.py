@@ -1,10 +1,12 @@
 """The order of an upgrade, and the conditions for restarts and for going back."""
 
+import re
 from dataclasses import replace
 from itertools import product
 
 import pytest
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.rollout.decisions.rollout import (
     History,
     Release,
@@ -14,6 +16,7 @@ from k8sfromscratch.provisioning.rollout.decisions.rollout import (
     order_machines,
     plan_rollback,
 )
+from tests.support.checks.error_codes import naming
 
 OLD, NEW = Release("0.37.0", 1, "d p1"), Release("0.38.0", 1, "d p2")
 MASTER, WORKER = History(True, NEW, OLD), History(False, NEW, OLD)
@@ -25,14 +28,14 @@ MASTER, WORKER = History(True, NEW, OLD), History(False, NEW, OLD)
         (OLD, NEW, None),
         (NEW, OLD, None),
         (OLD, replace(NEW, data_format=2), None),
-        (replace(NEW, data_format=2), OLD, "cannot read the data"),
-        (OLD, replace(NEW, version="0.39.1"), "deploy a version 0.38 first"),
-        (replace(NEW, version="0.40.0"), OLD, "deploy a version 0.39 first"),
+        (replace(NEW, data_format=2), OLD, naming(Code.DATA_FORMAT_NEWER)),
+        (OLD, replace(NEW, version="0.39.1"), naming(Code.VERSION_UNSUPPORTED, "version 0.38 first")),
+        (replace(NEW, version="0.40.0"), OLD, naming(Code.VERSION_UNSUPPORTED, "version 0.39 first")),
     ],
 )
 def test_versions(installed: Release, wanted: Release, problem: str | None) -> None:
     found = check_version("master-1", installed, wanted)
-    assert found is None if problem is None else problem in found
+    assert found is None if problem is None else re.match(problem, found)
 
 
 def test_sick_masters_come_first_and_workers_last() -> None:
@@ -77,15 +80,15 @@ def test_the_machines_of_a_rollback(machines: dict[str, History], planned: list[
 @pytest.mark.parametrize(
     ("machines", "problem"),
     [
-        ({"m": History(True, NEW, None)}, "no machine has an earlier version"),
-        ({"m": MASTER, "w": History(False, NEW, None)}, "w has not run 0.37.0"),
-        ({"m": replace(MASTER, changed_since=("etc/a",))}, "other changes since the upgrade (etc/a)"),
-        ({"m": replace(MASTER, current=replace(NEW, data_format=2))}, "cannot read the data"),
-        ({"m": History(True, replace(NEW, data_format=2), OLD, is_unfinished=True)}, "cannot read the data"),
+        ({"m": History(True, NEW, None)}, naming(Code.NO_EARLIER_VERSION)),
+        ({"m": MASTER, "w": History(False, NEW, None)}, naming(Code.NO_EARLIER_VERSION, "w has", "0.37.0")),
+        ({"m": replace(MASTER, changed_since=("etc/a",))}, naming(Code.CHANGED_SINCE_UPGRADE, "(etc/a)")),
+        ({"m": replace(MASTER, current=replace(NEW, data_format=2))}, naming(Code.DATA_FORMAT_NEWER)),
+        ({"m": History(True, replace(NEW, data_format=2), OLD, is_unfinished=True)}, naming(Code.DATA_FORMAT_NEWER)),
     ],
 )
 def test_refused_rollbacks(machines: dict[str, History], problem: str) -> None:
-    assert problem in plan_rollback(machines)
+    assert re.match(problem, plan_rollback(machines))
 
 
 def test_code_without_a_data_format_is_too_old_for_an_upgrade() -> None:

@@ -11,10 +11,12 @@ import yaml
 
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.manifests.objects import MANAGER, apply_object, run_program
 from k8sfromscratch.provisioning.manifests.steps import Manifests, list_contents
 from tests.real.provisioner.manifests.test_user_manifests import DEFINITION, SPACE, Site, build, site
+from tests.support.checks.error_codes import naming
 from tests.support.programs.clients import HELM_PACKAGES, ensure_helm
 
 __all__ = ["site"]
@@ -169,6 +171,6 @@ def test_a_password_that_a_chart_generates_only_once_stays(site: Site) -> None:
 
 def test_an_error_about_a_secret_contains_no_value(site: Site) -> None:
     with pytest.raises(
-        ProvisioningError, match=r"1.yaml: Secret/users: stringData.pin is not a text: put its value in quotes$"
+        ProvisioningError, match=naming(Code.MANIFEST_INVALID, "1.yaml", "Secret/users", "stringData.pin")
     ):
         list_contents(None, [site.write(build("Secret", "users", stringData={"pin": 4711}))])

@@ -16,6 +16,7 @@ from k8sfromscratch.machine_tool.api import Api, Object, read_manifests
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.objects import converge
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.manifests import releases
@@ -23,6 +24,7 @@ from k8sfromscratch.provisioning.manifests.objects import refer_to
 from k8sfromscratch.provisioning.manifests.removal import Removal
 from k8sfromscratch.provisioning.manifests.steps import RECORD, Manifests, list_contents
 from k8sfromscratch.roles.addons import build_gateway_class, build_removal
+from tests.support.checks.error_codes import naming
 from tests.support.programs.chart_repository import VERSIONS, serve_charts
 
 SPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}
@@ -256,13 +258,19 @@ def test_a_kustomization_is_built(site: Site) -> None:
 
 def test_errors_name_the_file_and_the_object(site: Site) -> None:
     settings = build("ConfigMap", "a", namespace="default")
-    with pytest.raises(ProvisioningError, match=r"ConfigMap/a in default is in \S+1.yaml and again in \S+2.yaml"):
+    with pytest.raises(
+        ProvisioningError, match=naming(Code.MANIFEST_INVALID, "ConfigMap/a in default", "1.yaml", "2.yaml")
+    ):
         list_contents(None, [site.write(settings), site.write(settings)])
-    with pytest.raises(ProvisioningError, match=r"3.yaml: ConfigMap/a in default: .*dta"):
+    with pytest.raises(
+        ProvisioningError, match=naming(Code.MANIFEST_REJECTED, "3.yaml", "ConfigMap/a in default", "dta")
+    ):
         site.deploy(site.write(settings | {"dta": {}}))
-    with pytest.raises(ProvisioningError, match=r"4.yaml: Gadget/a in shop: the cluster has no such kind in v1"):
+    with pytest.raises(
+        ProvisioningError, match=naming(Code.MANIFEST_REJECTED, "4.yaml", "Gadget/a in shop", "kind in v1")
+    ):
         site.deploy(site.write(build("Gadget", "a"), timeout_s=1))
-    with pytest.raises(ProvisioningError, match=r"5.yaml: kubectl: .*Kind"):
+    with pytest.raises(ProvisioningError, match=naming(Code.MANIFEST_INVALID, "5.yaml", "Kind")):
         list_contents(None, [site.write({"metadata": {}})])
 
 

@@ -11,6 +11,7 @@ from functools import partial
 import pytest
 
 from k8sfromscratch import tasks
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import read_key_set
 from tests.fast.provisioner.on_fakes.conftest import (
@@ -79,7 +80,7 @@ def test_a_rollback(site: Site) -> None:
         try:
             site.run(tasks.rollback)
         except StepFailed as error:
-            assert "has gone back already" in str(error)
+            assert error.codes == [Code.NO_EARLIER_VERSION]
         require_data(site, RELEASE)
 
     site.release = NEXT_RELEASE
