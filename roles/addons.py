@@ -71,15 +71,13 @@ def _report_waiting_taints(machine: Machine) -> None:
 
 def render_addons(machine: Machine) -> dict[str, str]:
     """Returns the manifests of each add-on. Those of an add-on that is turned off remove its objects."""
-    settings, image, machines = (
-        machine.settings,
-        machine.artifacts.image("addons").reference,
-        machine.deployment.machines,
-    )
-    has_starter = not any(each.find_program("kube-controller-manager") for each in machine.deployment.masters)
-    has_upstream_apiserver = any(each.find_program("kube-apiserver") for each in machine.deployment.masters)
+    settings = machine.settings
+    image = machine.artifacts.image("addons").reference
+    machines = machine.deployment.machines
+    has_starter = not any(master.find_program("kube-controller-manager") for master in machine.deployment.masters)
+    has_upstream_apiserver = any(master.find_program("kube-apiserver") for master in machine.deployment.masters)
     # A kubelet deletes unused images unless they are pinned. Docker has no pins, and containerd 1.6 shows them only to ours.
-    is_pinned = not any(each.settings.runtime == "docker" or each.find_program("kubelet") for each in machines)
+    is_pinned = not any(other.settings.runtime == "docker" or other.find_program("kubelet") for other in machines)
     gateway_class = f"{yaml.safe_dump(build_gateway_class())}---\n" if settings.addons.gateway_api else ""
     ingress = _render_workload(machine, "ingress", on_demand=has_starter, has_upstream_apiserver=has_upstream_apiserver)
     texts = {
@@ -109,17 +107,16 @@ def render_addons(machine: Machine) -> dict[str, str]:
 
 def _render_workload(machine: Machine, name: str, **values: object) -> str:
     """On slow machines, a probe and its event in each second would delay the start for which they wait."""
-    image, period_s = machine.artifacts.image("addons").reference, math.ceil(machine.deployment.data.patience)
+    image = machine.artifacts.image("addons").reference
+    period_s = math.ceil(machine.deployment.data.patience)
     replicas = 1 if len(machine.deployment.machines) == 1 and machine.is_tiny_master else 2
     return render(f"manifests/{name}.yaml.j2", image=image, replicas=replicas, startup_period_s=period_s, **values)
 
 
 def _render_metrics(machine: Machine, *, has_pod: bool) -> str:
     """Returns the objects of the metrics API. Our apiserver answers it itself; with upstream's, a pod does."""
-    api, server = (
-        render("manifests/metrics.yaml.j2", has_pod=has_pod),
-        _render_workload(machine, "metrics-server"),
-    )
+    api = render("manifests/metrics.yaml.j2", has_pod=has_pod)
+    server = _render_workload(machine, "metrics-server")
     return f"{api}---\n{server if has_pod else build_removal(server)}"
 
 
@@ -148,7 +145,8 @@ def build_removal(text: str) -> str:
 
 def _render_kubeadm(machine: Machine) -> str:
     """Returns the objects that `kubeadm join` reads."""
-    address, settings = machine.data.api_address, machine.settings.dump_settings()
+    address = machine.data.api_address
+    settings = machine.settings.dump_settings()
     return render(
         "manifests/kubeadm.yaml.j2",
         name=machine.data.cluster_name,
@@ -178,7 +176,8 @@ def _is_partial_upgrade(machine: Machine) -> bool:
 
     The master can have its code from an earlier run with `--limit`. Its manifests then still name the earlier image.
     """
-    current, deployment = machine.installation.release.current, machine.deployment
+    current = machine.installation.release.current
+    deployment = machine.deployment
     if machine.is_new or current is None or len(deployment.active) == len(deployment.machines):
         return False
     search = f"grep -qF {shlex.quote(machine.artifacts.image('addons').reference)} {MANIFESTS}/*.yaml"
@@ -188,9 +187,12 @@ def _is_partial_upgrade(machine: Machine) -> bool:
 @machine_operation()
 def _applied(machine: Machine, manifests: Sequence[File]) -> Commands:
     """Creates, updates and deletes the objects that differ (`machine_tool.objects`)."""
-    deployment, objects = machine.deployment, [each for file in manifests for each in read_manifests(file.content)]
+    deployment = machine.deployment
+    objects = [manifest for file in manifests for manifest in read_manifests(file.content)]
     absent = [
-        each.name for each in deployment.machines if each.remote.presence in (Presence.EXCLUDED, Presence.UNREACHABLE)
+        other.name
+        for other in deployment.machines
+        if other.remote.presence in (Presence.EXCLUDED, Presence.UNREACHABLE)
     ]
     try:
         if deployment.is_executing or machine.installation.has_control_plane:
@@ -204,7 +206,7 @@ def _applied(machine: Machine, manifests: Sequence[File]) -> Commands:
         changes = []
     # A new machine's kubelet may have registered its Node earlier in this run. The plan calls that a creation too.
     api = machine.installation.api
-    new_nodes = {each.name for each in deployment.machines} - {each.name for each in api.nodes} if api else ()
+    new_nodes = {other.name for other in deployment.machines} - {node.name for node in api.nodes} if api else ()
     for action, _, subject in (change.partition(" ") for change in changes):
         machine.announce("create" if subject.removeprefix("Node/") in new_nodes else action, subject, place=CLUSTER)
     if changes:

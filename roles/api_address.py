@@ -23,7 +23,8 @@ from k8sfromscratch.provisioning.operations.units import component
 @role("API address")
 def api_address(machine: Machine) -> None:
     """Runs or removes the service that moves the address. Call it on masters, after `control_plane`."""
-    address, authority = machine.settings.api_virtual_address, machine.pki.authority()
+    address = machine.settings.api_virtual_address
+    authority = machine.pki.authority()
     if not address:
         removed_services("No address that moves", "api-address.service")
         return

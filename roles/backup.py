@@ -29,7 +29,8 @@ from k8sfromscratch.provisioning.operations.files import Steps
 from k8sfromscratch.provisioning.operations.services import timer
 from k8sfromscratch.provisioning.operations.units import service
 
-NAME, DIRECTORY = "kfs-backup", f"{KUBERNETES}/backup"
+NAME = "kfs-backup"
+DIRECTORY = f"{KUBERNETES}/backup"
 TIMER = f"{UNITS}/{NAME}.timer"
 
 

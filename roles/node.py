@@ -58,7 +58,7 @@ def node(machine: Machine) -> None:
     parts = {"kubelet": _kubelet(machine), "kube-proxy": _proxy(machine)}
     parts |= {"flanneld": _flannel(machine)} if machine.settings.cni == "flannel" else {}
     is_compact = machine.settings.control_plane == "compact"
-    wanted = [_combine(machine, parts)] if is_compact else [_separate(machine, *each) for each in parts.items()]
+    wanted = [_combine(machine, parts)] if is_compact else [_separate(machine, *part) for part in parts.items()]
     if is_compact:
         removed_services("No separate services", "kube-proxy.service", "flanneld.service", with_rollout=True)
     services("kubelet, kube-proxy and flannel", *wanted)
@@ -71,7 +71,8 @@ def _separate(machine: Machine, name: str, part: Part) -> Service:
 
 
 def _combine(machine: Machine, parts: dict[str, Part]) -> Service:
-    description, module = "Kubernetes node agent and network", "k8sfromscratch.embedded.node"
+    description = "Kubernetes node agent and network"
+    module = "k8sfromscratch.embedded.node"
     values = {"stop_s": _find_stop_s(machine), "has_flannel": "flanneld" in parts}
     return combined_service(machine, "kubelet", description, module, parts, **values)
 
@@ -81,7 +82,8 @@ def _find_stop_s(machine: Machine) -> int:
 
 
 def _kubelet(machine: Machine) -> Part:
-    settings, access = machine.settings, machine.kubeconfig("kubelet")
+    settings = machine.settings
+    access = machine.kubeconfig("kubelet")
     # Evicting pods would not help if others fill the disk that the machine shares with its host.
     shared_disk: dict[str, Any] = {"eviction_hard": "memory.available<100Mi", "image_gc_high_threshold": 100}
     flags = KubeletFlags(
@@ -144,7 +146,8 @@ def _proxy(machine: Machine) -> Part:
 
 def _flannel(machine: Machine) -> Part:
     # The Node authorizer allows a kubelet to read only its own node. kube-proxy may read all nodes and change none.
-    reader, writer = machine.kubeconfig("kube-proxy"), machine.kubeconfig("kubelet")
+    reader = machine.kubeconfig("kube-proxy")
+    writer = machine.kubeconfig("kubelet")
     flags = FlannelFlags(
         kubeconfig_file=reader.path,
         node_kubeconfig_file=writer.path,

@@ -31,7 +31,8 @@ from k8sfromscratch.provisioning.operations.packages import packages
 from k8sfromscratch.provisioning.operations.services import healthy, services
 from k8sfromscratch.provisioning.operations.units import component, find_start_s, service
 
-PACKAGED_PLUGINS, USERS_PLUGINS = "/usr/lib/cni", "/opt/cni/bin"
+PACKAGED_PLUGINS = "/usr/lib/cni"
+USERS_PLUGINS = "/opt/cni/bin"
 """Directories of CNI plugins. The published manifests of network plugins install their programs in the second."""
 CERTIFICATES = "/etc/containerd/certs.d"
 PAUSE_IMAGE = "registry.k8s.io/pause:3.10"
@@ -40,11 +41,9 @@ PAUSE_IMAGE = "registry.k8s.io/pause:3.10"
 @role("Runtime")
 def runtime(machine: Machine) -> None:
     """Runs the container runtime and loads the project's images. Call it on all machines, after `base`."""
-    settings, proxy, registries = (
-        machine.settings,
-        http_proxy.build_environment_files(machine),
-        _read_registries(machine),
-    )
+    settings = machine.settings
+    proxy = http_proxy.build_environment_files(machine)
+    registries = _read_registries(machine)
     packages("The runtime's packages", *system.list_runtime_packages(settings.runtime, machine.facts.release))
     _provide_plugins("The reference plugins of CNI")
     directory = (
@@ -117,7 +116,7 @@ def _provide_plugins(machine: Machine) -> Commands:
     Without flannel they are copies, because a network plugin would write through a link into the package's file.
     """
     add = "ln -sf" if machine.settings.cni == "flannel" else "cp"
-    each = f'for plugin in {PACKAGED_PLUGINS}/./*; do copy="{USERS_PLUGINS}/${{plugin##*/}}"; test -e "$copy" ||'
+    unit = f'for plugin in {PACKAGED_PLUGINS}/./*; do copy="{USERS_PLUGINS}/${{plugin##*/}}"; test -e "$copy" ||'
     if USERS_PLUGINS in read_fact(machine, IncompleteCopies, [(PACKAGED_PLUGINS, USERS_PLUGINS)]):
         machine.announce("create", USERS_PLUGINS, "the reference plugins")
-        yield f'mkdir -p {USERS_PLUGINS} && {each} {{ {add} "$plugin" "$copy.new" && mv "$copy.new" "$copy"; }} || exit 1; done'
+        yield f'mkdir -p {USERS_PLUGINS} && {unit} {{ {add} "$plugin" "$copy.new" && mv "$copy.new" "$copy"; }} || exit 1; done'

@@ -24,7 +24,8 @@ from k8sfromscratch.core.lifecycle import renewal
 from k8sfromscratch.provisioning.paths import PACKAGE
 
 FRESH = ".new"
-PRIVATE, PUBLIC = "600", "644"
+PRIVATE = "600"
+PUBLIC = "644"
 
 
 @dataclass(frozen=True)
@@ -106,7 +107,10 @@ def archive(files: Sequence[File]) -> str:
         for file in files:
             content = file.content.encode()
             entry = tarfile.TarInfo(file.path + FRESH)
-            entry.size, entry.mode, entry.uname, entry.gname = len(content), int(file.mode, 8), file.owner, file.owner
+            entry.size = len(content)
+            entry.mode = int(file.mode, 8)
+            entry.uname = file.owner
+            entry.gname = file.owner
             tar.addfile(entry, io.BytesIO(content))
     return stream.getvalue().decode()
 

@@ -22,10 +22,10 @@ def hold_lock(deployment: Deployment) -> None:
     A dry run locks nothing, and names the holder in its plan.
     """
     holder = "" if deployment.is_dry else _name_holder(deployment)
-    machines = sorted(deployment.active, key=lambda each: (not each.is_master, each.name))
+    machines = sorted(deployment.active, key=lambda machine: (not machine.is_master, machine.name))
     # The first machine is locked before the others, so that one of two simultaneous deployments gets all locks.
     for part in (machines[:1], machines[1:]):
-        if problem := next(filter(None, run_on_all(lambda each: _lock(each, holder), part).values()), ""):
+        if problem := next(filter(None, run_on_all(lambda machine: _lock(machine, holder), part).values()), ""):
             if not deployment.is_dry:
                 raise StepFailed(problem)
             deployment.report.notes.append(problem)

@@ -74,7 +74,9 @@ class Plan:
             subjects.setdefault(machine, {}).setdefault(action, []).append(subject)
         return [
             f"  {machine}: "
-            + ", ".join(f"{verb} {each[0] if len(each) == 1 else f'({len(each)})'}" for verb, each in actions.items())
+            + ", ".join(
+                f"{verb} {names[0] if len(names) == 1 else f'({len(names)})'}" for verb, names in actions.items()
+            )
             for machine, actions in subjects.items()
         ]
 

@@ -19,7 +19,9 @@ SUITES = {"12": "bookworm", "13": "trixie"}
 
 PACKAGES = ("libstdc++6", "ca-certificates", "iproute2", "nftables", "iptables", "conntrack", "procps")
 CONTAINERD_PACKAGES = ("containerd", "runc", "containernetworking-plugins")
-DOCKER_PACKAGE, REGISTRY_PACKAGE, WIREGUARD_PACKAGE = "docker.io", "docker-registry", "wireguard-tools"
+DOCKER_PACKAGE = "docker.io"
+REGISTRY_PACKAGE = "docker-registry"
+WIREGUARD_PACKAGE = "wireguard-tools"
 DOCKER_CLIENT_PACKAGES = {"debian 13": ("docker-cli",)}
 """Further packages of releases whose `docker.io` does not contain the program `docker`."""
 USERS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -61,7 +63,7 @@ def describe_supported_releases() -> str:
     for release in PYTHONS:
         name, _, version = release.partition(" ")
         versions.setdefault(name, []).append(version)
-    return "; ".join(f"{name} {', '.join(each)}" for name, each in versions.items())
+    return "; ".join(f"{name} {', '.join(numbers)}" for name, numbers in versions.items())
 
 
 RESET = {

@@ -14,7 +14,8 @@ from k8sfromscratch.roles.base.kernel import LIMITS, kernel, raised_limits, user
 @role("Base")
 def base(machine: Machine) -> None:
     """Prepares any machine. It needs no other role."""
-    backend, proxy = machine.settings.backend, http_proxy.build_apt_files(machine)
+    backend = machine.settings.backend
+    proxy = http_proxy.build_apt_files(machine)
     modules = system.list_modules(backend)
     files("The proxy of apt", proxy, unwanted=[] if proxy else [http_proxy.APT_FILE])
     packages("System packages", f"python{machine.artifacts.environment.python}", *system.list_packages(backend))

@@ -22,8 +22,11 @@ _LINK = f"for name in {' '.join(PROGRAM_NAMES)}; do link={{venv}}/bin/$name; [ -
 @machine_operation()
 def environment(machine: Machine) -> Commands:
     """Unpacks the parts that have changed. The stamps are written last, so that an interrupted installation is repeated."""
-    wanted, release, installed = machine.artifacts.environment, machine.wanted_release, machine.installation.release
-    current, is_in_use = installed.current, installed.is_in_use
+    wanted = machine.artifacts.environment
+    release = machine.wanted_release
+    installed = machine.installation.release
+    current = installed.current
+    is_in_use = installed.is_in_use
     machine.pending.unfinished = installed.unfinished
     if is_in_use and not installed.has_checkpoint and machine.deployment.is_executing:
         # An interrupted first deployment has left no copy of the settings, which the next roles overwrite.

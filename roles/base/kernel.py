@@ -79,7 +79,8 @@ def raised_limits(machine: Machine) -> Commands:
 
 @machine_operation(lambda modules, sysctls: {MissingModules: modules, WritableSysctls: sysctls})
 def kernel(machine: Machine, modules: Sequence[str], sysctls: Mapping[str, str]) -> Commands:
-    missing, present = read_fact(machine, MissingModules, modules), read_fact(machine, WritableSysctls, list(sysctls))
+    missing = read_fact(machine, MissingModules, modules)
+    present = read_fact(machine, WritableSysctls, list(sysctls))
     differing = {key: value for key, value in sysctls.items() if present.get(key) != value}
     for module in missing:
         machine.announce("load", module, "kernel module")

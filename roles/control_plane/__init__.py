@@ -20,7 +20,8 @@ def control_plane(machine: Machine) -> None:
         _run_in_one_process(machine)
         return
     _serve(machine, component(machine, APISERVER, "Kubernetes API server", *describe_apiserver(machine)))
-    manager, scheduler = describe_manager(machine, CONTROLLER_MANAGER), describe_scheduler(machine, SCHEDULER)
+    manager = describe_manager(machine, CONTROLLER_MANAGER)
+    scheduler = describe_scheduler(machine, SCHEDULER)
     services(
         "kube-controller-manager and kube-scheduler",
         component(machine, CONTROLLER_MANAGER, "Kubernetes controller manager", *manager),

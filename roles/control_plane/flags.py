@@ -19,15 +19,19 @@ from k8sfromscratch.machine_tool.layout import (
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.files import File, render
 
-LEASE_DURATION_S, RENEW_DEADLINE_S, RETRY_PERIOD_S = 15.0, 10.0, 2.0
+LEASE_DURATION_S = 15.0
+RENEW_DEADLINE_S = 10.0
+RETRY_PERIOD_S = 2.0
 HANDOVER_S = 2.0
 """An apiserver that stops serves for this long, while `api_virtual_address` moves to another master."""
 AUDIT_POLICY = f"{KUBERNETES}/audit-policy.yaml"
-AUTHENTICATION, SCHEDULER_CONFIGURATION = f"{KUBERNETES}/authentication.yaml", f"{KUBERNETES}/scheduler.yaml"
+AUTHENTICATION = f"{KUBERNETES}/authentication.yaml"
+SCHEDULER_CONFIGURATION = f"{KUBERNETES}/scheduler.yaml"
 
 
 def describe_apiserver(machine: Machine) -> tuple[ApiServerFlags, list[File]]:
-    settings, pki = machine.settings, machine.pki
+    settings = machine.settings
+    pki = machine.pki
     etcd_flags, etcd_files = _describe_etcd(machine)
     inputs = [
         pki.authority(),
@@ -78,7 +82,7 @@ def describe_apiserver(machine: Machine) -> tuple[ApiServerFlags, list[File]]:
         audit_log_maxsize=100,
         shutdown_delay_duration=HANDOVER_S if settings.api_virtual_address else 0,
     )
-    lacks_controller = any(each.find_program("kube-controller-manager") for each in machine.deployment.masters)
+    lacks_controller = any(master.find_program("kube-controller-manager") for master in machine.deployment.masters)
     if lacks_controller and not machine.find_program("kube-apiserver"):  # pods with needs would wait forever
         flags = replace(flags, disable_admission_plugins=["StartOrderGate"])
     return flags, inputs
@@ -94,13 +98,15 @@ def _describe_etcd(machine: Machine) -> tuple[dict[str, Any], list[File]]:
         marker = File(f"{EXTERNAL_ETCD}/README", "The apiserver uses an external etcd.\n")
         return {"etcd_servers": external.endpoints, **paths}, [marker, *(file for copy in copies for file in copy)]
     inputs = [machine.pki.authority("etcd/ca"), *machine.pki.certificate("apiserver-etcd-client", APISERVER)]
-    addresses = ["127.0.0.1", *(each.address for each in machine.deployment.masters if each is not machine)]
+    addresses = ["127.0.0.1", *(master.address for master in machine.deployment.masters if master is not machine)]
     paths = {flag: file.path for flag, file in zip(names, inputs, strict=True)}
     return {"etcd_servers": [f"https://{address}:2379" for address in addresses], **paths}, inputs
 
 
 def describe_manager(machine: Machine, owner: str) -> tuple[ControllerManagerFlags, list[File]]:
-    settings, pki, access = machine.settings, machine.pki, machine.kubeconfig("controller-manager", owner)
+    settings = machine.settings
+    pki = machine.pki
+    access = machine.kubeconfig("controller-manager", owner)
     flags = ControllerManagerFlags(
         kubeconfig=access.path,
         controllers=["*", *(("bootstrapsigner", "tokencleaner") if settings.kubeadm_join else ())],
@@ -115,7 +121,7 @@ def describe_manager(machine: Machine, owner: str) -> tuple[ControllerManagerFla
         **_build_leader_flags(machine),
     )
     # Only our apiserver checks that a user may read what these controllers read. Their roles remain after a switch.
-    lacks_checks = any(each.find_program("kube-apiserver") for each in machine.deployment.masters)
+    lacks_checks = any(master.find_program("kube-apiserver") for master in machine.deployment.masters)
     if lacks_checks and not machine.find_program("kube-controller-manager"):
         flags = replace(
             flags, controllers=[*flags.controllers, "-start-order-controller", "-config-history-controller"]

@@ -26,7 +26,8 @@ AUTHORITIES = {
     "signer-ca": "kubernetes-signer-ca",
 }
 """Name of the files → common name."""
-ENCRYPTION_KEY, ENCRYPTION_KEY_NAME = "encryption.secret", "encryption.name"
+ENCRYPTION_KEY = "encryption.secret"
+ENCRYPTION_KEY_NAME = "encryption.name"
 FIRST_KEY_NAME = "key1"
 """Name of the encryption key of a cluster that has never replaced it."""
 CROSS_CERTIFICATES = "cross.crt"
@@ -39,7 +40,10 @@ DUE = "rotation.due"
 """Has the parts that a master had when it left the cluster, and that no rotation has replaced since."""
 EXPOSED = "rotation.exposed"
 """Exists if a machine has left with the new keys of the rotation in progress."""
-NEXT, PREVIOUS, RETIRING, RETIRED = "next/", "previous/", "retiring/", "retired/"
+NEXT = "next/"
+PREVIOUS = "previous/"
+RETIRING = "retiring/"
+RETIRED = "retired/"
 _RECORDS = (SPEC, REVOCATIONS, MACHINES, MOVED_VOLUMES, DUE, EXPOSED)
 _AUTHORITY_FILES = {f"{name.rpartition('/')[2]}.crt" for name in AUTHORITIES} | {CROSS_CERTIFICATES}
 
@@ -124,7 +128,8 @@ def parse_key_set(text: str) -> KeySet:
     """Parses the result of `format_key_set` or `describe_key_set`. Raises ValueError, whose text contains no key."""
     try:
         found = json.loads(text)
-        stated, files = found["rotation"], dict(found.get("files", {}))
+        stated = found["rotation"]
+        files = dict(found.get("files", {}))
         rotation = Rotation(tuple(stated["parts"]), stated["stage"]) if stated else None
         keys = KeySet(str(found["cluster"]), int(found["step"]), int(found["revision"]), rotation, files)
         if rotation and not (rotation.stage in get_args(Stage) and set(rotation.parts) <= set(PARTS)):

@@ -25,7 +25,8 @@ EXPIRIES = "k8sfromscratch.io/certificates"
 LEFT_AT_RENEWAL = 1 / 3
 """Part of its lifetime that a certificate has left when it is renewed."""
 CLOCK_SKEW = timedelta(minutes=5)
-_NODE_PREFIX, _NODES_GROUP = "system:node:", "system:nodes"
+_NODE_PREFIX = "system:node:"
+_NODES_GROUP = "system:nodes"
 _SHARED_USER = "system:kube-proxy"
 _IN_KUBECONFIG = re.compile(r"(?<=client-certificate-data: )[A-Za-z0-9+/=]+")
 _IN_PEM = re.compile(r"-----BEGIN CERTIFICATE-----\n[A-Za-z0-9+/=\n]+-----END CERTIFICATE-----\n")
@@ -83,7 +84,8 @@ def check_request(
     A node renews only its own certificates and that of kube-proxy, only while they are valid, and only with their key.
     `proof` is the request's `spec.request`, whose signature the caller has verified.
     """
-    user, groups = spec_of(request).get("username", ""), spec_of(request).get("groups") or ()
+    user = spec_of(request).get("username", "")
+    groups = spec_of(request).get("groups") or ()
     if not user.startswith(_NODE_PREFIX) or _NODES_GROUP not in groups:
         raise NotRenewable(f"{user} is not a node")
     held = find_certificate(annotations_of(request).get(HELD, ""))

@@ -111,7 +111,9 @@ def begin(keys: KeySet, parts: tuple[Part, ...], fresh: Files) -> KeySet:
 def advance(keys: KeySet) -> KeySet:
     """Returns the next stage, or the keys without a rotation after the last one. No key is lost."""
     assert keys.rotation is not None
-    parts, stage, files = keys.rotation.parts, keys.rotation.stage, keys.files
+    parts = keys.rotation.parts
+    stage = keys.rotation.stage
+    files = keys.files
     following: Rotation | None = None
     if stage == "trust":
         replaced = {name for part in parts for name in FILES[part]}
@@ -120,7 +122,8 @@ def advance(keys: KeySet) -> KeySet:
         files = _move({PREVIOUS + path if path in replaced else path: text for path, text in files.items()}, NEXT, "")
         following = Rotation(parts, "switch")
     elif stage == "switch" and any(FILES[part] for part in parts):
-        files, following = _move(files, PREVIOUS, RETIRING), Rotation(parts, "retire")
+        files = _move(files, PREVIOUS, RETIRING)
+        following = Rotation(parts, "retire")
     else:
         files = _move(files, PREVIOUS if stage == "switch" else RETIRING, f"{RETIRED}{keys.step}/")
     return replace(keys, step=keys.step + 1, rotation=following, files=files)

@@ -50,7 +50,8 @@ class BundledSystem:
         return f"{self.release} {self.artifacts.environment.architecture}"
 
     def list_files(self) -> list[Path]:
-        environment, images = self.artifacts.environment, self.artifacts.images
+        environment = self.artifacts.environment
+        images = self.artifacts.images
         archives = [*environment.archives, *(image.archive for image in images)]
         return [*archives, *(deb for _, deb in self.packages), *self.downloads]
 
@@ -78,12 +79,14 @@ class BundledSystem:
                 f"the bundle does not contain {', '.join(absent)}: write it with --package", code=Code.BUNDLE_MISMATCH
             )
         needed = [
-            each
-            for each in index.resolve(names)
-            if all(compare_versions(version, each["Version"]) < 0 for version in installed.get(each["Package"], ()))
+            package
+            for package in index.resolve(names)
+            if all(
+                compare_versions(version, package["Version"]) < 0 for version in installed.get(package["Package"], ())
+            )
         ]
         files = {deb.name: deb for _, deb in self.packages}
-        return [files[each["Filename"]] for each in needed], "\n".join(map(_format_fields, needed))
+        return [files[package["Filename"]] for package in needed], "\n".join(map(_format_fields, needed))
 
 
 def _format_fields(fields: Fields) -> str:

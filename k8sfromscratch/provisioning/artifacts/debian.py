@@ -42,7 +42,8 @@ class Archive:
     """The packages of a release (`bookworm`) for an architecture (`arm64`). Methods raise ProvisioningError."""
 
     def __init__(self, suite: str, architecture: str) -> None:
-        self.suite, self.architecture = suite, architecture
+        self.suite = suite
+        self.architecture = architecture
 
     @cached_property
     def index(self) -> Index:
@@ -71,7 +72,8 @@ class Archive:
 
     def extract(self, names: Iterable[str]) -> Tree:
         """Returns the files of the packages and of their dependencies. No maintainer scripts run."""
-        tree, packages = Tree(), self.index.resolve(names)
+        tree = Tree()
+        packages = self.index.resolve(names)
         for package, file in zip(packages, self.download_packages(packages), strict=True):
             unpack(package["Package"], file.read_bytes(), tree)
         return tree

@@ -24,7 +24,8 @@ MERGED = ("bin", "sbin", "lib", "lib64")
 _FIELD = re.compile(r"^([^\s:]+):[ \t]*(.*(?:\n[ \t].*)*)", re.MULTILINE)
 _RELATION = re.compile(r"\s*([^\s:(]+)(?::\S+)?\s*(?:\(\s*([<=>]+)\s*([^\s)]+)\s*\))?")
 _OPERATORS = {"<<": (-1,), "<=": (-1, 0), "=": (0,), ">=": (0, 1), ">>": (1,)}
-_AR_MAGIC_BYTES, _AR_HEADER_BYTES = 8, 60
+_AR_MAGIC_BYTES = 8
+_AR_HEADER_BYTES = 60
 
 
 def parse_fields(paragraph: str) -> Fields:
@@ -33,7 +34,8 @@ def parse_fields(paragraph: str) -> Fields:
 
 def describe_package(fields: Fields) -> DebianPackage:
     """The field `Source` has the name and the version only if they differ from the package's (Policy §5.6.1)."""
-    name, version = fields["Package"], fields["Version"]
+    name = fields["Package"]
+    version = fields["Version"]
     source, _, source_version = fields.get("Source", name).removesuffix(")").partition(" (")
     return DebianPackage(name, version, fields["Architecture"], source, source_version or version)
 
@@ -56,7 +58,9 @@ def _split_version(version: str) -> tuple[str, str, str]:
 def _weigh(part: str) -> Iterator[tuple[list[int], int]]:
     """Yields a key for each text with its following number. The order is: tilde, end of the text, letters, others."""
     for text, number in re.findall(r"(\D*)(\d*)", part):
-        weights = [-1 if each == "~" else ord(each) + (0 if each.isalpha() else 256) for each in text]
+        weights = [
+            -1 if character == "~" else ord(character) + (0 if character.isalpha() else 256) for character in text
+        ]
         yield [*weights, 0], int(number or 0)
 
 
@@ -65,7 +69,7 @@ class Index:
 
     def __init__(self, texts: Iterable[str]) -> None:
         self._paragraphs: dict[str, list[str]] = {}
-        for paragraph in (each.strip("\n") for text in texts for each in text.split("\n\n")):
+        for paragraph in (paragraph.strip("\n") for text in texts for paragraph in text.split("\n\n")):
             if paragraph:
                 name = paragraph.partition("\n")[0].removeprefix("Package: ")
                 self._paragraphs.setdefault(name, []).append(paragraph)
@@ -102,7 +106,7 @@ class Index:
                 raise ProvisioningError(
                     f"Debian has no package {wanted}, which {user} needs", code=Code.MIRROR_OUTDATED
                 )
-            if any(each["Package"] in chosen for each in candidates):
+            if any(candidate["Package"] in chosen for candidate in candidates):
                 continue
             package = chosen[candidates[0]["Package"]] = candidates[0]
             for alternatives in _parse_relations(f"{package.get('Pre-Depends', '')},{package.get('Depends', '')}"):
@@ -161,7 +165,8 @@ def _find_data(deb: bytes) -> bytes:
     """Returns the member data.tar.* of the package, which is an `ar` archive."""
     offset = _AR_MAGIC_BYTES
     while header := deb[offset : offset + _AR_HEADER_BYTES]:
-        start, size = offset + _AR_HEADER_BYTES, int(header[48:58])
+        start = offset + _AR_HEADER_BYTES
+        size = int(header[48:58])
         if header.startswith(b"data.tar"):
             return deb[start : start + size]
         offset = start + size + size % 2

@@ -194,9 +194,11 @@ def _install(files: Sequence[Path], wheels: Wheelhouse, root: Path, site: Path, 
 def _build_project(code: Project, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
     """Copies the files. Files that the newest earlier tree has with the same content get its bytecode."""
     earlier = [
-        each for each in tree.parent.glob(_match_siblings(tree)) if not each.name.endswith((UNFINISHED, layers.USERS))
+        sibling
+        for sibling in tree.parent.glob(_match_siblings(tree))
+        if not sibling.name.endswith((UNFINISHED, layers.USERS))
     ]
-    newest = max(earlier, key=lambda each: each.stat().st_mtime, default=tree) / environment.site[1:]
+    newest = max(earlier, key=lambda sibling: sibling.stat().st_mtime, default=tree) / environment.site[1:]
     with _new_tree(tree, environment.site) as (root, site):
         changed = []
         for name, content in code.files.items():
@@ -232,7 +234,11 @@ def _make_venv(environment: Environment, root: Path) -> None:
 
 def _write_archive(site: Path, archive: Path) -> None:
     def normalize(entry: tarfile.TarInfo) -> tarfile.TarInfo:
-        entry.uid, entry.gid, entry.uname, entry.gname, entry.mtime = 0, 0, "root", "root", 0
+        entry.uid = 0
+        entry.gid = 0
+        entry.uname = "root"
+        entry.gname = "root"
+        entry.mtime = 0
         return entry
 
     with (

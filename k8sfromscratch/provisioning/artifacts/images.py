@@ -102,7 +102,8 @@ def ensure(environment: Environment, optional: Iterable[str] = (), *, is_lab: bo
     """Returns the images of every cluster and the `optional` ones, for the architecture of the environment. Builds those
     whose archive does not exist.
     """
-    images, lock = [], json.loads(LOCK.read_text())
+    images = []
+    lock = json.loads(LOCK.read_text())
     debian = cache(partial(Archive, architecture=environment.architecture))
     for file in (*sorted(RECIPES.glob("*.yaml")), *(RECIPES / "optional" / f"{name}.yaml" for name in optional)):
         recipe = load_recipe(file)
@@ -115,7 +116,8 @@ def ensure(environment: Environment, optional: Iterable[str] = (), *, is_lab: bo
         reference = recipe.reference.replace("{hash}", digest)
         prefix = f"{file.stem}-{environment.architecture}"
         if is_lab and recipe.lab_reference:
-            reference, prefix = recipe.lab_reference, f"lab-{prefix}"
+            reference = recipe.lab_reference
+            prefix = f"lab-{prefix}"
         archive = SHIPPED / f"{prefix}-{digest}{'' if environment.compiled else '-source'}.tar"
         if not archive.exists():
             _build(recipe, reference, archive, environment, debian(recipe.debian), lock[file.stem])
@@ -144,7 +146,7 @@ def _build(
             layers.append(oci.make_layer(dependencies, _name_layer(dependencies.name, *without), without))
             layers.append(oci.make_layer(project, Path(work, "project.tar.gz"), without))
             wheels = (dependencies / environment.site[1:]).glob("*.dist-info")
-            urls += list_wheels(each for each in wheels if not any(map(each.match, recipe.without)))
+            urls += list_wheels(wheel for wheel in wheels if not any(map(wheel.match, recipe.without)))
             urls.append(build_project_url(environment.version, environment.project_hash))
         process = recipe.entrypoint, recipe.cmd, recipe.env, recipe.user
         config = oci.ImageConfig(*process, architecture=environment.architecture, comment=" ".join(urls))
@@ -161,16 +163,16 @@ def _ensure_base(
 
     def build() -> Tree:
         tree, packages = build_base(recipe, debian, compiler)
-        for each in packages:
-            if each.source in lowest and compare_versions(each.source_version, lowest[each.source]) < 0:
+        for package in packages:
+            if package.source in lowest and compare_versions(package.source_version, lowest[package.source]) < 0:
                 raise ProvisioningError(
-                    f"the mirror has {each.source} {each.source_version}, but {LOCK} requires {lowest[each.source]}:"
+                    f"the mirror has {package.source} {package.source_version}, but {LOCK} requires {lowest[package.source]}:"
                     f" try again later, or set {MIRROR_VARIABLE} to a mirror that is up to date",
                     code=Code.MIRROR_OUTDATED,
                 )
         release = {suite: number for number, suite in SUITES.items()}[recipe.debian]
         listing.parent.mkdir(parents=True, exist_ok=True)
-        listing.write_text("\n".join(each.build_url("debian", release) for each in packages))
+        listing.write_text("\n".join(package.build_url("debian", release) for package in packages))
         return tree
 
     return oci.ensure_layer(file, build), listing.read_text().split()
@@ -185,7 +187,8 @@ def build_base(recipe: Recipe, debian: Archive, compiler: Compiler | None = None
     """Returns the files of the recipe's packages with the recipe's changes, and the packages of which a file remains."""
     tree = debian.extract(recipe.packages)
     if recipe.keep:
-        extracted, tree = tree.entries, Tree()
+        extracted = tree.entries
+        tree = Tree()
         for path in recipe.keep:
             entry = extracted.get(path) or extracted.get(f"usr/{path}")
             if entry is None:
@@ -203,7 +206,9 @@ def build_base(recipe: Recipe, debian: Archive, compiler: Compiler | None = None
             tree.add(f"{recipe.links.into}/{name}", make_link(recipe.links.program))
     remaining = {entry.package for entry in tree.entries.values()}
     return tree, [
-        describe_package(each) for each in debian.index.resolve(recipe.packages) if each["Package"] in remaining
+        describe_package(package)
+        for package in debian.index.resolve(recipe.packages)
+        if package["Package"] in remaining
     ]
 
 

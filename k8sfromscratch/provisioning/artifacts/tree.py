@@ -49,7 +49,8 @@ class Tree:
         """Returns the files, directories and symbolic links below a directory, with their modes and root as owner."""
         tree = cls()
         for path in directory.rglob("*"):
-            name, mode = path.relative_to(directory).as_posix(), path.lstat().st_mode & 0o7777
+            name = path.relative_to(directory).as_posix()
+            mode = path.lstat().st_mode & 0o7777
             if path.is_symlink():
                 tree.entries[name] = make_link(str(path.readlink()))
             elif path.is_dir():
@@ -82,8 +83,13 @@ class Tree:
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as tar:
             for path in sorted(self.entries, key=lambda path: path.split("/")):
-                entry, header = self.entries[path], tarfile.TarInfo(path)
-                header.type, header.mode, header.linkname = entry.kind, entry.mode, entry.target
-                header.uid, header.gid, header.size = entry.uid, entry.gid, len(entry.content)
+                entry = self.entries[path]
+                header = tarfile.TarInfo(path)
+                header.type = entry.kind
+                header.mode = entry.mode
+                header.linkname = entry.target
+                header.uid = entry.uid
+                header.gid = entry.gid
+                header.size = len(entry.content)
                 tar.addfile(header, io.BytesIO(entry.content))
         return buffer.getvalue()

@@ -77,7 +77,9 @@ class Wheelhouse:
             text, *hashes = map(str.strip, line.split("--hash=sha256:"))
             try:
                 requirement = Requirement(text)
-                (release,) = (each.version for each in requirement.specifier if each.operator == "==" and hashes)
+                (release,) = (
+                    specifier.version for specifier in requirement.specifier if specifier.operator == "==" and hashes
+                )
             except ValueError:
                 raise ProvisioningError(
                     f"{LOCK}: `{text}` is not one release with its hashes: run `make lock`"

@@ -55,7 +55,8 @@ def create_backup(
 def _create(
     deployment: Deployment, file: Path, recipients: Sequence[str], is_final: bool, has_volumes: bool, stops_pods: bool
 ) -> None:
-    cipher, notify = select_cipher(recipients), deployment.report.notify
+    cipher = select_cipher(recipients)
+    notify = deployment.report.notify
     if file.exists() or not file.parent.is_dir():
         raise StepFailed(
             f"{file} exists already: choose another name" if file.exists() else f"{file.parent} is missing",
@@ -120,7 +121,8 @@ def _list_volumes(master: Machine) -> Objects:
 
 def _select_source(deployment: Deployment) -> tuple[Machine, StoreMember]:
     """Returns a master, and the best member of etcd that it reaches."""
-    found, problems = [], []
+    found = []
+    problems = []
     for master in deployment.active_masters:
         try:
             member = master.remote.select_store_member()
@@ -139,13 +141,13 @@ def _select_source(deployment: Deployment) -> tuple[Machine, StoreMember]:
 
 
 def _stop_apiservers(deployment: Deployment, member: StoreMember) -> None:
-    if missing := sorted(each.name for each in deployment.masters if not each.is_active):
+    if missing := sorted(master.name for master in deployment.masters if not master.is_active):
         raise StepFailed(
             f"a final backup stops all apiservers, but {', '.join(missing)} is not reached", code=Code.MACHINES_MISSING
         )
     if not member.has_quorum:
         raise StepFailed("a final backup must contain all writes, but etcd has no quorum", code=Code.NO_QUORUM)
-    run_on_all(lambda each: each.remote.disable_service("kube-apiserver"), deployment.masters)
+    run_on_all(lambda master: master.remote.disable_service("kube-apiserver"), deployment.masters)
 
 
 def _select_keys(master: Machine, encryption: str) -> KeySet:
@@ -166,7 +168,8 @@ def read_stored_backups(fetch: str, directory: Path) -> Procedure:
     """`k8sfromscratch.tasks.stored_backups` describes the arguments."""
 
     def run(deployment: Deployment) -> None:
-        setting, masters = deployment.settings.backups, deployment.active_masters
+        setting = deployment.settings.backups
+        masters = deployment.active_masters
         if setting is None:
             raise StepFailed(
                 "the cluster has no scheduled backups: add the setting `backups`", code=Code.BACKUP_NOT_FOUND
@@ -174,7 +177,7 @@ def read_stored_backups(fetch: str, directory: Path) -> Procedure:
         if setting.destination.startswith("s3://"):
             found = list_bucket(setting.model_dump())
         else:
-            listed = run_on_all(lambda each: each.remote.list_files(setting.destination), masters)
+            listed = run_on_all(lambda master: master.remote.list_files(setting.destination), masters)
             found = {
                 name: Stored(size_bytes, partial(master.remote.download, f"{setting.destination}/{name}"))
                 for master, files in listed.items()
@@ -182,9 +185,10 @@ def read_stored_backups(fetch: str, directory: Path) -> Procedure:
             }
         for line in report_stored(found, deployment.data.cluster_name, fetch, directory):
             deployment.report.notify(line)
-        for master in (each for each in masters if each.remote.has_failed(SERVICE)):
-            deployment.report.notify(
-                f"The last backup of {master.name} failed: see `journalctl -u {SERVICE}.service` there."
-            )
+        for master in masters:
+            if master.remote.has_failed(SERVICE):
+                deployment.report.notify(
+                    f"The last backup of {master.name} failed: see `journalctl -u {SERVICE}.service` there."
+                )
 
     return Procedure("Stored backups | Read the destination", run)

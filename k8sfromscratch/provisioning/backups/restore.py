@@ -88,25 +88,31 @@ def restore_backup(
 
 def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ignored: Collection[str]) -> list[str]:
     """Returns the volumes that were not restored, with the causes."""
-    now, directory, manifest = deployment.clock.now(), deployment.data.pki_directory, backup.manifest
+    now = deployment.clock.now()
+    directory = deployment.data.pki_directory
+    manifest = backup.manifest
     saved_nodes = {**manifest.masters, **manifest.workers}
-    lost_nodes = sorted(saved_nodes.keys() - {each.name for each in deployment.machines})
+    lost_nodes = sorted(saved_nodes.keys() - {machine.name for machine in deployment.machines})
     own_keys = read_key_set(directory)
-    copies = run_on_all(lambda each: each.remote.read_keys(), deployment.active_masters)  # a worker could invent some
+    copies = run_on_all(
+        lambda master: master.remote.read_keys(), deployment.active_masters
+    )  # a worker could invent some
     keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
     revoked = _collect_revocations(deployment, [backup.keys, *copies.values(), own_keys], lost_nodes)
     volumes = RestoredVolumes(read_moved_volumes(keys.files) | get_survey(deployment).volume_nodes)
     data = build_members(
         backup.folder / archive.SNAPSHOT,
         backup.folder,
-        {each.name: layout.build_peer_url(each.address) for each in deployment.masters},
+        {master.name: layout.build_peer_url(master.address) for master in deployment.masters},
         bump=choose_bump(backup.revision, now),
         lost_nodes=lost_nodes,
         revoked=revoked,
         place_volumes=partial(plan_restore, volumes, deployment, manifest.volumes),
     )
     targets = [
-        *run_on_all(lambda each: _read_target(each, copies.get(each), backup.keys), deployment.machines).values()
+        *run_on_all(
+            lambda machine: _read_target(machine, copies.get(machine), backup.keys), deployment.machines
+        ).values()
     ]
     targets.append(Target(str(directory), False, other_keys=list_other_keys(own_keys, backup.keys)))
     found = Restore(
@@ -123,12 +129,13 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     kept_nodes = {name: address for name, address in saved_nodes.items() if name not in lost_nodes}
     if problems := [*find_restore_problems(found), *_list_obstacles(deployment, kept_nodes), *volumes.problems]:
         raise StepFailed("\n  - ".join(("the restore stops before any change:", *problems)))
-    aside, has_other_keys = f"before-{format_time(now)}", any(target.other_keys for target in targets)
+    aside = f"before-{format_time(now)}"
+    has_other_keys = any(target.other_keys for target in targets)
     if volumes.nodes:
         keys = replace(keys, files={**keys.files, **add_moved_volumes(keys.files, volumes.nodes)})
     if revoked:
         keys = replace(keys, files={**keys.files, REVOCATIONS: json.dumps(revoked, indent=1)})
-    machines = {each.name: each for each in deployment.active}
+    machines = {machine.name: machine for machine in deployment.active}
     uploads = {name: machines[node] for name, node in volumes.uploads.items()}
     failures = upload_volumes(backup, uploads)
     uploads = {name: machine for name, machine in uploads.items() if name not in failures}
@@ -144,9 +151,9 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         notify(f"If a volume had files, they are now in {layout.VOLUMES}/.{aside} of its node.")
     for name, node in volumes.nodes.items():
         notify(f"The volume {name} is now on {node}, which is not its node in the backup.")
-    for each in volumes.lost:
+    for volume in volumes.lost:
         notify(
-            f"The {each} was on {each.node}, so its pods cannot start. If that machine runs, list it again, or move the"
+            f"The {volume} was on {volume.node}, so its pods cannot start. If that machine runs, list it again, or move the"
             " data with `kfs cluster apply --prune`. Otherwise give the pods a new claim"
         )
     if lost_nodes:
@@ -185,15 +192,16 @@ def _replace(
         for name in (name for name, holder in volumes.items() if holder is machine):
             machine.remote.use_uploaded_volume(name, aside)
 
-    masters, machines = deployment.active_masters, deployment.active
+    masters = deployment.active_masters
+    machines = deployment.active
     steps: dict[str, Callable[[], object]] = {
         "stage data": lambda: run_on_all(stage, masters),
-        "block deployments": lambda: run_on_all(lambda each: each.remote.block_deployments(), masters),
+        "block deployments": lambda: run_on_all(lambda master: master.remote.block_deployments(), masters),
         "stop": lambda: run_on_all(stop, machines),
         "install keys": lambda: install_key_set(deployment.data.pki_directory, keys),
         "set aside": lambda: run_on_all(set_aside, machines),
-        "use data": lambda: run_on_all(lambda each: each.remote.use_staged_data(), masters),
-        "allow deployments": lambda: run_on_all(lambda each: each.remote.allow_deployments(), masters),
+        "use data": lambda: run_on_all(lambda master: master.remote.use_staged_data(), masters),
+        "allow deployments": lambda: run_on_all(lambda master: master.remote.allow_deployments(), masters),
     }
     for step in STEPS:
         steps[step]()
@@ -202,7 +210,8 @@ def _replace(
 def _read_target(machine: Machine, copy: KeySet | None, wanted: KeySet) -> Target:
     if not machine.is_active:
         return Target(machine.name, machine.is_master, is_reached=False)
-    other, authority = list_other_keys(copy, wanted), machine.remote.read_text(f"{layout.PKI}/ca.crt")
+    other = list_other_keys(copy, wanted)
+    authority = machine.remote.read_text(f"{layout.PKI}/ca.crt")
     if not other and authority and not has_common_authority(authority, wanted.files["ca.crt"]):
         other = ["ca.crt"]
     return Target(machine.name, machine.is_master, free_bytes=machine.remote.read_free_bytes(), other_keys=other)
@@ -211,8 +220,10 @@ def _read_target(machine: Machine, copy: KeySet | None, wanted: KeySet) -> Targe
 def _collect_revocations(
     deployment: Deployment, copies: Sequence[KeySet | None], lost: Sequence[str]
 ) -> dict[str, str]:
-    survey, files = get_survey(deployment), [keys.files for keys in copies if keys]
-    earlier, listed = [*lost, *(each.name for each in survey.known)], [each.name for each in deployment.machines]
+    survey = get_survey(deployment)
+    files = [keys.files for keys in copies if keys]
+    earlier = [*lost, *(machine.name for machine in survey.known)]
+    listed = [machine.name for machine in deployment.machines]
     try:
         return select_restored_revocations(files, survey.revoked, earlier, listed, deployment.clock.now())
     except ValueError as error:
@@ -221,18 +232,18 @@ def _collect_revocations(
 
 def _find_earlier_masters(deployment: Deployment, saved: set[str], ignored: Collection[str]) -> list[str]:
     """Returns the addresses of masters that the list lacks, and at which any machine reaches etcd or an apiserver."""
-    addresses = saved | {each.address for each in get_survey(deployment).known if each.was_master}
-    addresses |= {address for each in deployment.active for address in each.installation.balanced_addresses}
-    addresses -= {*ignored, *(address for each in deployment.active for address in (each.address, *each.ips))}
+    addresses = saved | {machine.address for machine in get_survey(deployment).known if machine.was_master}
+    addresses |= {address for machine in deployment.active for address in machine.installation.balanced_addresses}
+    addresses -= {*ignored, *(address for machine in deployment.active for address in (machine.address, *machine.ips))}
     if not addresses:
         return []
-    found = run_on_all(lambda each: each.remote.probe_ports(addresses, PORTS, CONNECT_S), deployment.active)
+    found = run_on_all(lambda machine: machine.remote.probe_ports(addresses, PORTS, CONNECT_S), deployment.active)
     return sorted({address for ports in found.values() for address, _, state in ports if state == "open"})
 
 
 def _list_obstacles(deployment: Deployment, restored_nodes: Mapping[str, str]) -> list[str]:
     """Returns why the next deployment would stop. `restored_nodes` are the addresses of the nodes in the restored data."""
-    obstacles = [f"{each.name}: {problem}" for each in deployment.active for problem in each.problems]
+    obstacles = [f"{machine.name}: {problem}" for machine in deployment.active for problem in machine.problems]
     nodes = tuple(Node(name, frozenset({address})) for name, address in restored_nodes.items())
     try:
         plan_replacements(replace(get_survey(deployment).topology, nodes=nodes, volumes={}))

@@ -23,8 +23,9 @@ def take_keys(backup: Path | None, identity: str) -> Procedure:
 
 
 def _take_over(deployment: Deployment, backup: Path | None, identity: str) -> None:
-    store, masters = deployment.key_store, deployment.active_masters
-    copies = [keys for keys in run_on_all(lambda each: each.remote.read_keys(), masters).values() if keys]
+    store = deployment.key_store
+    masters = deployment.active_masters
+    copies = [keys for keys in run_on_all(lambda master: master.remote.read_keys(), masters).values() if keys]
     if len({keys.cluster for keys in copies}) > 1:
         raise StepFailed(
             "the masters belong to different clusters: correct the list of masters", code=Code.OTHER_CLUSTER

@@ -38,7 +38,9 @@ class Contents:
 
 async def read_contents(backup: Backup) -> Contents:
     """Raises ProvisioningError, SnapshotError, OSError."""
-    env, data, encryption = Env(), backup.folder / "verified", backup.folder / ENCRYPTION
+    env = Env()
+    data = backup.folder / "verified"
+    encryption = backup.folder / ENCRYPTION
     member = NewMember(Identity(ALONE.cluster_id, ALONE.member_id), ALONE.first_members)
     restore(backup.folder / SNAPSHOT, data, member)
     storage = await DurableStorage.open(data, env)

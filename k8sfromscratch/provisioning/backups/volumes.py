@@ -33,8 +33,8 @@ def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Mani
     deployment = master.deployment
     volumes = list_local_volumes(objects["persistentvolumes"])
     bound = list_claimed_volumes(objects["persistentvolumes"])
-    machines = {each.name: each for each in deployment.machines}
-    for volume in [each for each in volumes if each.node not in machines]:
+    machines = {machine.name: machine for machine in deployment.machines}
+    for volume in [volume for volume in volumes if volume.node not in machines]:
         if volume.node in map(key_of, objects["nodes"]):
             raise StepFailed(
                 f"the backup would lack the {volume}: list {volume.node} in the file, or omit --volumes",
@@ -42,9 +42,9 @@ def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Mani
             )
         deployment.report.notify(f"The backup lacks the {volume}, because {volume.node} has left the cluster")
         volumes.remove(volume)
-    if others := {*map(key_of, objects["persistentvolumes"])} - {each.name for each in volumes}:
+    if others := {*map(key_of, objects["persistentvolumes"])} - {volume.name for volume in volumes}:
         deployment.report.notify(f"The backup does not contain the files of {', '.join(sorted(others))}")
-    if down := sorted({each.node for each in volumes if not machines[each.node].is_active}):
+    if down := sorted({volume.node for volume in volumes if not machines[volume.node].is_active}):
         raise StepFailed(
             f"the backup would lack the volumes of {', '.join(down)}: start {', '.join(down)}, or omit --volumes",
             code=Code.BACKUP_INCOMPLETE,
@@ -55,11 +55,11 @@ def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Mani
             code=Code.UNMANAGED_PODS,
         )
     causes = []
-    for node in sorted({each.node for each in volumes}):
-        own = [each for each in volumes if each.node == node]
+    for node in sorted({volume.node for volume in volumes}):
+        own = [volume for volume in volumes if volume.node == node]
         remote = machines[node].remote
         with _stopping_pods(master, node, [*map(key_of, list_users(own, objects["pods"]))] if stops_pods else []):
-            sizes_bytes = remote.measure_volumes([each.name for each in own]).sizes_bytes
+            sizes_bytes = remote.measure_volumes([volume.name for volume in own]).sizes_bytes
             require_unused(remote, own if stops_pods else [])
             for volume in own:
                 if volume.name in sizes_bytes:
@@ -72,7 +72,7 @@ def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Mani
                 if cause:
                     manifest.missing_volumes[volume.name] = volume.claim
                     causes.append(cause)
-    if used := [each.claim for each in manifest.volumes.values() if not each.is_consistent]:
+    if used := [saved.claim for saved in manifest.volumes.values() if not saved.is_consistent]:
         deployment.report.notify(
             f"Pods have used the volumes of {', '.join(used)} during the backup, so their files are from different moments."
             " A database may not start with them: use --stop-pods"
@@ -128,9 +128,10 @@ def plan_restore(
 ) -> dict[str, str]:
     """Fills the plan for the snapshot's objects, and returns its `nodes`."""
     volumes = list_local_volumes(objects["persistentvolumes"])
-    names, listed = [each.name for each in volumes], {each.name for each in deployment.machines}
-    measured = run_on_all(lambda each: each.remote.measure_volumes(names), deployment.active if names else [])
-    storages = {each.name: storage for each, storage in measured.items()}
-    waiting = plan.locate(volumes, {name: each.size_bytes for name, each in saved.items()}, listed, storages)
+    names = [volume.name for volume in volumes]
+    listed = {machine.name for machine in deployment.machines}
+    measured = run_on_all(lambda machine: machine.remote.measure_volumes(names), deployment.active if names else [])
+    storages = {machine.name: storage for machine, storage in measured.items()}
+    waiting = plan.locate(volumes, {name: volume.size_bytes for name, volume in saved.items()}, listed, storages)
     plan.add_placement(place(deployment, objects, waiting, plan.taken_bytes))
     return plan.nodes

@@ -17,7 +17,7 @@ def check_cluster(file: Path | None) -> Procedure:
         if file:
             file.write_text(json.dumps(asdict(found)))
             return
-        for warning in (each for each in found.findings if each.is_warning):
+        for warning in (finding for finding in found.findings if finding.is_warning):
             deployment.report.notify(f"Warning: {warning}")
         if found.failures:
             fail_with(Code.CLUSTER_UNHEALTHY.mark("the cluster is not healthy"), found.failures)

@@ -27,7 +27,8 @@ from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVol
 
 NAMESPACES = ("kube-system", "monitoring")
 """Those of the add-ons."""
-WITH_API, WITH_PODS = TOPICS[TOPICS.index("nodes") :], TOPICS[TOPICS.index("pods") :]
+WITH_API = TOPICS[TOPICS.index("nodes") :]
+WITH_PODS = TOPICS[TOPICS.index("pods") :]
 CONTROLLERS = ("kube-controller-manager", "kube-scheduler")
 FIRST_WAIT_S = 20
 """After this time, a deployment checks whether further waiting can help."""
@@ -43,13 +44,13 @@ def diagnose(deployment: Deployment, *, with_pods: bool) -> Diagnosis:
         skipped["etcd"] = "it is your own"
     if not deployment.settings.backups:
         skipped["backups"] = "the file has no setting `backups`"
-    masters = [each for each, seen in machines.items() if _serves(seen, "kube-apiserver")]
+    masters = [machine for machine, seen in machines.items() if _serves(seen, "kube-apiserver")]
     if not masters or "" in list_broken(findings):
         return Diagnosis(tuple(findings), skipped | dict.fromkeys(WITH_API, "the API does not work"))
-    master = min(masters, key=lambda each: any(finding.machine == each.name for finding in findings))
+    master = min(masters, key=lambda master: any(finding.machine == master.name for finding in findings))
     try:
         objects = master.remote.read_cluster_objects(NAMESPACES)
-        names = [each.name for each, _ in list_examined(list(machines.values()))]
+        names = [machine.name for machine, _ in list_examined(list(machines.values()))]
         addons = build_addon_pods(objects, names)
         findings += judge_objects(objects, addons, list_broken(findings))
         broken = list_broken(findings)
@@ -102,9 +103,11 @@ def observe_machines(deployment: Deployment) -> Mapping[Machine, Observed]:
 
 def _observe(machine: Machine) -> Observed:
     """The check `dns` needs the whole cluster, so its failure shows no cause."""
-    checks = {name: (each.unit, each.words) for name, each in list_checks(machine).items() if name != "dns"}
-    clock, quota_bytes = machine.deployment.clock, machine.etcd_quota_bytes if "etcd" in checks else 0
-    listed, before_s = (machine.name, machine.address, machine.is_master), clock.now().timestamp()
+    checks = {name: (check.unit, check.words) for name, check in list_checks(machine).items() if name != "dns"}
+    clock = machine.deployment.clock
+    quota_bytes = machine.etcd_quota_bytes if "etcd" in checks else 0
+    listed = (machine.name, machine.address, machine.is_master)
+    before_s = clock.now().timestamp()
     try:
         machine.remote.require_response()
         found = machine.remote.examine(checks, _list_ports(machine), machine.sysctls)
@@ -130,17 +133,18 @@ def _list_ports(machine: Machine) -> list[tuple[str, int]]:
 def build_addon_pods(found: Mapping[str, Any], deployed: Collection[str]) -> AddonPods:
     """Leaves out the workloads that a user has created, or has replaced with kubectl."""
     workloads = [
-        each | {"kind": kind}
+        workload | {"kind": kind}
         for kind in ("Deployment", "DaemonSet")
-        for each in found[f"{kind.lower()}s"]
-        if annotations_of(each).keys() & {ANNOTATION, LAST_APPLIED} == {ANNOTATION}
+        for workload in found[f"{kind.lower()}s"]
+        if annotations_of(workload).keys() & {ANNOTATION, LAST_APPLIED} == {ANNOTATION}
     ]
     return AddonPods(workloads, found["pods"], found["persistentvolumeclaims"], found["nodes"], deployed)
 
 
 def _list_untested_addons(deployment: Deployment, addons: AddonPods, *, has_failures: bool) -> dict[Topic, str]:
     """A test would start an add-on that waits for its first use, and it would keep running."""
-    workloads, switches = {key_of(each): each for each in addons.workloads}, deployment.settings.addons
+    workloads = {key_of(workload): workload for workload in addons.workloads}
+    switches = deployment.settings.addons
     started: dict[Topic, str] = {"volumes": "local-path-provisioner", "ingress": "ingress-nginx-controller"}
     reasons: dict[Topic, str] = {
         "DNS": "" if switches.dns else "it is off",
@@ -169,20 +173,20 @@ def list_causes(deployment: Deployment, *, with_pods: bool) -> list[Finding]:
     found = deployment.remember(key, lambda: diagnose(deployment, with_pods=with_pods))
     # This deployment is still installing the services and add-ons, so `apply` is no remedy for them.
     return [
-        each
-        for each in found.failures
-        if each.topic not in ("backups", "deployments")
-        and (each.remedy != APPLY or each.topic in ("etcd", "certificates"))
+        finding
+        for finding in found.failures
+        if finding.topic not in ("backups", "deployments")
+        and (finding.remedy != APPLY or finding.topic in ("etcd", "certificates"))
     ]
 
 
 def wait_or_explain(machine: Machine, checks: Sequence[Check]) -> None:
     """Waits until the checks succeed. Raises StepFailed with the causes, and with the unit's log if that shows one."""
     deployment = machine.deployment
-    is_new = all(each.is_new for each in deployment.active)
+    is_new = all(other.is_new for other in deployment.active)
     for is_last in (True,) if is_new else (False, True):
         try:
-            limited = checks if is_last else [each._replace(timeout_s=FIRST_WAIT_S) for each in checks]
+            limited = checks if is_last else [check._replace(timeout_s=FIRST_WAIT_S) for check in checks]
             return machine.remote.wait_until_healthy(limited, crashes_max=0 if is_new else CRASHES_MAX)
         except Unreachable:
             raise
@@ -190,11 +194,13 @@ def wait_or_explain(machine: Machine, checks: Sequence[Check]) -> None:
             if TIMED_OUT not in str(error).partition("\n")[0]:
                 raise StepFailed(str(error), code=Code.SERVICE_UNHEALTHY) from error
             causes = list_causes(deployment, with_pods=is_last and list_checks(machine).get("dns") in checks)
-            if is_last or any(each.is_blocking for each in causes):
-                has_log = not causes or any((each.topic, each.machine) == ("services", machine.name) for each in causes)
+            if is_last or any(cause.is_blocking for cause in causes):
+                has_log = not causes or any(
+                    (cause.topic, cause.machine) == ("services", machine.name) for cause in causes
+                )
                 problem = str(error) if has_log else str(error).partition("; end of its log:")[0]
                 fail_with(Code.SERVICE_UNHEALTHY.mark(problem), causes)
 
 
 def fail_with(problem: str, causes: Sequence[Finding]) -> NoReturn:
-    raise StepFailed("\n".join((problem, *(f"Cause: {each}" for each in causes))))
+    raise StepFailed("\n".join((problem, *(f"Cause: {cause}" for cause in causes))))

@@ -44,7 +44,7 @@ def collect_support(file: Path, logs: Path | None, passwords: Sequence[str]) -> 
 def _collect(deployment: Deployment, file: Path, logs: Path | None, passwords: Sequence[str]) -> None:
     if file.exists():
         raise StepFailed(f"{file} exists already: choose another name", code=Code.OUTPUT_PATH_UNUSABLE)
-    problems = [f"{each.name} was not reached" for each in deployment.machines if not each.is_active]
+    problems = [f"{machine.name} was not reached" for machine in deployment.machines if not machine.is_active]
     secrets = [*(password.encode() for password in passwords), *_list_keys(deployment)]
     texts = {f"deployments/{log.name}": log.read_text(errors="replace") for log in (logs.glob("*.log") if logs else ())}
     objects: dict[str, list[Any]] = {}
@@ -76,14 +76,15 @@ def _write_archive(deployment: Deployment, file: Path, texts: Mapping[str, str])
         for name, text in sorted(texts.items()):
             if content := text.encode():
                 entry = tarfile.TarInfo(f"{deployment.data.cluster_name}-support/{name}")
-                entry.size, entry.mtime = len(content), int(deployment.clock.now().timestamp())
+                entry.size = len(content)
+                entry.mtime = int(deployment.clock.now().timestamp())
                 tar.addfile(entry, io.BytesIO(content))
 
 
 def _list_keys(deployment: Deployment) -> list[bytes]:
     """A journal puts a time before each line of a key, so its shape is not enough."""
     copies = []
-    for read in (deployment.key_store.read, *(each.remote.read_keys for each in deployment.active_masters)):
+    for read in (deployment.key_store.read, *(master.remote.read_keys for master in deployment.active_masters)):
         with suppress(StepFailed):
             copies.append(read())
     files = [item for keys in copies if keys for item in keys.files.items()]

@@ -79,7 +79,11 @@ class Machine(Node):
     ) -> None:
         ips = data.node_ips or (data.node_address,)
         super().__init__(data.node_name, data.node_address, ips, login.was_master, data.node_dns_name)
-        self.deployment, self.data, self.settings, self.remote, self.login = deployment, data, settings, remote, login
+        self.deployment = deployment
+        self.data = data
+        self.settings = settings
+        self.remote = remote
+        self.login = login
         self.pending = Pending()
         self.problems: list[str] = []
         """The requirements that it does not meet. Only a dry run and a rehearsal continue with any."""
@@ -157,7 +161,8 @@ class Machine(Node):
         """The Python environment and the container images. The control host builds those that its cache lacks."""
         if bundled := self.bundled:
             return bundled.get_artifacts(monitoring=self.settings.monitoring)
-        python, architecture = system.PYTHONS.get(self.facts.release, NODE_PYTHON), self._get_architecture()
+        python = system.PYTHONS.get(self.facts.release, NODE_PYTHON)
+        architecture = self._get_architecture()
         mirror.offer_sources(self.remote.read_apt_sources)
         try:
             return build.ensure(python, architecture, monitoring=self.settings.monitoring, is_lab=self.data.is_lab)
@@ -255,7 +260,9 @@ class Machine(Node):
 
     def build_argv(self, flags: Flags) -> list[str]:
         """Returns the arguments of a component, with the user's flags for it."""
-        setting = next((name for name, each in COMPONENTS.items() if each.model == type(flags).__name__), None)
+        setting = next(
+            (name for name, component in COMPONENTS.items() if component.model == type(flags).__name__), None
+        )
         if setting is None:
             return flags.argv()
         texts = [getattr(self.settings, setting), getattr(self._own_settings, setting)]
@@ -298,7 +305,9 @@ class Deployment:
     @property
     def active(self) -> list[Machine]:
         """The machines that this run deploys and that have not failed, masters first."""
-        return sorted((each for each in self.machines if each.is_active), key=lambda each: not each.is_master)
+        return sorted(
+            (machine for machine in self.machines if machine.is_active), key=lambda machine: not machine.is_master
+        )
 
     @property
     def active_masters(self) -> list[Machine]:
@@ -307,11 +316,11 @@ class Deployment:
     @property
     def leading_master(self) -> Machine:
         """The first master that is not down. It writes the add-ons and the user's manifests, unless `--limit` excludes it."""
-        for each in self.masters:
-            if not each.is_unreachable and (
-                each.remote.presence is not Presence.EXCLUDED or each.installation.has_python
+        for master in self.masters:
+            if not master.is_unreachable and (
+                master.remote.presence is not Presence.EXCLUDED or master.installation.has_python
             ):
-                return each
+                return master
         return self.masters[0]
 
     @property
@@ -348,8 +357,8 @@ class Deployment:
         return {
             "cluster": self.data.cluster_name,
             "settings": {name: settings[name] for name in ("pod_cidr", "service_cidr", "cluster_domain")},
-            "masters": {each.name: each.address for each in self.masters},
-            "workers": {each.name: each.address for each in self.machines if not each.is_master},
+            "masters": {master.name: master.address for master in self.masters},
+            "workers": {machine.name: machine.address for machine in self.machines if not machine.is_master},
         }
 
     def read_cluster_file(self) -> str:
@@ -390,9 +399,9 @@ def once(function: Callable[[Deployment], T]) -> Callable[[Deployment], T]:
 
 def run_on_all(function: Callable[[K], T], machines: Iterable[K]) -> Mapping[K, T]:
     """Calls the function for all machines at the same time. Raises the first exception after all calls have ended."""
-    running = {each: gevent.spawn(_attempt, lambda each=each: function(each)) for each in machines}
-    outcomes = {each: greenlet.get() for each, greenlet in running.items()}
-    return {each: _unpack(outcome) for each, outcome in outcomes.items()}
+    running = {machine: gevent.spawn(_attempt, lambda machine=machine: function(machine)) for machine in machines}
+    outcomes = {machine: greenlet.get() for machine, greenlet in running.items()}
+    return {machine: _unpack(outcome) for machine, outcome in outcomes.items()}
 
 
 def _attempt(work: Callable[[], object]) -> object:

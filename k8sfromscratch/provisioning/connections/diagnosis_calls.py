@@ -37,8 +37,8 @@ def _parse_examination(found: Mapping[str, Any]) -> Examination:
     installed = parse_release(found["release"])
     return Examination(
         **{name: found[name] for name in ("clock_s", "problems", "certificates", "wrong_sysctls", "has_etcd_data")},
-        services={name: Service(*each) for name, each in found["services"].items()},
-        disks=[Disk(*each) for each in found["disks"]],
+        services={name: Service(*service) for name, service in found["services"].items()},
+        disks=[Disk(*disk) for disk in found["disks"]],
         closed_ports=[(address, port, state) for address, port, state in found["closed_ports"]],
         listening_ports=found["listening_ports"],
         is_etcd_damaged="is_damaged" in (found["etcd"] or {}),

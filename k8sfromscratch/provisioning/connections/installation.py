@@ -133,21 +133,23 @@ def parse_release(found: Mapping[str, Any] | None) -> Installed:
 
 def parse_etcd(found: Mapping[str, Any]) -> Etcd | None:
     """Converts the result of `machine_tool.members.describe`."""
-    members = tuple(Member(**each) for each in found.get("members", ()))
+    members = tuple(Member(**member) for member in found.get("members", ()))
     return Etcd(found["identity"][0], members, found["used_bytes"], found["is_full"]) if members else None
 
 
 def _parse_api(found: Mapping[str, Any]) -> ApiState:
-    nodes = tuple(Node(**each | {"addresses": frozenset(each["addresses"])}) for each in found["nodes"])
+    nodes = tuple(Node(**node | {"addresses": frozenset(node["addresses"])}) for node in found["nodes"])
     return ApiState(
-        nodes, {name: tuple(each) for name, each in found["volumes"].items()}, found["revoked"], found["moves"]
+        nodes, {name: tuple(volumes) for name, volumes in found["volumes"].items()}, found["revoked"], found["moves"]
     )
 
 
 def _parse_units(lines: Sequence[str]) -> tuple[set[str], dict[tuple[str, str], str]]:
     """Returns our services, and their flags by service and name. The parts of a compact node count as services."""
-    pairs = [each.split(".service:", 1) for each in lines]
-    units, flags, parts = {unit for unit, line in pairs if "KFS_INPUTS" in line}, {}, dict[str, str]()
+    pairs = [line.split(".service:", 1) for line in lines]
+    units = {unit for unit, line in pairs if "KFS_INPUTS" in line}
+    flags = {}
+    parts = dict[str, str]()
     for unit, line in (pair for pair in pairs if pair[0] in units):
         if match := re.match(r" *--([\w-]+)=(\S*)", line):
             flags[parts.get(unit, unit), match[1]] = match[2]
@@ -159,11 +161,12 @@ def _parse_units(lines: Sequence[str]) -> tuple[set[str], dict[tuple[str, str], 
 
 def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Installation:
     """Converts the script's output and the result of `machine_tool.facts.read`, which is empty without our Python."""
-    values, etcd = group_lines(lines), facts.get("etcd") or {}
+    values = group_lines(lines)
+    etcd = facts.get("etcd") or {}
     units, flags = _parse_units(values.get("unit", ()))
     authorities = {
         name: fingerprint_certificates(pem.replace("|", "\n"))
-        for name, pem in (each.split(" ", 1) for each in values.get("certificate", ()))
+        for name, pem in (line.split(" ", 1) for line in values.get("certificate", ()))
     }
     ips = [flags.get(("flanneld", flag), "") for flag in ("public-ip", "public-ipv6")]
     plugin = {"cni": "flannel" if "flanneld" in units else "none"} if "kubelet" in units else {}

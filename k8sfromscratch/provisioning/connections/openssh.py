@@ -140,7 +140,8 @@ def _summarize(stderr: str) -> str:
 class Connection:
     def __init__(self, destination: str, command: Sequence[str]) -> None:
         """`command` is the result of `build_command`."""
-        self._destination, self._command = destination, command
+        self._destination = destination
+        self._command = command
         self._master: Any = None
         self._socket = ""
 

@@ -119,10 +119,12 @@ class OwnConnector(BaseConnector):
     def connect(self) -> None:
         destination = self.host.data.get("ssh_hostname") or self.host.name.removeprefix("@own/")
         try:
-            configuration, patience = self.host.data.get("ssh_config_file") or "", self.host.data.get("patience")
+            configuration = self.host.data.get("ssh_config_file") or ""
+            patience = self.host.data.get("patience")
             factor = patience if isinstance(patience, int | float) else 1  # the data are checked later
             command = build_command(destination, self._list_options(), configuration, patience=factor)
-            self._connection, self._sudo_lock = Connection(destination, command), Semaphore()
+            self._connection = Connection(destination, command)
+            self._sudo_lock = Semaphore()
             self._connection.open()
             self._is_root = self._log_in() == "0"
         except SshError as error:
@@ -179,7 +181,8 @@ class OwnConnector(BaseConnector):
     def _run(self, command: StringCommand, stdin: Iterable[bytes], arguments: dict[str, Any]) -> Completed:
         """Runs a command with pyinfra's arguments. pyinfra builds the rarer forms of sudo itself."""
         arguments = {name: value for name, value in arguments.items() if name not in ("_stdin", "_success_exit_codes")}
-        timeout_s, needs_terminal = arguments.pop("_timeout", None), arguments.pop("_get_pty", False)
+        timeout_s = arguments.pop("_timeout", None)
+        needs_terminal = arguments.pop("_get_pty", False)
         if needs_terminal:
             return Completed(1, b"", b"@own does not support _get_pty; sudo gets a terminal without it")
         sudo: Sudo | Completed | None = None
@@ -192,7 +195,8 @@ class OwnConnector(BaseConnector):
             return sudo
         script = f"{PRELUDE}; {make_unix_command_for_host(self.state, self.host, command, **arguments).get_raw_value()}"
         if sudo is not None:
-            script, stdin = sudo.wrap(script), itertools.chain([sudo.preamble], stdin)
+            script = sudo.wrap(script)
+            stdin = itertools.chain([sudo.preamble], stdin)
         return _remove_noise(self._connection.run(script, stdin, timeout_s))
 
     def run_shell_command(
@@ -207,8 +211,9 @@ class OwnConnector(BaseConnector):
             if output
             for line in output.decode(errors="replace").removesuffix("\n").split("\n")
         ]
-        for line in lines if print_output else ():
-            print(f"{self.host.print_prefix}{line.line}", file=sys.stderr)
+        if print_output:
+            for line in lines:
+                print(f"{self.host.print_prefix}{line.line}", file=sys.stderr)
         return done.code in (arguments.get("_success_exit_codes") or [0]), CommandOutput(lines)
 
     def put_file(

@@ -33,10 +33,16 @@ from k8sfromscratch.provisioning.files import File, archive, build_write_command
 from k8sfromscratch.provisioning.keys import fingerprints
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd
 
-LOCK_FILE, LOCK_WAIT_S = "/run/k8sfromscratch.lock", 2
+LOCK_FILE = "/run/k8sfromscratch.lock"
+LOCK_WAIT_S = 2
 """The SSH server needs a moment to notice that the previous deployment has ended."""
-POLL_S, DIAGNOSTIC_S, JOIN_S, RESET_S, TRANSFER_S = 0.1, 20, 600, 900, 1800
-RESPONSE_S, UPDATE_S = 14, 7200
+POLL_S = 0.1
+DIAGNOSTIC_S = 20
+JOIN_S = 600
+RESET_S = 900
+TRANSFER_S = 1800
+RESPONSE_S = 14
+UPDATE_S = 7200
 
 
 class Check(NamedTuple):
@@ -55,7 +61,8 @@ class StoreMember(NamedTuple):
 
 class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
     def __init__(self, shell: Shell) -> None:
-        self._shell, self._patience = shell, shell.patience
+        self._shell = shell
+        self._patience = shell.patience
 
     @property
     def presence(self) -> Presence:
@@ -221,10 +228,11 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
 
     def wait_until_healthy(self, checks: Sequence[Check], *, crashes_max: int = 0) -> None:
         """Fails with the end of the unit's log, at once if systemd has restarted a unit `crashes_max` times."""
-        within_s, patience = max(check.timeout_s for check in checks), self._patience
+        within_s = max(check.timeout_s for check in checks)
+        patience = self._patience
         times = {"within_s": within_s * patience, "every_s": POLL_S * patience, "patience": patience}
         self._shell.call(
-            "probe.wait", within_s + 120, checks=[each[:2] for each in checks], crashes=crashes_max, **times
+            "probe.wait", within_s + 120, checks=[check[:2] for check in checks], crashes=crashes_max, **times
         )
 
     def test_health(self, checks: Sequence[Check], within_s: float = 0) -> list[bool]:
@@ -233,7 +241,8 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
 
     def list_rotation_obstacles(self, expected: Expectation) -> list[str]:
         # Writing all Secrets of a large cluster takes longer than the wait.
-        command, timeout_s = f"{layout.PYTHON} -m k8sfromscratch.components.pki check", expected.within_s + 3600
+        command = f"{layout.PYTHON} -m k8sfromscratch.components.pki check"
+        timeout_s = expected.within_s + 3600
         return list(json.loads(self._shell.run(command, stdin=expected.model_dump_json(), timeout_s=timeout_s)))
 
     # Releases: `machine_tool.releases` describes these steps
@@ -258,7 +267,7 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
         self._shell.call("releases.switch", 600, checks=checks, is_drained=is_drained, **changes)
 
     def undo(self) -> list[Check]:
-        return [Check(*each) for each in self._shell.call("releases.undo", 600)]
+        return [Check(*check) for check in self._shell.call("releases.undo", 600)]
 
     def reopen(self) -> None:
         self._shell.call("releases.reopen", 600)

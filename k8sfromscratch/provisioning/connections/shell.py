@@ -105,7 +105,9 @@ class Shell:
     """All methods raise StepFailed. `patience` multiplies their time limits. Secrets belong in `stdin`."""
 
     def __init__(self, name: str, connection: Connection, patience: float) -> None:
-        self.name, self.connection, self.patience = name, connection, patience
+        self.name = name
+        self.connection = connection
+        self.patience = patience
         self.silence = ""
         """Why the run has given the machine up. Later commands then fail at once."""
 
@@ -136,7 +138,8 @@ class Shell:
     def run_with_tool(self, script: str, arguments: dict[str, Any], timeout_s: float = 300) -> str:
         """Runs a script that contains a call of the tool, with the arguments on its standard input."""
         name, content = pack_tool()
-        path, stdin = f"{TOOL_DIRECTORY}/{name}", json.dumps(arguments)
+        path = f"{TOOL_DIRECTORY}/{name}"
+        stdin = json.dumps(arguments)
         script = f"export KFS_TOOL_PATIENCE={self.patience}\n{script}"
         guard = f'[ -d {path} ] || [ ! -x {layout.PYTHON} ] || {{ cat >/dev/null; echo "{_NO_TOOL}" >&2; exit 1; }}\n'
         result = self.attempt(guard + script, stdin=stdin, timeout_s=timeout_s)

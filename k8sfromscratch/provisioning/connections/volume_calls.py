@@ -15,7 +15,8 @@ from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
 
 CHUNK_MIB = 4
 """Large files travel as base64 through root's commands. With sudo, pyinfra's transfer leaves a readable copy."""
-STEP_S, HASH_S = 900, 6 * 3600
+STEP_S = 900
+HASH_S = 6 * 3600
 
 
 class VolumeCalls:

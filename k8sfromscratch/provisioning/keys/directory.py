@@ -39,7 +39,8 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
 
-STATE, JOURNAL = "state.json", "journal.json"
+STATE = "state.json"
+JOURNAL = "journal.json"
 CROSS_CERTIFICATES_MAX = 3
 """A client that never reloads its CA survives this number of rotations. Each one makes TLS handshakes longer."""
 ENCRYPTION_KEY_BYTES = 32
@@ -115,7 +116,8 @@ def renew_kubeconfig(kubeconfig: Path, directory: Path) -> None:
     held = find_certificate(text)
     if held is None or not (directory / "ca.key").exists():
         return
-    begin, end = held.not_valid_before_utc, held.not_valid_after_utc
+    begin = held.not_valid_before_utc
+    end = held.not_valid_after_utc
     if end - datetime.now(UTC) > (end - begin) * LEFT_AT_RENEWAL:
         return
     issue_certificates(directory)
@@ -130,7 +132,8 @@ def create_successors(keys: KeySet, now: datetime) -> dict[str, str]:
     Their names contain the step, because clients find a CA by its name, and the apiserver an encryption key.
     Raises ProvisioningError.
     """
-    number, signing_key = keys.step + 2, pki.make_key("rsa")
+    number = keys.step + 2
+    signing_key = pki.make_key("rsa")
     created = {
         "sa.key": pki.key_pem(signing_key),
         "sa.pub": pki.public_key_pem(signing_key),
@@ -190,9 +193,10 @@ def _complete_journal(directory: Path) -> None:
     """Each step can be repeated. New files are written first, so that no key is overwritten before it has a copy."""
     if not (directory / JOURNAL).exists():
         return
-    keys, present = _parse(directory / JOURNAL), _read_files(directory)
+    keys = _parse(directory / JOURNAL)
+    present = _read_files(directory)
     wanted = archive_lost_keys({name: text for name, text in present.items() if is_stored(name)}, keys.files)
-    for name in sorted(wanted, key=lambda each: (each in present, each in keys.files)):
+    for name in sorted(wanted, key=lambda name: (name in present, name in keys.files)):
         if present.get(name) != wanted[name]:
             if name.endswith(".key") and not is_stored(certificate := name.removesuffix(".key") + ".crt"):
                 (directory / certificate).unlink(missing_ok=True)

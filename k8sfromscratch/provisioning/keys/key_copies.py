@@ -23,7 +23,7 @@ from k8sfromscratch.provisioning.plan import THIS_HOST
 def take_newer_keys(deployment: Deployment, masters: Iterable[Machine]) -> None:
     """Replaces the control host's keys if a master has newer ones of the same cluster."""
     store = deployment.key_store
-    for master, other in run_on_all(lambda each: each.remote.read_keys(), masters).items():
+    for master, other in run_on_all(lambda master: master.remote.read_keys(), masters).items():
         if other and (own := store.read()) and is_outdated(own, other):
             store.replace(other)
             master.announce("update", str(store.directory), f"{master.name} has newer keys", place=THIS_HOST)
@@ -58,7 +58,8 @@ def record_moved_volume(deployment: Deployment, name: str, node: str) -> None:
 
 def record_departure(deployment: Deployment, *, is_master: bool) -> None:
     """Records that a rotation is due, or that the one in progress must be repeated. Call it before a machine leaves."""
-    keys, files = deployment.key_store.read(), {DUE: " ".join(PARTS)} if is_master else {}
+    keys = deployment.key_store.read()
+    files = {DUE: " ".join(PARTS)} if is_master else {}
     if keys and is_exposed_by(keys.rotation, is_master=is_master):
         files[EXPOSED] = ""
     if keys and files:
@@ -69,16 +70,19 @@ def record_machines(deployment: Deployment, machines: Iterable[KnownMachine]) ->
     """Stores the list of machines with the keys. If `--limit` excludes all masters, they still get it."""
     if (keys := deployment.key_store.read()) is None:
         return
-    skipped = {each.name for each in read_machine_list(keys.files) if each.was_skipped}
-    skipped |= {each.name for each in deployment.machines if each.is_unreachable}
-    skipped -= {each.name for each in deployment.active}
+    skipped = {entry.name for entry in read_machine_list(keys.files) if entry.was_skipped}
+    skipped |= {machine.name for machine in deployment.machines if machine.is_unreachable}
+    skipped -= {machine.name for machine in deployment.active}
     text = format_machine_list(
-        Entry(each.name, each.address, each.was_master, each.name in skipped) for each in machines
+        Entry(machine.name, machine.address, machine.was_master, machine.name in skipped) for machine in machines
     )
     if keys.files.get(MACHINES) == text:
         return
     update_copies(deployment, {MACHINES: text})
-    for master in () if deployment.active_masters else (each for each in deployment.masters if each.installation.keys):
-        theirs, ours = master.remote.read_keys(), deployment.key_store.read()
-        if theirs and ours and is_outdated(theirs, ours):
-            master.remote.write_keys(ours)
+    if not deployment.active_masters:
+        for master in deployment.masters:
+            if master.installation.keys:
+                theirs = master.remote.read_keys()
+                ours = deployment.key_store.read()
+                if theirs and ours and is_outdated(theirs, ours):
+                    master.remote.write_keys(ours)

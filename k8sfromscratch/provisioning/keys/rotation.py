@@ -86,7 +86,7 @@ def _wait_for_conditions(deployment: Deployment, keys: KeySet) -> None:
     conditions = rotation.list_conditions(keys.rotation)
     expected = Expectation(
         conditions=tuple(conditions),
-        machines=tuple(each.name for each in deployment.machines),
+        machines=tuple(machine.name for machine in deployment.machines),
         authority=read_newest("ca.crt"),
         front_proxy_authority=read_newest("front-proxy-ca.crt"),
         client_authorities=keys.files["ca.crt"] + keys.files["signer-ca.crt"],
@@ -94,12 +94,13 @@ def _wait_for_conditions(deployment: Deployment, keys: KeySet) -> None:
         encryption_key_name=list_encryption_keys(keys.files)[0][0],
     )
     _require(_check(deployment.masters[0], expected, WAIT_S if conditions else 0))
-    for machine in deployment.machines if set(conditions) - {"secrets"} else ():
-        of_node = expected.model_copy(update={"node_name": machine.name})
-        if _check(machine, of_node, 0):
-            # A kubelet keeps tokens for most of their lifetime, but only in its memory. Its pods keep running.
-            machine.remote.restart_service("kubelet")
-            _require(_check(machine, of_node, WAIT_S))
+    if set(conditions) - {"secrets"}:
+        for machine in deployment.machines:
+            of_node = expected.model_copy(update={"node_name": machine.name})
+            if _check(machine, of_node, 0):
+                # A kubelet keeps tokens for most of their lifetime, but only in its memory. Its pods keep running.
+                machine.remote.restart_service("kubelet")
+                _require(_check(machine, of_node, WAIT_S))
     if "tokens" in conditions:
         deployment.clock.sleep(REREAD_S)
 
@@ -111,7 +112,7 @@ def _check(machine: Machine, expected: Expectation, within_s: float) -> list[str
 
 
 def _require_all_machines(deployment: Deployment) -> None:
-    listed, active = ([each.name for each in group] for group in (deployment.machines, deployment.active))
+    listed, active = ([machine.name for machine in group] for group in (deployment.machines, deployment.active))
     _require(rotation.find_missing_machines(listed, active))
 
 

@@ -55,7 +55,7 @@ def _list_servers(master: Machine, stack: contextlib.ExitStack) -> Iterator[str]
     """The administrator's kubeconfig comes first, because it contains the ports that a provider publishes."""
     file = master.data.admin_kubeconfig
     clusters = yaml_limits.load(file.read_text())["clusters"] if file.exists() else []
-    yield from (each["cluster"]["server"] for each in clusters)
+    yield from (cluster["cluster"]["server"] for cluster in clusters)
     if port := stack.enter_context(master.remote.forward_port(API_PORT)):
         yield f"https://127.0.0.1:{port}"
     yield f"https://{master.address}:{API_PORT}"

@@ -74,7 +74,8 @@ def _follow(text: str | bytes, directory: Path, seen: set[Path], *, has_plugins:
             continue
         is_plugin = field in (_BASES if has_plugins else _PLUGINS)
         if "\n" in value or value.startswith("{"):
-            yield from _follow(value, directory, seen) if is_plugin else ()
+            if is_plugin:
+                yield from _follow(value, directory, seen)
             continue
         path = (directory / (value.split("=", 1)[-1] if field == "files" else value)).resolve()
         if path in seen:
@@ -82,9 +83,11 @@ def _follow(text: str | bytes, directory: Path, seen: set[Path], *, has_plugins:
         if os.path.isfile(path):
             seen.add(path)
             yield path
-            yield from _follow(path.read_bytes(), directory, seen) if is_plugin else ()
+            if is_plugin:
+                yield from _follow(path.read_bytes(), directory, seen)
         elif os.path.isdir(path):
-            yield from _list_parts(path, seen, has_plugins=is_plugin) if field in _BASES else ()
+            if field in _BASES:
+                yield from _list_parts(path, seen, has_plugins=is_plugin)
         elif field in _BASES or is_url(value):
             yield value
 
@@ -136,10 +139,10 @@ def render_entry(source: Source, earlier: Sequence[Object]) -> list[Object]:
     """
     if not source.chart:
         return read_source(source)
-    kinds = {f"{each.api_version}/{each.kind}" for each in RESOURCES}
-    for spec in (spec_of(each) for each in (*build_definitions(), *earlier) if each["kind"] == DEFINITION):
+    kinds = {f"{resource.api_version}/{resource.kind}" for resource in RESOURCES}
+    for spec in (spec_of(manifest) for manifest in (*build_definitions(), *earlier) if manifest["kind"] == DEFINITION):
         with suppress(KeyError, TypeError):  # the apiserver will report an invalid definition
-            kinds |= {f"{spec['group']}/{each['name']}/{spec['names']['kind']}" for each in spec["versions"]}
+            kinds |= {f"{spec['group']}/{version['name']}/{spec['names']['kind']}" for version in spec["versions"]}
     words = (
         *("template", source.release, source.chart, f"--namespace={source.namespace}", *build_values_flags(source)),
         *("--skip-tests", "--include-crds", f"--kube-version={KUBERNETES_VERSION}"),

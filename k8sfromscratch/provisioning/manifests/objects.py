@@ -79,7 +79,7 @@ def read_source(source: Source) -> list[Object]:
     else:
         objects = _decode(_render(*_CONVERT, "--recursive", f"--filename={source.path}"), source.namespace)
     objects = [secret_keys.convert_string_data(manifest) for manifest in objects]
-    return sorted(objects, key=lambda each: (*_FIRST, each["kind"]).index(each["kind"]))
+    return sorted(objects, key=lambda manifest: (*_FIRST, manifest["kind"]).index(manifest["kind"]))
 
 
 def parse_objects(text: str, namespace: str) -> list[Object]:
@@ -103,7 +103,8 @@ def parse_documents(text: str) -> list[Object]:
 
 
 def _split(text: str) -> Iterator[Object]:
-    decoder, position = json.JSONDecoder(), 0
+    decoder = json.JSONDecoder()
+    position = 0
     while (position := text.find("{", position)) >= 0:
         manifest, position = decoder.raw_decode(text, position)
         yield manifest

@@ -20,7 +20,9 @@ class Removal:
     """`wanted` is everything that the file still contains, and `leaving` everything that has left it."""
 
     def __init__(self, api: Api, wanted: Collection[Reference], leaving: Collection[Reference]) -> None:
-        self._api, self._wanted, self._leaving = api, wanted, leaving
+        self._api = api
+        self._wanted = wanted
+        self._leaving = leaving
 
     @cached_property
     def _claims(self) -> list[Object]:
@@ -37,7 +39,7 @@ class Removal:
         for claim in self._claims:
             namespace = claim["metadata"]["namespace"]
             # The claim of a pod is an ephemeral volume, which must not keep the pod's workload.
-            waiting = [each for each in claim["metadata"].get("ownerReferences", []) if each["kind"] != "Pod"]
+            waiting = [owner for owner in claim["metadata"].get("ownerReferences", []) if owner["kind"] != "Pod"]
             while waiting:
                 owner = waiting.pop()
                 if (namespace, owner["uid"]) in visited:
@@ -51,7 +53,7 @@ class Removal:
                     found.add((namespace, None))
                     continue
                 above = live["metadata"].get("ownerReferences", []) if live else []
-                found.update((namespace, (each["kind"], each["name"])) for each in above)
+                found.update((namespace, (parent["kind"], parent["name"])) for parent in above)
                 waiting += above
         return found
 
@@ -88,16 +90,16 @@ class Removal:
             return "it is a part of the cluster"
         if is_namespace and any(claim["metadata"]["namespace"] == reference.name for claim in self._claims):
             return "it contains volumes"
-        if is_namespace and any(each.namespace == reference.name for each in self._wanted):
+        if is_namespace and any(wanted.namespace == reference.name for wanted in self._wanted):
             return "the file still has objects in it"
         if self._is_indirect_owner(reference):
             # `release_claims` is not enough: an operator would restore the retention policy of its StatefulSet.
             return "its dependents may own volumes"
         if reference.kind == DEFINITION and any(
-            each["kind"] in VOLUMES
-            or refer_to(self._api, each) not in self._leaving
-            or self._is_indirect_owner(refer_to(self._api, each))
-            for each in self._api.list_instances(live)
+            instance["kind"] in VOLUMES
+            or refer_to(self._api, instance) not in self._leaving
+            or self._is_indirect_owner(refer_to(self._api, instance))
+            for instance in self._api.list_instances(live)
         ):
             return "it still has objects"
         return None
@@ -111,12 +113,13 @@ class Removal:
             if owner["kind"] == "StatefulSet" and policy.get("whenDeleted") == "Delete":
                 retain = {"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain"}}}
                 self._api.request("PATCH", str(self._api.locate(owner)), retain)
-        for claim in self._api.list_items("/api/v1/persistentvolumeclaims") if uids else ():
-            metadata = claim["metadata"]
-            others = [each for each in metadata.get("ownerReferences", []) if each["uid"] not in uids]
-            if others != metadata.get("ownerReferences", []):
-                path = f"/api/v1/namespaces/{metadata['namespace']}/persistentvolumeclaims/{metadata['name']}"
-                self._api.request("PATCH", path, {"metadata": {"ownerReferences": others}})
+        if uids:
+            for claim in self._api.list_items("/api/v1/persistentvolumeclaims"):
+                metadata = claim["metadata"]
+                others = [owner for owner in metadata.get("ownerReferences", []) if owner["uid"] not in uids]
+                if others != metadata.get("ownerReferences", []):
+                    path = f"/api/v1/namespaces/{metadata['namespace']}/persistentvolumeclaims/{metadata['name']}"
+                    self._api.request("PATCH", path, {"metadata": {"ownerReferences": others}})
 
 
 def _is_custom(group: str) -> bool:

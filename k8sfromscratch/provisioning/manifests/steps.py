@@ -57,7 +57,7 @@ def list_contents(api: Api | None, sources: Sequence[Source]) -> list[Reference]
     found: dict[Reference, str] = {}
     for source in sources:
         try:
-            objects = [] if source.chart else [refer_to(api, each) for each in read_source(source)]
+            objects = [] if source.chart else [refer_to(api, manifest) for manifest in read_source(source)]
         except ProvisioningError as error:
             raise CommandFailed(f"{source.location}: {error}", code=Code.MANIFEST_INVALID) from error
         for reference in [releases.refer_to_release(source)] if source.chart else objects:
@@ -74,15 +74,18 @@ class Manifests:
     """The entries and one cluster. Methods raise ProvisioningError, ApiFailure and OSError."""
 
     def __init__(self, kubeconfig: Path, sources: Sequence[Source]) -> None:
-        self._api, self._kubeconfig, self._sources = Api(kubeconfig), kubeconfig, sources
+        self._api = Api(kubeconfig)
+        self._kubeconfig = kubeconfig
+        self._sources = sources
 
     def plan(self) -> list[Change]:
         """Returns the changes of `apply` with `prune`. Changes nothing."""
         changes = [change for source in self._sources for change in self._plan_entry(source)]
-        recorded, changed = self._read_record(), {change.subject for change in changes}
+        recorded = self._read_record()
+        changed = {change.subject for change in changes}
         known = {*recorded, *changed}
-        adopted = [each for each in list_contents(self._api, self._sources) if each not in known]
-        changes += [Change("update", each, "the file now manages it") for each in adopted]
+        adopted = [reference for reference in list_contents(self._api, self._sources) if reference not in known]
+        changes += [Change("update", reference, "the file now manages it") for reference in adopted]
         return [*changes, *self._plan_removal()[1]]
 
     def apply(self, *, prune: bool) -> list[Change]:
@@ -95,8 +98,9 @@ class Manifests:
                 raise CommandFailed(f"{source.location}: {error}") from error
         removal, changes = self._plan_removal()
         deletions = [change.subject for change in changes if change.action == "delete"]
-        for reference in deletions if prune else ():
-            self._delete(reference, removal)
+        if prune:
+            for reference in deletions:
+                self._delete(reference, removal)
         self._write_record([*([] if prune else reversed(deletions)), *list_contents(self._api, self._sources)])
         return changes
 
@@ -140,12 +144,14 @@ class Manifests:
 
     def _wait_for_entry(self, source: Source) -> None:
         """helm itself waits for a release, and marks it as failed if it is not ready in time."""
-        for manifest in read_source(source) if source.wait and not source.chart else ():
-            self._wait_for_workload(manifest, source.timeout_s)
+        if source.wait and not source.chart:
+            for manifest in read_source(source):
+                self._wait_for_workload(manifest, source.timeout_s)
 
     def _write(self, manifest: Object, source: Source) -> None:
         """Repeats the request while a webhook or an API that an earlier entry has installed is still starting."""
-        began_s, reference = time.monotonic(), refer_to(self._api, manifest)
+        began_s = time.monotonic()
+        reference = refer_to(self._api, manifest)
         while True:
             limit_s = source.timeout_s
             try:
@@ -173,7 +179,7 @@ class Manifests:
         for manifest in objects:
             if manifest["kind"] == DEFINITION:
                 spec = manifest["spec"]
-                for version in (each["name"] for each in spec["versions"] if each.get("served")):
+                for version in (version["name"] for version in spec["versions"] if version.get("served")):
                     stub = Reference(spec["group"], spec["names"]["kind"], "", "", version).build_stub()
                     problem = f"the apiserver does not serve {stub['kind']} in {stub['apiVersion']}"
                     _wait(lambda stub=stub: self._api.collection(stub), source.timeout_s, problem)  # type: ignore[misc]
@@ -207,23 +213,30 @@ class Manifests:
         """An upgrade deletes the objects that the chart no longer has, unless they have Helm's annotation."""
         revision = releases.read_revision(self._api, release)
         removal = Removal(self._api, (), ())
-        for manifest in revision.list_objects() if revision else ():
-            is_owner = removal.owns_claims(refer_to(self._api, manifest))
-            may_hold_data = is_owner or manifest["kind"] in (*VOLUMES, "Namespace", DEFINITION)
-            live = self._api.get(manifest) if may_hold_data else None
-            # Listing a definition's objects can need a conversion webhook that only this upgrade repairs.
-            if live and (is_owner or _has_conversion_webhook(live) or removal.find_reason_to_stay(live)):
-                patch = {"metadata": {"annotations": releases.KEEP}}
-                self._api.request("PATCH", str(self._api.locate(live)), patch)
+        if revision:
+            for manifest in revision.list_objects():
+                is_owner = removal.owns_claims(refer_to(self._api, manifest))
+                may_hold_data = is_owner or manifest["kind"] in (*VOLUMES, "Namespace", DEFINITION)
+                live = self._api.get(manifest) if may_hold_data else None
+                # Listing a definition's objects can need a conversion webhook that only this upgrade repairs.
+                if live and (is_owner or _has_conversion_webhook(live) or removal.find_reason_to_stay(live)):
+                    patch = {"metadata": {"annotations": releases.KEEP}}
+                    self._api.request("PATCH", str(self._api.locate(live)), patch)
 
     # -- what has left the file
 
     def _plan_removal(self) -> tuple[Removal, list[Change]]:
         wanted = set(list_contents(self._api, self._sources))
-        leaving = [each for each in reversed(self._read_record()) if each not in wanted]
-        parts = {each: self._list_parts(each) for each in (*wanted, *leaving) if leaving and each.kind == RELEASE}
-        wanted |= {part for each in wanted for part in parts.get(each, ())}
-        removal = Removal(self._api, wanted, {*leaving, *(part for each in leaving for part in parts.get(each, ()))})
+        leaving = [reference for reference in reversed(self._read_record()) if reference not in wanted]
+        parts = {
+            reference: self._list_parts(reference)
+            for reference in (*wanted, *leaving)
+            if leaving and reference.kind == RELEASE
+        }
+        wanted |= {part for reference in wanted for part in parts.get(reference, ())}
+        removal = Removal(
+            self._api, wanted, {*leaving, *(part for reference in leaving for part in parts.get(reference, ()))}
+        )
         changes = []
         for reference in leaving:
             if reference.kind == RELEASE:
@@ -236,15 +249,19 @@ class Manifests:
 
     def _list_parts(self, release: Reference) -> list[Reference]:
         revision = releases.read_revision(self._api, release)
-        return [refer_to(self._api, each) for each in revision.list_objects()] if revision else []
+        return [refer_to(self._api, manifest) for manifest in revision.list_objects()] if revision else []
 
     def _delete(self, reference: Reference, removal: Removal) -> None:
         if reference.kind == RELEASE:
             if revision := releases.read_revision(self._api, reference):
-                found = [(each, self._api.get(each)) for each in revision.list_objects()]
-                doomed = [(each, live) for each, live in found if not (live and removal.find_reason_to_stay(live))]
+                found = [(manifest, self._api.get(manifest)) for manifest in revision.list_objects()]
+                doomed = [
+                    (manifest, live) for manifest, live in found if not (live and removal.find_reason_to_stay(live))
+                ]
                 removal.release_claims(live for _, live in doomed if live)
-                releases.uninstall(self._api, self._kubeconfig, revision, [each for each, _ in doomed], REMOVAL_S)
+                releases.uninstall(
+                    self._api, self._kubeconfig, revision, [manifest for manifest, _ in doomed], REMOVAL_S
+                )
         elif live := self._api.get(stub := reference.build_stub()):
             removal.release_claims([live])
             self._api.request("DELETE", f"{self._api.locate(live)}?propagationPolicy=Background")
@@ -256,7 +273,7 @@ class Manifests:
 
     def _read_record(self) -> list[Reference]:
         record = self._api.get(RECORD.build_stub())
-        return [self._refresh(Reference(*each)) for each in json.loads(record["data"]["objects"])] if record else []
+        return [self._refresh(Reference(*fields)) for fields in json.loads(record["data"]["objects"])] if record else []
 
     def _refresh(self, reference: Reference) -> Reference:
         """Returns the reference as the cluster would name it now: its definition may be newer than the record."""
@@ -264,13 +281,13 @@ class Manifests:
             return reference
         if reference.group and self._api.collection(reference.build_stub()) is None:
             versions = (self._api.request("GET", f"/apis/{reference.group}") or {}).get("versions", [])
-            others = (replace(reference, version=each["version"]) for each in versions)
-            reference = next((each for each in others if self._api.collection(each.build_stub())), reference)
+            others = (replace(reference, version=version["version"]) for version in versions)
+            reference = next((other for other in others if self._api.collection(other.build_stub())), reference)
         return refer_to(self._api, reference.build_stub())
 
     def _write_record(self, references: Sequence[Reference]) -> None:
         if references:
-            text = json.dumps([astuple(each) for each in dict.fromkeys(references)], separators=(",", ":"))
+            text = json.dumps([astuple(reference) for reference in dict.fromkeys(references)], separators=(",", ":"))
             apply_object(self._api, RECORD.build_stub() | {"data": {"objects": text}})
         else:
             self._api.request("DELETE", str(self._api.locate(RECORD.build_stub())))

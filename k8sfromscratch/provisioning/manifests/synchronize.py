@@ -30,7 +30,7 @@ def _list_sources(deployment: Deployment) -> list[Source]:
 
     def locate(source: Source) -> Source:
         if (bundled := deployment.leading_master.bundled) and (name := downloads.name_download(source)):
-            if file := next((each for each in bundled.downloads if each.name == name), None):
+            if file := next((download for download in bundled.downloads if download.name == name), None):
                 return downloads.use_download(source, file)
             deployment.report.notify(
                 f"The bundle lacks this version of {source.location}, so this host downloads it."
@@ -76,10 +76,12 @@ def _plan(master: Machine) -> list[Change]:
         if deployment.is_executing:
             raise
         action, reason = ("apply", str(error)) if error.is_installed else ("create", "")
-        return [Change(CLUSTER, action, str(each), reason) for each in steps.list_contents(None, sources)]
+        return [Change(CLUSTER, action, str(reference), reason) for reference in steps.list_contents(None, sources)]
     for change in kept:
         deployment.report.report_removal(str(change.subject))
-    return [Change(CLUSTER, each.action, str(each.subject), each.reason) for each in changes if each not in kept]
+    return [
+        Change(CLUSTER, change.action, str(change.subject), change.reason) for change in changes if change not in kept
+    ]
 
 
 @_explaining()

@@ -35,14 +35,15 @@ def _describe(deployment: Deployment, steps: Iterable[Step]) -> Iterator[Change]
             certificates := node_steps.list_unused_certificates(deployment, step.name)
         ):
             for certificate in (deployment.data.pki_directory / name for name in certificates):
-                for file in (each for each in (certificate, certificate.with_suffix(".key")) if each.exists()):
-                    yield Change(THIS_HOST, "delete", str(file), f"the key of {step.name} is archived")
+                for file in (certificate, certificate.with_suffix(".key")):
+                    if file.exists():
+                        yield Change(THIS_HOST, "delete", str(file), f"the key of {step.name} is archived")
             yield from (Change(master.name, "update", KEYS, "content") for master in deployment.active_masters)
 
 
 def _remember_machines(survey: Survey) -> None:
     deployment = survey.deployment
-    deployed = (each.login for each in deployment.active)
+    deployed = (machine.login for machine in deployment.active)
     record_machines(deployment, write_known_machines(deployment.data, survey.known, deployed))
 
 
@@ -57,8 +58,8 @@ def _read_nodes(survey: Survey) -> Survey:
 def _join(deployment: Deployment) -> None:
     survey = get_survey(deployment)
     topology = survey.topology
-    has_other_masters = any(each.was_master for each in topology.select(Role.FORMER)) or any(
-        each.is_usable and each.data is None for each in topology.select(Role.MASTER)
+    has_other_masters = any(machine.was_master for machine in topology.select(Role.FORMER)) or any(
+        master.is_usable and master.data is None for master in topology.select(Role.MASTER)
     )
     # The members may also have to change if etcd did not respond to the preflight.
     if survey.plan.joins or (topology.is_etcd_unknown and has_other_masters):
@@ -99,15 +100,18 @@ def _has_unused_balancer(machine: Machine) -> bool:
 
 def _plan_removal(machine: Machine) -> Iterator[Change]:
     survey = get_survey(machine.deployment)
-    for subject in () if survey.topology.may_prune else survey.plan.kept:
-        machine.deployment.report.report_removal(subject)
+    if not survey.topology.may_prune:
+        for subject in survey.plan.kept:
+            machine.deployment.report.report_removal(subject)
     if _has_unused_balancer(machine):
         yield Change(machine.name, "delete", f"{BALANCER}.service", "the service stops")
     yield from _describe(machine.deployment, survey.plan.removals)
 
 
 def _remove(deployment: Deployment) -> None:
-    run_on_all(lambda each: each.remote.remove_services([BALANCER]), filter(_has_unused_balancer, deployment.active))
+    run_on_all(
+        lambda machine: machine.remote.remove_services([BALANCER]), filter(_has_unused_balancer, deployment.active)
+    )
     survey = get_survey(deployment)
     # A machine is kept despite `prune` if etcd did not respond to the preflight.
     if not (survey.plan.removals or (survey.topology.may_prune and survey.plan.kept)):
@@ -132,7 +136,7 @@ def _remove(deployment: Deployment) -> None:
 def _remove_if(*, all_are_dead: bool) -> Procedure:
     def is_due(deployment: Deployment) -> bool:
         formers = get_survey(deployment).topology.select(Role.FORMER)
-        return all_are_dead == (bool(formers) and not any(each.is_read for each in formers))
+        return all_are_dead == (bool(formers) and not any(former.is_read for former in formers))
 
     return Procedure(
         "Members | Machines that leave",

@@ -14,7 +14,8 @@ from k8sfromscratch.provisioning.notices import logger
 from k8sfromscratch.provisioning.preflight.survey import Survey
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 
-SETTLE_S, POLL_S = 60.0, 1.0
+SETTLE_S = 60.0
+POLL_S = 1.0
 """After a restart or an election, members are healthy again within this time."""
 REPEATS_MAX = 3
 """A step that is necessary again this often has no lasting effect."""
@@ -71,7 +72,8 @@ def _wait_for_plan(survey: Survey, with_removals: bool) -> tuple[Survey, tuple[S
 
 def _perform(survey: Survey, step: Step, *, is_last: bool) -> None:
     deployment = survey.deployment
-    masters, own = {each.name: each for each in deployment.masters}, f"{step.name}={build_peer_url(step.address)}"
+    masters = {master.name: master for master in deployment.masters}
+    own = f"{step.name}={build_peer_url(step.address)}"
     match step.action:
         case Action.FOUND:
             start_member(masters[step.name], ETCD_INITIAL_CLUSTER_STATE="new", ETCD_INITIAL_CLUSTER=own)
@@ -90,7 +92,7 @@ def _perform(survey: Survey, step: Step, *, is_last: bool) -> None:
             _select_voter(survey, step).move_member(step.member_id, step.address)
         case Action.LEAD:
             assert survey.topology.etcd is not None
-            leader = next(each for each in survey.topology.etcd.members if each.is_leader)
+            leader = next(member for member in survey.topology.etcd.members if member.is_leader)
             _select_voter(survey, step).elect_member(step.member_id, leader.address)
         case Action.REMOVE_MEMBER:
             record_departure(deployment, is_master=True)
@@ -115,7 +117,7 @@ def _select_voter(survey: Survey, step: Step) -> Remote:
     """Returns the machine of a healthy voter. It prefers one that the step does not concern, and that stays."""
     topology = survey.topology
     assert topology.etcd is not None
-    voters = [each for each in topology.etcd.members if each.is_healthy and not each.is_learner]
+    voters = [member for member in topology.etcd.members if member.is_healthy and not member.is_learner]
     holders = [(voter, holder) for voter in voters if (holder := find_holder(topology, voter))]
     if not holders:
         raise StepFailed(

@@ -41,7 +41,7 @@ def _is_changed(master: Machine) -> bool:
 @once
 def _check_early(deployment: Deployment) -> bool:
     """Returns False if no master can read the store yet."""
-    readers = [each for each in deployment.active_masters if each.installation.has_python]
+    readers = [master for master in deployment.active_masters if master.installation.has_python]
     if readers:
         _check(deployment, readers[0])
     return bool(readers)
@@ -49,7 +49,8 @@ def _check_early(deployment: Deployment) -> bool:
 
 def _check(deployment: Deployment, reader: Machine) -> None:
     """Raises StepFailed if the apiservers must not use the store."""
-    setting, masters = _get_setting(deployment), deployment.active_masters
+    setting = _get_setting(deployment)
+    masters = deployment.active_masters
     title = f"external_etcd ({', '.join(setting.endpoints)}) cannot be used"
     files = {"ca": setting.ca_file, "certificate": setting.cert_file, "key": setting.key_file}
     access = {name: Path(file).read_text() for name, file in files.items() if file}
@@ -64,7 +65,7 @@ def _check(deployment: Deployment, reader: Machine) -> None:
         previous = None
     is_same = previous is not None and previous.cluster_id == wanted.cluster_id
     has_members = any(map(_has_member, masters))
-    absent = sorted(each.name for each in deployment.masters if not each.is_active)
+    absent = sorted(master.name for master in deployment.masters if not master.is_active)
     if is_same and has_members:
         raise StepFailed(
             f"{title}: these are the masters' own members: remove the setting", code=Code.EXTERNAL_ETCD_UNUSABLE
@@ -73,13 +74,13 @@ def _check(deployment: Deployment, reader: Machine) -> None:
         raise StepFailed(
             f"{title}: a move needs all masters, but {', '.join(absent)} is not reached", code=Code.MACHINES_MISSING
         )
-    has_run = has_members or any(each.installation.has_pods for each in deployment.active)
+    has_run = has_members or any(machine.installation.has_pods for machine in deployment.active)
     if problem := check_store(
         wanted,
         previous,
         is_changed=bool(changed),
         has_run=has_run or deployment.data.admin_kubeconfig.exists(),
-        is_serving=any(each.installation.is_serving for each in changed),
+        is_serving=any(master.installation.is_serving for master in changed),
     ):
         raise StepFailed(f"{title}: {problem}")
 

@@ -58,17 +58,17 @@ def _read_members(master: Machine) -> Etcd:
 def _observe(deployment: Deployment) -> Mapping[Machine, Etcd | None]:
     """If etcd did not respond to the preflight, the roles may have started it, or renewed its certificates."""
     topology = get_survey(deployment).topology
-    found: Mapping[Machine, Etcd | None] = {each: each.installation.etcd for each in deployment.active_masters}
-    if topology.is_etcd_unknown and any(each.data for each in topology.machines):
+    found: Mapping[Machine, Etcd | None] = {master: master.installation.etcd for master in deployment.active_masters}
+    if topology.is_etcd_unknown and any(machine.data for machine in topology.machines):
         for _ in deployment.clock.repeat(START_S * deployment.data.patience, POLL_S):
-            if all((found := run_on_all(lambda each: each.remote.read_members(), found)).values()):
+            if all((found := run_on_all(lambda master: master.remote.read_members(), found)).values()):
                 break
     return found
 
 
 def _repair(deployment: Deployment) -> None:
     found = _observe(deployment)
-    if not any(each and each.is_full for each in (get_survey(deployment).topology.etcd, *found.values())):
+    if not any(etcd and etcd.is_full for etcd in (get_survey(deployment).topology.etcd, *found.values())):
         return
     masters = [master for master, etcd in found.items() if etcd]
     if not masters:
@@ -82,11 +82,12 @@ def _repair(deployment: Deployment) -> None:
         except StepFailed as error:  # the quota counts only the pages in use
             deployment.report.notify(f"etcd's file keeps its size: {error}")
     used_bytes = _read_members(masters[0]).used_bytes
-    if used_bytes > NEARLY_FULL * min(each.etcd_quota_bytes for each in masters):
+    if used_bytes > NEARLY_FULL * min(master.etcd_quota_bytes for master in masters):
         problem = f"etcd is compacted, but its objects still need {used_bytes / 1e6:.0f} MB, so it stays full"
         raise StepFailed(f"{problem}: {advise_on_quota(used_bytes)}", code=Code.ETCD_FULL)
-    for master in (each for each in masters if used_bytes > NEARLY_FULL * each.installation.etcd_quota_bytes):
-        _restart(master)
+    for master in masters:
+        if used_bytes > NEARLY_FULL * master.installation.etcd_quota_bytes:
+            _restart(master)
     masters[0].remote.clear_space_alarm()
     deployment.lasting_steps.append("compact etcd")
     deployment.report.notify(f"etcd was full. It now has {used_bytes / 1e6:.0f} MB, and accepts writes again")

@@ -33,8 +33,10 @@ CERTIFICATES = ("kubelet-{}.crt", "kubelet-server-{}.crt", "apiserver-{}.crt", "
 
 def perform(survey: Survey, steps: Sequence[Step]) -> None:
     if leaving := {step.name for step in steps if step.action in (Action.REVOKE, Action.DEMOTE, Action.CLEAN)}:
-        gone = [each for each in survey.topology.machines if each.name in leaving]
-        record_departure(survey.deployment, is_master=any(each.was_master or each.has_control_plane for each in gone))
+        gone = [machine for machine in survey.topology.machines if machine.name in leaving]
+        record_departure(
+            survey.deployment, is_master=any(machine.was_master or machine.has_control_plane for machine in gone)
+        )
     # All nodes of the plan are drained together, so that no pod moves to one of them.
     drained = [step.name for step in steps if step.action is Action.DRAIN]
     for step in steps:
@@ -49,7 +51,7 @@ def _require_removal(survey: Survey, step: Step) -> None:
     """A member stays if its machine was not read. The next steps would delete the data of a voter."""
     etcd = survey.topology.etcd
     if step.action is Action.REMOVE_MEMBER and (
-        etcd is None or any(each.id == step.member_id for each in etcd.members)
+        etcd is None or any(member.id == step.member_id for member in etcd.members)
     ):
         raise StepFailed(
             f"{step.name} is still a member of etcd: check `ssh` to it, and run the command again",
@@ -66,7 +68,8 @@ def _get_api(survey: Survey) -> Remote:
 
 
 def _perform(survey: Survey, step: Step, drained: Sequence[str]) -> None:
-    deployment, key = survey.deployment, (step.name, step.address)
+    deployment = survey.deployment
+    key = (step.name, step.address)
     match step.action:
         case Action.DRAIN:
             drain(_get_api(survey), *drained)
@@ -105,8 +108,9 @@ def record_demotions(deployment: Deployment, names: Collection[str]) -> None:
 
 
 def _clean(survey: Survey, step: Step) -> None:
-    deployment, key = survey.deployment, (step.name, step.address)
-    machine = next(each for each in survey.topology.select(Role.FORMER) if (each.name, each.address) == key)
+    deployment = survey.deployment
+    key = (step.name, step.address)
+    machine = next(machine for machine in survey.topology.select(Role.FORMER) if (machine.name, machine.address) == key)
     if deployment.data.deletes_machines:
         pass  # the lab deletes it with its disk after this deployment
     elif machine.is_read:
@@ -123,7 +127,7 @@ def _clean(survey: Survey, step: Step) -> None:
 
 def list_unused_certificates(deployment: Deployment, name: str) -> list[str]:
     """Returns the paths in the pki directory that the certificates of a former machine may have."""
-    if any(each.name == name for each in deployment.machines):
+    if any(machine.name == name for machine in deployment.machines):
         return []
     files = (pattern.format(name) for pattern in CERTIFICATES)
     return [file for file in files if file not in ("apiserver-etcd-client.crt", "apiserver-kubelet-client.crt")]
@@ -135,7 +139,9 @@ def _forget(deployment: Deployment, step: Step) -> None:
         for file in certificates:
             retire_certificate(deployment.data.pki_directory, file)
         update_copies(deployment, {})
-    remaining = [each for each in read_known(deployment) if (each.name, each.address) != (step.name, step.address)]
+    remaining = [
+        machine for machine in read_known(deployment) if (machine.name, machine.address) != (step.name, step.address)
+    ]
     record_machines(deployment, write_known_machines(deployment.data, remaining))
 
 

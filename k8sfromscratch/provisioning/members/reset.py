@@ -22,7 +22,7 @@ def _plan_record(machine: Machine) -> list[Change]:
 
 
 def _remember(deployment: Deployment) -> None:
-    run_on_all(lambda each: each.remote.remember_state(), filter(_plan_record, deployment.active))
+    run_on_all(lambda machine: machine.remote.remember_state(), filter(_plan_record, deployment.active))
 
 
 def reset_machine(deployment: Deployment, name: str, remote: Remote, *, keeps_volumes: bool = False) -> None:
@@ -32,7 +32,7 @@ def reset_machine(deployment: Deployment, name: str, remote: Remote, *, keeps_vo
 
 
 def _reset(deployment: Deployment) -> None:
-    run_on_all(lambda each: reset_machine(deployment, each.name, each.remote), deployment.active)
+    run_on_all(lambda machine: reset_machine(deployment, machine.name, machine.remote), deployment.active)
 
 
 def _check_owner(machine: Machine) -> None:
@@ -40,7 +40,8 @@ def _check_owner(machine: Machine) -> None:
     hold_lock(machine.deployment)
     if not machine.remote.is_root():
         raise StepFailed(f"{machine.name}: {NO_SUDO}")
-    own_file, authorities = machine.data.pki_directory / "ca.crt", machine.remote.read_text(f"{PKI}/ca.crt")
+    own_file = machine.data.pki_directory / "ca.crt"
+    authorities = machine.remote.read_text(f"{PKI}/ca.crt")
     if own_file.exists() and authorities.strip():
         if not _split_certificates(own_file.read_text()) & _split_certificates(authorities):
             raise StepFailed(

@@ -89,7 +89,8 @@ def rehearsal() -> Iterator[None]:
 
     They skip the guards of the data, keys and code that the restore replaces, and use temporary keys.
     """
-    session, host = get_session(), ctx_host.get()
+    session = get_session()
+    host = ctx_host.get()
     session.deployment.is_before_restore = True
     state.check_for_changes = False  # the operations of hooks must not read a cluster that may be broken
     session.rehearsing.add(host)
@@ -110,22 +111,26 @@ def _get_elevation() -> dict[str, Any]:
 
 
 def _enter(name: str, work: Callable[[Machine], object]) -> None:
-    session, machine = get_session(), get_machine()
+    session = get_session()
+    machine = get_machine()
     is_rehearsal = ctx_host.get() in session.rehearsing
     if machine.is_absent or (machine.is_unreachable and session.deployment.active):
         return
     if machine.problems and (is_rehearsal or not session.deployment.is_before_restore):
         return
-    for hook in (each for each in machine.settings.hooks if each.before == name):
-        local.include(hook.deploy)
+    for hook in machine.settings.hooks:
+        if hook.before == name:
+            local.include(hook.deploy)
     with session.ending_on_errors():
         work(machine)
-    for hook in (each for each in machine.settings.hooks if each.after == name):
-        local.include(hook.deploy)
+    for hook in machine.settings.hooks:
+        if hook.after == name:
+            local.include(hook.deploy)
 
 
 def _declare(name: str, commands: Callable[[], Commands], arguments: dict[str, Any]) -> None:
-    session, host = get_session(), ctx_host.get()
+    session = get_session()
+    host = ctx_host.get()
     if host not in session.rehearsing:
         _operation(commands=commands, name=name, **arguments)
         session.described.add((host, host.op_hash_order[-1]))
@@ -159,9 +164,11 @@ class _Outcome:
 
 def _take_part(step: Procedure, machine: Machine) -> Commands:
     """pyinfra counts an operation as a change if it yields a command."""
-    deployment, op_hash = machine.deployment, ctx_host.get().current_op_hash
+    deployment = machine.deployment
+    op_hash = ctx_host.get().current_op_hash
     if not deployment.is_executing:
-        changed, error = _announce(step, machine), None
+        changed = _announce(step, machine)
+        error = None
     else:
         outcome = deployment.remember(op_hash, lambda: _execute(step, deployment, machine, op_hash))
         changed = machine in outcome.changed
@@ -181,15 +188,19 @@ def _announce(step: Procedure, machine: Machine) -> bool:
 
 def _execute(step: Procedure, deployment: Deployment, leader: Machine, op_hash: str) -> _Outcome:
     assert step.run is not None
-    machines = [each for host, each in get_session().machines.items() if each.is_active and op_hash in state.ops[host]]
-    before = {each: len(deployment.report.changes[each.name]) for each in machines}
+    machines = [
+        machine for host, machine in get_session().machines.items() if machine.is_active and op_hash in state.ops[host]
+    ]
+    before = {machine: len(deployment.report.changes[machine.name]) for machine in machines}
     error = None
     try:
-        has_changes = [_announce(step, each) for each in machines]
+        has_changes = [_announce(step, machine) for machine in machines]
         if any(has_changes) or not step.needs_changes:
             deployment.has_changed |= any(has_changes)
             step.run(deployment)
     except (ProvisioningError, OSError) as failure:
         error = failure
-    changed = frozenset(each for each in machines if len(deployment.report.changes[each.name]) > before[each])
+    changed = frozenset(
+        machine for machine in machines if len(deployment.report.changes[machine.name]) > before[machine]
+    )
     return _Outcome(changed, leader, error)

@@ -50,7 +50,8 @@ class Files(FactBase[dict[str, FileState]]):
         """Parses the output: first one line with a checksum for each file, then one with its attributes, in the same
         order.
         """
-        sums, states = output[: len(output) // 2], output[len(output) // 2 :]
+        sums = output[: len(output) // 2]
+        states = output[len(output) // 2 :]
         found = {}
         for line, state in zip(sums, states, strict=True):
             mode, owner, group, path = state.split(" ", 3)

@@ -22,7 +22,8 @@ class Steps(StringCommand):
     """Writes files and then runs shell commands in order, until one fails. All that takes one round trip."""
 
     def __init__(self, *commands: str, files: Sequence[File] = ()) -> None:
-        self.commands, self.files = commands, tuple(files)
+        self.commands = commands
+        self.files = tuple(files)
         # Hardened machines have the umask 077, with which the components' users could not enter new directories.
         words = "umask 022; " + " && ".join((*build_write_commands(files), *commands))
         if files:
@@ -35,7 +36,8 @@ class Steps(StringCommand):
 def files(machine: Machine, wanted: Sequence[File], unwanted: Sequence[str] = ()) -> Commands:
     """Writes the files that differ and creates their directories. Removes the files at the paths in `unwanted`."""
     present = read_fact(machine, Files, [*(file.path for file in wanted), *unwanted])
-    changed, removed = select_changed(machine, wanted, present), [path for path in unwanted if path in present]
+    changed = select_changed(machine, wanted, present)
+    removed = [path for path in unwanted if path in present]
     for path in removed:
         machine.announce("delete", path)
     if changed or removed:
@@ -82,7 +84,8 @@ def _keep_renewed(machine: Machine, wanted: list[File], present: Mapping[str, Fi
         for file in wanted
         if isinstance(file, CertificateFile) and file.path in present and present[file.path].sha256 != file.sha256
     }
-    texts, now = host.get_fact(Certificates, items=list(differing)) if differing else {}, machine.deployment.clock.now()
+    texts = host.get_fact(Certificates, items=list(differing)) if differing else {}
+    now = machine.deployment.clock.now()
     kept = {
         path: replace(file, content=file.keep_renewed(texts.get(path, ""), now)) for path, file in differing.items()
     }

@@ -62,7 +62,9 @@ def select_identities(
     logins: Mapping[str, tuple[str, Login]], remembered: Mapping[str, Identity]
 ) -> dict[str, Identity]:
     """Returns the identity of each host. `logins` has its host name and its login, by its name in the inventory."""
-    counts = Counter(address for _, login in logins.values() for address in {each for each, _ in login.addresses})
+    counts = Counter(
+        address for _, login in logins.values() for address in {own_address for own_address, _ in login.addresses}
+    )
     shared = {address for address, count in counts.items() if count > 1}
     return {
         name: _select(host_name, login, remembered.get(name, Identity()), shared, name.startswith("@vagrant"))
@@ -77,7 +79,11 @@ def _select(host_name: str, login: Login, last: Identity, shared: set[str], is_v
         is_last = address in (last.address, last.address_ipv6)
         return address not in shared, is_last, is_vagrant and not is_default, address == login.ssh_address, is_default
 
-    usable = [each for each in login.addresses if not each[1].startswith(OWN_DEVICES) or each[0] == login.ssh_address]
-    address, device = max((each for each in usable if ":" not in each[0]), key=rank, default=("", ""))
-    ipv6, _ = max((each for each in usable if ":" in each[0] and each[1] == device), key=rank, default=("", ""))
+    usable = [
+        entry for entry in login.addresses if not entry[1].startswith(OWN_DEVICES) or entry[0] == login.ssh_address
+    ]
+    address, device = max((machine for machine in usable if ":" not in machine[0]), key=rank, default=("", ""))
+    ipv6, _ = max(
+        (machine for machine in usable if ":" in machine[0] and machine[1] == device), key=rank, default=("", "")
+    )
     return Identity(host_name.strip().lower().partition(".")[0], address, ipv6, login.uid != 0)

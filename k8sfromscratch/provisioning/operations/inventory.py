@@ -45,30 +45,31 @@ def load_inventory(state: State) -> dict[Host, tuple[HostData, ClusterSettings]]
     try:
         if not _list_masters():
             raise ValueError('the group `masters` is missing: add a line such as masters = ["192.0.2.11"]')
-        settings = {each: _read_settings(each) for each in state.inventory}
+        settings = {host: _read_settings(host) for host in state.inventory}
         _complete(settings)
-        return {each: (_read_data(each), settings[each]) for each in settings}
+        return {host: (_read_data(host), settings[host]) for host in settings}
     except (ValueError, OSError) as error:
         raise SpecError(f"inventory: {error}") from error
 
 
 def _complete(settings: dict[Host, ClusterSettings]) -> None:
-    plain = [each for each in settings if each.data.get("api_service_address") is None]
-    for each in (each for each in settings if each not in plain):
-        _follow_overrides(each, settings[each])
-    if unknown := [each for each in settings if each in plain or not each.data.get("node_address")]:
+    plain = [host for host in settings if host.data.get("api_service_address") is None]
+    for host in settings:
+        if host not in plain:
+            _follow_overrides(host, settings[host])
+    if unknown := [host for host in settings if host in plain or not host.data.get("node_address")]:
         identities = _identify(unknown)
-        for each, identity in identities.items():
-            _set_identity(each, identity, settings[each] if each in plain else None)
+        for host, identity in identities.items():
+            _set_identity(host, identity, settings[host] if host in plain else None)
         _check_nodes()
-        for each in plain:
-            settings[each].check_machines({other.data.node_name: other.data.node_address for other in inventory})
-            _set_cluster_data(each, settings[each])
+        for host in plain:
+            settings[host].check_machines({other.data.node_name: other.data.node_address for other in inventory})
+            _set_cluster_data(host, settings[host])
         _remember(identities)
 
 
 def _list_masters() -> list[Host]:
-    return [each for each in inventory if "masters" in each.groups]
+    return [host for host in inventory if "masters" in host.groups]
 
 
 def _read_settings(machine: Host) -> ClusterSettings:
@@ -89,18 +90,19 @@ def _read_data(machine: Host) -> HostData:
 
 def _follow_overrides(machine: Host, settings: ClusterSettings) -> None:
     """A complete inventory has derived its data before pyinfra has added `--data` and the user's group data."""
-    data, overrides = machine.data, inventory.override_data
+    data = machine.data
+    overrides = inventory.override_data
     if data.get("node_ips") and [":" in ip for ip in data.node_ips] != select_versions(
         settings.ip_families, False, True
     ):
         raise ValueError("ip_families decides the addresses of the nodes: set it in the cluster's file")
     if overrides.keys() & ClusterSettings.model_fields.keys():
-        settings.check_machines({each.data.node_name: each.data.node_address for each in inventory})
+        settings.check_machines({host.data.node_name: host.data.node_address for host in inventory})
     derived = {"dns_address": settings.dns_address, "api_service_address": settings.api_service_address}
     if overrides.get("api_virtual_address") and data.api_address == _list_masters()[0].data.node_address:
         derived["api_address"] = str(settings.api_virtual_address)
     for name, value in (
-        settings.dump_settings() | {name: overrides.get(name, each) for name, each in derived.items()}
+        settings.dump_settings() | {name: overrides.get(name, value) for name, value in derived.items()}
     ).items():
         setattr(data, name, value)
 
@@ -121,15 +123,18 @@ def _identify(machines: list[Host]) -> dict[Host, Identity]:
     remembered = _read_remembered()
     # The preflight connects to excluded masters anyway.
     skipped = [
-        each
-        for each in machines
-        if find_presence(each) is not Presence.ACTIVE
-        and (find_presence(each) is not Presence.EXCLUDED or (each.name in remembered and "masters" not in each.groups))
+        machine
+        for machine in machines
+        if find_presence(machine) is not Presence.ACTIVE
+        and (
+            find_presence(machine) is not Presence.EXCLUDED
+            or (machine.name in remembered and "masters" not in machine.groups)
+        )
     ]
-    reading = {each.name: gevent.spawn(_read_login, each) for each in machines if each not in skipped}
+    reading = {machine.name: gevent.spawn(_read_login, machine) for machine in machines if machine not in skipped}
     logins = {name: login for name, greenlet in reading.items() if (login := greenlet.get())}
     found = remembered | select_identities(logins, remembered)
-    return {each: found.get(each.name, Identity()) for each in machines}
+    return {machine: found.get(machine.name, Identity()) for machine in machines}
 
 
 def _read_login(machine: Host) -> tuple[str, Login] | None:
@@ -167,10 +172,10 @@ def _set_identity(machine: Host, identity: Identity, settings: ClusterSettings |
 def _check_nodes() -> None:
     for key in ("node_name", "node_address"):
         seen: dict[str, str] = {}
-        for each in inventory:
-            if (first := seen.setdefault(each.data.get(key), each.name)) != each.name:
+        for host in inventory:
+            if (first := seen.setdefault(host.data.get(key), host.name)) != host.name:
                 raise ValueError(
-                    f"{first} and {each.name} both have the {key} {each.data.get(key)}: list each machine once, or set"
+                    f"{first} and {host.name} both have the {key} {host.data.get(key)}: list each machine once, or set"
                     f" the data {key}"
                 )
 
@@ -186,14 +191,16 @@ def _set_cluster_data(machine: Host, settings: ClusterSettings) -> None:
 def _read_remembered() -> dict[str, Identity]:
     with suppress(FileNotFoundError, ValueError):  # an interrupted run can leave an incomplete file
         return {
-            name: Identity(**each) for name, each in json.loads((_get_directory() / IDENTITIES).read_text()).items()
+            name: Identity(**fields) for name, fields in json.loads((_get_directory() / IDENTITIES).read_text()).items()
         }
     return {}
 
 
 def _remember(identities: dict[Host, Identity]) -> None:
     before = _read_remembered()
-    after = before | {each.name: identity for each, identity in identities.items() if identity.name}
+    after = before | {host.name: identity for host, identity in identities.items() if identity.name}
     if after != before and not is_dry_run():
         ensure_private_directory(_get_directory())
-        (_get_directory() / IDENTITIES).write_text(json.dumps({name: asdict(each) for name, each in after.items()}))
+        (_get_directory() / IDENTITIES).write_text(
+            json.dumps({name: asdict(identity) for name, identity in after.items()})
+        )

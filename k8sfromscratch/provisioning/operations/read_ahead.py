@@ -39,7 +39,8 @@ class Several(FactBase[dict[type[Any], Any]]):
 
     def process(self, output: list[str]) -> dict[type[Any], Any]:
         answers: dict[type[Any], Any] = {}
-        lines, facts = list[str](), iter(self._facts)
+        lines = list[str]()
+        facts = iter(self._facts)
         for line in output:
             if not line.startswith(_END):
                 lines.append(line)
@@ -61,7 +62,8 @@ class ReadAhead:
                 self._declared[machine][fact].update(dict.fromkeys(items))
 
     def _covers(self, machine: Machine, fact: type[Any], items: Iterable[Hashable]) -> bool:
-        deployment, declared = self._deployment, self._declared[machine]
+        deployment = self._deployment
+        declared = self._declared[machine]
         return (
             deployment.is_executing
             and not deployment.has_changed
@@ -72,7 +74,7 @@ class ReadAhead:
     def read(self, machine: Machine, fact: type[FactBase[T]], items: Sequence[Hashable]) -> T:
         """Returns a fact of the current host. The answer may contain further items."""
         if self._covers(machine, fact, items):
-            facts = {each: list(listed) for each, listed in self._declared[machine].items() if each is not Check}
+            facts = {fact: list(listed) for fact, listed in self._declared[machine].items() if fact is not Check}
             answers = self._deployment.remember((machine, Several), lambda: host.get_fact(Several, facts=facts))
             if fact in answers:
                 return cast(T, answers[fact])

@@ -25,8 +25,8 @@ from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET, STOPP
 
 
 def _list_paths(wanted: Sequence[Service]) -> list[str]:
-    files = [file.path for each in wanted for file in (*each.files, each.unit_file)]
-    return list(dict.fromkeys((*files, *(each.command[0] for each in wanted if each.program))))
+    files = [file.path for service in wanted for file in (*service.files, service.unit_file)]
+    return list(dict.fromkeys((*files, *(service.command[0] for service in wanted if service.program))))
 
 
 def _list_drift(wanted: Service, found: UnitState) -> list[str]:
@@ -49,37 +49,43 @@ def _explain_restart(machine: Machine, wanted: Service, written: FileState | Non
     return "its unit was edited" if written is None or written.sha256 != wanted.unit_file.sha256 else ""
 
 
-@machine_operation(lambda *wanted, **_: {Files: _list_paths(wanted), Units: [each.unit for each in wanted]})
+@machine_operation(lambda *wanted, **_: {Files: _list_paths(wanted), Units: [service.unit for service in wanted]})
 def services(machine: Machine, *wanted: Service, checks: Sequence[Check] = ()) -> Commands:
     """Writes the services' files and units, and enables and starts them.
 
     A rollout runs the `checks` after a restart. After a start, the machine's next `healthy` runs them.
     """
     present = read_fact(machine, Files, _list_paths(wanted))
-    states = read_fact(machine, Units, [each.unit for each in wanted])
-    written = select_changed(machine, {file.path: file for each in wanted for file in each.files}.values(), present)
-    changed_units = select_changed(machine, (each.unit_file for each in wanted), present)
-    pending, started, drop_ins, now = machine.pending, {}, [], []
+    states = read_fact(machine, Units, [service.unit for service in wanted])
+    written = select_changed(
+        machine, {file.path: file for service in wanted for file in service.files}.values(), present
+    )
+    changed_units = select_changed(machine, (service.unit_file for service in wanted), present)
+    pending = machine.pending
+    started = {}
+    drop_ins = []
+    now = []
     pending.checks += checks
-    for each in wanted:
-        found = states[each.unit]
-        reason = _explain_restart(machine, each, present.get(each.unit_file.path), found)
+    for service in wanted:
+        found = states[service.unit]
+        reason = _explain_restart(machine, service, present.get(service.unit_file.path), found)
         is_waiting = machine.must_delay_starts
-        if reason and ((is_waiting and each.is_component) or (found.active and found.inputs)):
-            pending.units[each.unit], pending.reasons[each.unit] = each.text, reason
-            pending.drop_ins += _list_drift(each, found)
-            if each.unit == KUBELET and found.command:
-                pending.needs_drain = needs_drain(found.command, each.command)
+        if reason and ((is_waiting and service.is_component) or (found.active and found.inputs)):
+            pending.units[service.unit] = service.text
+            pending.reasons[service.unit] = reason
+            pending.drop_ins += _list_drift(service, found)
+            if service.unit == KUBELET and found.command:
+                pending.needs_drain = needs_drain(found.command, service.command)
             continue
-        now.append(each)
+        now.append(service)
         if reason:
-            started[each.unit] = "restart" if found.active else "start"
-            drop_ins += _list_drift(each, found)
+            started[service.unit] = "restart" if found.active else "start"
+            drop_ins += _list_drift(service, found)
     if machine.deployment.is_executing:
         machine.unchecked += [check for check in checks if check.unit in started]
-    fresh = [each.unit_file for each in now if each.unit_file in changed_units]
-    disabled = [each.unit for each in now if not states[each.unit].enabled]
-    needs_reload = fresh or drop_ins or disabled or any(states[each.unit].needs_reload for each in now)
+    fresh = [service.unit_file for service in now if service.unit_file in changed_units]
+    disabled = [service.unit for service in now if not states[service.unit].enabled]
+    needs_reload = fresh or drop_ins or disabled or any(states[service.unit].needs_reload for service in now)
     paths = shlex.join(drop_ins)
     commands = {
         f"mkdir -p {DROP_INS} && cp --parents {paths} {DROP_INS} && rm {paths}": drop_ins,
@@ -97,9 +103,11 @@ def services(machine: Machine, *wanted: Service, checks: Sequence[Check] = ()) -
 
 
 def _install_programs(machine: Machine, wanted: Sequence[Service], present: Mapping[str, FileState]) -> Commands:
-    sources = {each.command[0]: each.program for each in wanted if each.program}
+    sources = {service.command[0]: service.program for service in wanted if service.program}
     missing = {
-        path: each for path, each in sources.items() if path not in present or present[path].sha256 != hash_file(each)
+        path: source
+        for path, source in sources.items()
+        if path not in present or present[path].sha256 != hash_file(source)
     }
     for path, source in missing.items():
         machine.announce("install", path, f"from {source}")
@@ -152,7 +160,8 @@ def timer(machine: Machine, /, wanted: Service, **values: object) -> Commands:
     name = _name_timer(wanted)
     units = [wanted.unit_file, build_unit_file(name, render(f"systemd/{name}.j2", **values))]
     present = read_fact(machine, Files, [file.path for file in (*wanted.files, *units)])
-    written, changed = select_changed(machine, wanted.files, present), select_changed(machine, units, present)
+    written = select_changed(machine, wanted.files, present)
+    changed = select_changed(machine, units, present)
     found = read_fact(machine, Units, [name])[name]
     if changed or found.needs_reload or not (found.active and found.enabled):
         machine.announce("restart" if found.active else "start", name)

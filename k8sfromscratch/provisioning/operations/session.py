@@ -30,7 +30,8 @@ from k8sfromscratch.provisioning.plan import Change, Plan, describe_absent, desc
 
 class Session(BaseStateCallback):
     def __init__(self, state: State) -> None:
-        self._state, self._hosts = state, list(state.inventory)
+        self._state = state
+        self._hosts = list(state.inventory)
         self.deployment = Deployment(
             self._connect_former,
             lambda: record_cluster(self._hosts),
@@ -65,7 +66,7 @@ class Session(BaseStateCallback):
         self.deployment.machines = list(self.machines.values())
 
     def _connect_former(self, machine: KnownMachine) -> Remote:
-        host = build_former_host(machine, next(each for each in self._hosts if "masters" in each.groups))
+        host = build_former_host(machine, next(candidate for candidate in self._hosts if "masters" in candidate.groups))
         return Remote(Shell(machine.name, HostConnection(host), machine.access.get("patience") or 1))
 
     @contextmanager
@@ -93,7 +94,7 @@ class Session(BaseStateCallback):
             self.deployment.has_changed = True
 
     def operation_end(self, state: State, op_hash: str) -> None:  # type: ignore[override]
-        waiting = [each.name for each in self.deployment.active if each.pending.has_work]
+        waiting = [machine.name for machine in self.deployment.active if machine.pending.has_work]
         if waiting and op_hash == state.get_op_order()[-1]:
             with self.ending_on_errors():
                 raise ProvisioningError(
@@ -108,7 +109,8 @@ class Session(BaseStateCallback):
         is_last = host in state.activated_hosts and state.activated_hosts <= self._disconnected
         if self.has_failed or not (is_last and self.machines):
             return
-        deployment, data = self.deployment, self.deployment.data
+        deployment = self.deployment
+        data = self.deployment.data
         if data.plan_file:
             data.plan_file.write_text(self._build_plan().dump_json())
         elif deployment.is_dry:
@@ -123,11 +125,12 @@ class Session(BaseStateCallback):
     def _has_succeeded(self) -> bool:
         state = self._state
         return not state.failed_hosts and all(
-            state.get_results_for_host(each).ops >= state.get_meta_for_host(each).ops for each in state.activated_hosts
+            state.get_results_for_host(host).ops >= state.get_meta_for_host(host).ops for host in state.activated_hosts
         )
 
     def _build_plan(self) -> Plan:
-        report, new = self.deployment.report, {}
+        report = self.deployment.report
+        new = {}
         for host, machine in self.machines.items():
             presence = machine.remote.presence
             if machine.is_absent or host.data.get(CREATED):

@@ -82,7 +82,8 @@ def component(
     If the setting `programs` names a program for NAME, the service runs that one. systemd kills the process if it has not
     ended `stop_s` seconds after SIGTERM.
     """
-    module, argv = type(flags).__module__.rpartition(".")[0], machine.build_argv(flags)
+    module = type(flags).__module__.rpartition(".")[0]
+    argv = machine.build_argv(flags)
     if program := machine.find_program(name):
         command = f"{PROGRAMS}/{hash_file(program.path)[:16]}/{name}"
         values: dict[str, Any] = {"command": command, "argv": translate_flags(name, argv, program), "is_upstream": True}

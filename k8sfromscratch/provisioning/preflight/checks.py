@@ -35,7 +35,8 @@ CONNECT_S = 8
 def _check_all(deployment: Deployment) -> None:
     hold_lock(deployment)
     refuse(_check_pin(deployment))
-    survey, problems = get_survey(deployment), deployment.report.problems
+    survey = get_survey(deployment)
+    problems = deployment.report.problems
 
     def check(machine: Machine) -> list[str]:
         found = survey.get_found(machine.name, machine.address)
@@ -46,27 +47,31 @@ def _check_all(deployment: Deployment) -> None:
         except StepFailed as error:
             return [str(error)]
 
-    unreachable = [each for each in deployment.machines if each.is_unreachable]
-    down = [each for each in deployment.masters if isinstance(survey.get_found(each.name, each.address), str)]
-    outage = _explain_outage(survey, [each for each in down if not each.is_active and not each.is_absent])
+    unreachable = [machine for machine in deployment.machines if machine.is_unreachable]
+    down = [master for master in deployment.masters if isinstance(survey.get_found(master.name, master.address), str)]
+    outage = _explain_outage(survey, [master for master in down if not master.is_active and not master.is_absent])
     if deployment.data.skip_unreachable and not outage and unreachable:
-        names, unreachable = ", ".join(each.name for each in unreachable), []
+        names = ", ".join(machine.name for machine in unreachable)
+        unreachable = []
         deployment.report.notify(f"Skipped: {names}. Run `kfs cluster apply` when these machines are back")
     for machine, found in run_on_all(check, [*deployment.active, *unreachable]).items():
         machine.problems = found
         problems |= {machine.name: "; ".join(found)} if found else {}
     if (outage or (problems and not deployment.is_dry)) and not deployment.is_before_restore:
-        lines = [f"{each.name}: {problem}" for each in deployment.machines for problem in each.problems]
+        lines = [f"{machine.name}: {problem}" for machine in deployment.machines for problem in machine.problems]
         refuse([*lines, *(outage or _advise(deployment))])
     if not deployment.is_before_restore:
-        refuse([problem for each in deployment.active if not each.problems and (problem := _check_version(each))])
+        refuse(
+            [problem for machine in deployment.active if not machine.problems and (problem := _check_version(machine))]
+        )
     refuse(_check_downgrade(deployment))
 
 
 def _explain_outage(survey: Survey, down: Sequence[Machine]) -> list[str]:
     """Returns the problem if the masters that are down keep the API from working. The run would only wait for it."""
     masters = survey.deployment.masters
-    holders, unread = sum(bool(each.data) for each in survey.topology.machines), list_unread_masters(survey.topology)
+    holders = sum(bool(machine.data) for machine in survey.topology.machines)
+    unread = list_unread_masters(survey.topology)
     may_have_quorum = holders > len(unread) or not survey.topology.is_etcd_unknown
     if survey.find_apiserver() or not down or (may_have_quorum and len(down) < len(masters)):
         return []
@@ -76,15 +81,17 @@ def _explain_outage(survey: Survey, down: Sequence[Machine]) -> list[str]:
                 f"the only master is down: {advise_on_lost(down[0].name, is_master=True, is_only_master=True)}"
             )
         ]
-    return [Code.NO_QUORUM.mark(str(describe_lost_quorum([each.name for each in down], len(masters))))]
+    return [Code.NO_QUORUM.mark(str(describe_lost_quorum([master.name for master in down], len(masters))))]
 
 
 def _advise(deployment: Deployment) -> Iterator[str]:
-    failed = [each for each in deployment.machines if each.problems]
-    yield from (advise_on_lost(each.name, is_master=each.is_master) for each in failed if each.is_unreachable)
-    if any(each not in failed for each in deployment.masters):
-        skip = "add --skip-unreachable, or " if all(each.is_unreachable for each in failed) else ""
-        yield f"to continue without {', '.join(each.name for each in failed)}, {skip}exclude them with --limit"
+    failed = [machine for machine in deployment.machines if machine.problems]
+    yield from (
+        advise_on_lost(machine.name, is_master=machine.is_master) for machine in failed if machine.is_unreachable
+    )
+    if any(master not in failed for master in deployment.masters):
+        skip = "add --skip-unreachable, or " if all(machine.is_unreachable for machine in failed) else ""
+        yield f"to continue without {', '.join(machine.name for machine in failed)}, {skip}exclude them with --limit"
 
 
 def _check_pin(deployment: Deployment) -> list[str]:
@@ -97,18 +104,22 @@ def _check_pin(deployment: Deployment) -> list[str]:
 
 def _check_downgrade(deployment: Deployment) -> list[str]:
     """The masters have the cluster's version, also if `--limit` excludes them."""
-    usable = [each for each in deployment.active if not each.problems]
-    for master in deployment.masters if usable and not deployment.data.allow_downgrade else ():
-        installed = master.installation.release
-        current = installed.current if installed.is_in_use else None
-        if current and (problem := check_downgrade(master.name, current, usable[0].wanted_release)):
-            return [problem]
+    usable = [machine for machine in deployment.active if not machine.problems]
+    if usable and not deployment.data.allow_downgrade:
+        for master in deployment.masters:
+            installed = master.installation.release
+            current = installed.current if installed.is_in_use else None
+            if current and (problem := check_downgrade(master.name, current, usable[0].wanted_release)):
+                return [problem]
     return []
 
 
 def _check_machine(machine: Machine) -> list[str]:
-    clock, settings = machine.deployment.clock, machine.settings
-    before_s, facts, after_s = clock.now().timestamp(), machine.facts, clock.now().timestamp()
+    clock = machine.deployment.clock
+    settings = machine.settings
+    before_s = clock.now().timestamp()
+    facts = machine.facts
+    after_s = clock.now().timestamp()
     if machine.data.bundle:
         facts = replace(facts, missing_packages=())
     ranges = {"pod_cidr": settings.pod_ranges, "service_cidr": settings.service_ranges}
@@ -147,7 +158,7 @@ def _check_firewall(machine: Machine) -> list[str]:
     Nothing listens there yet, so an open port refuses the connection. A blocked one does not respond, or reports that
     the host is unreachable. This also finds firewalls outside of the machine. UDP cannot be tested in this way.
     """
-    peer = next((each for each in machine.deployment.active if each is not machine), None)
+    peer = next((other for other in machine.deployment.active if other is not machine), None)
     if peer is None:
         return []
     ports = [KUBELET_PORT] if peer.is_master else []

@@ -53,7 +53,7 @@ class ControlHost:
 def check_store(machines: Sequence[Observation], *, has_own_etcd: bool) -> list[str]:
     """Returns the problems that only a restore solves. This guard comes before the masters' keys are read."""
     problems = []
-    for machine, found in list_installations(each for each in machines if each.node.is_master):
+    for machine, found in list_installations(machine for machine in machines if machine.node.is_master):
         if found.is_restore_unfinished:
             problems.append(
                 Code.RESTORE_INTERRUPTED.mark(
@@ -143,7 +143,9 @@ def _check_new_cluster(machines: Sequence[Observation], control_host: ControlHos
     is_same = control_host.masters == {machine.node.name for machine in masters} and all(
         machine.node.address in control_host.nodes.get(machine.node.name, ()) for machine in masters
     )
-    is_reinstalled = is_same and all(isinstance(each.found, Installation) or each.is_former for each in machines)
+    is_reinstalled = is_same and all(
+        isinstance(machine.found, Installation) or machine.is_former for machine in machines
+    )
     if control_host.has_kubeconfig and control_host.masters and not is_reinstalled:
         yield Code.DATA_AT_RISK.mark(
             f"{problem}, but {control_host.pki_directory} belongs to a cluster that may still run on other"

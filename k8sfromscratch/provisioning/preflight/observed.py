@@ -66,14 +66,15 @@ def _select_etcd(machines: Sequence[Observation]) -> Etcd | None:
     """If masters of the inventory have data, only their cluster counts. Others may still run one from before a restore."""
     installations = sorted(_list_masters(machines), key=lambda pair: not pair[0].node.is_master)
     clusters = {
-        found.etcd_data.cluster_id for each, found in installations if each.node.is_master and found.has_etcd_data
+        found.etcd_data.cluster_id for machine, found in installations if machine.node.is_master and found.has_etcd_data
     }
     views = (found.etcd for _, found in installations if found.etcd)
     return next((view for view in views if not clusters or view.cluster_id in clusters), None)
 
 
 def _convert(machine: Observation) -> topology.Machine:
-    node, found = machine.node, machine.found
+    node = machine.node
+    found = machine.found
     role = Role.FORMER if machine.is_former else Role.MASTER if machine.node.is_master else Role.WORKER
     listed = (node.name, node.address, role, frozenset(node.ips), machine.was_master)
     if isinstance(found, str):

@@ -250,7 +250,7 @@ def _check_ranges(facts: MachineFacts, requirements: Requirements) -> Iterable[s
 
 
 def _check_pod_traffic(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
-    if not facts.has_default_route and any(each.version == 4 for each in requirements.ranges["service_cidr"]):
+    if not facts.has_default_route and any(network.version == 4 for network in requirements.ranges["service_cidr"]):
         yield Code.ROUTE_MISSING.mark(
             "the machine has no default route, without which it cannot reach Services: add one, for example `ip"
             " route add default dev DEVICE`, also to its network configuration; it needs no gateway"
@@ -269,7 +269,7 @@ def _check_pod_traffic(facts: MachineFacts, requirements: Requirements) -> Itera
             "iptables-legacy drops the packets of pods, but `iptables` changes other tables: run"
             " `update-alternatives --set iptables /usr/sbin/iptables-legacy`"
         )
-    is_local = [each.startswith(("127.", "::1")) and each not in RESOLVED_STUBS for each in facts.name_servers]
+    is_local = [server.startswith(("127.", "::1")) and server not in RESOLVED_STUBS for server in facts.name_servers]
     if is_local and all(is_local) and not (facts.deployed or requirements.has_resolv_conf):
         yield Code.NAME_SERVER_LOCAL.mark(
             f"pods cannot reach the name server {facts.name_servers[0]} of /etc/resolv.conf: write other servers"

@@ -29,7 +29,8 @@ from k8sfromscratch.provisioning.preflight.requirements import NO_SUDO, NOT_ROOT
 from k8sfromscratch.provisioning.preflight.volume_placement import plan_moves
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Placement
 
-READINGS, PAUSE_S = 4, 3
+READINGS = 4
+PAUSE_S = 3
 """A member that has just started, or has lost its leader, is healthy within these readings."""
 
 
@@ -46,18 +47,26 @@ class Survey:
 
     @cached_property
     def topology(self) -> Topology:
-        found, moved = self.control_host.build_topology(self.observations), {each.name for each in self.moves.targets}
+        found = self.control_host.build_topology(self.observations)
+        moved = {volume.name for volume in self.moves.targets}
         volumes = {
-            node: tuple(each for each in own if each.split()[0] not in moved) for node, own in found.volumes.items()
+            node: tuple(volume for volume in own if volume.split()[0] not in moved)
+            for node, own in found.volumes.items()
         }
-        return replace(found, volumes=volumes, unmovable={each.name: why for each, why in self.moves.obstacles.items()})
+        return replace(
+            found, volumes=volumes, unmovable={volume.name: why for volume, why in self.moves.obstacles.items()}
+        )
 
     @property
     def leaving(self) -> dict[str, Remote]:
         """The machines that still respond, and whose names have left the file."""
-        listed = {each.name for each in self.deployment.machines}
-        responding = (each for each, _ in list_installations(self.observations) if each.node.name not in listed)
-        return {each.node.name: self.remotes[each.key] for each in responding}
+        listed = {machine.name for machine in self.deployment.machines}
+        responding = (
+            observation
+            for observation, _ in list_installations(self.observations)
+            if observation.node.name not in listed
+        )
+        return {observation.node.name: self.remotes[observation.key] for observation in responding}
 
     @property
     def unfinished_moves(self) -> Mapping[str, Object]:
@@ -82,7 +91,7 @@ class Survey:
         return self.remotes[found[0].key] if found and found[0].node.is_master else None
 
     def get_found(self, name: str, address: str) -> Installation | str:
-        return next(each.found for each in self.observations if each.key == (name, address))
+        return next(observation.found for observation in self.observations if observation.key == (name, address))
 
     def read_again(self, *, with_nodes: bool) -> "Survey":
         """Returns the present state of the machines that have or get a control plane. Hosts that have failed meanwhile
@@ -90,14 +99,23 @@ class Survey:
         """
 
         def update(index: int) -> Observation:
-            each = self.observations[index]
-            remote, found = self.remotes[each.key], each.found
-            if isinstance(found, Installation) and (each.node.is_master or found.has_control_plane):
+            observation = self.observations[index]
+            remote = self.remotes[observation.key]
+            found = observation.found
+            if isinstance(found, Installation) and (observation.node.is_master or found.has_control_plane):
                 found = _read(remote, with_nodes=with_nodes, with_release=False)
-            return replace(each, found=found, is_excluded=not each.is_former and remote.presence is not Presence.ACTIVE)
+            return replace(
+                observation,
+                found=found,
+                is_excluded=not observation.is_former and remote.presence is not Presence.ACTIVE,
+            )
 
-        known = {(each.name, each.address) for each in read_known(self.deployment)}
-        remaining = [index for index, each in enumerate(self.observations) if not each.is_former or each.key in known]
+        known = {(machine.name, machine.address) for machine in read_known(self.deployment)}
+        remaining = [
+            index
+            for index, observation in enumerate(self.observations)
+            if not observation.is_former or observation.key in known
+        ]
         return replace(self, observations=tuple(run_on_all(update, remaining).values()))
 
 
@@ -111,12 +129,16 @@ def refuse(problems: Sequence[str]) -> None:
 def get_survey(deployment: Deployment) -> Survey:
     """Raises StepFailed with all problems."""
     known = read_known(deployment)
-    listed = {(each.name, each.address): each.remote for each in deployment.machines}
-    formers = {(each.name, each.address): each for each in known if (each.name, each.address) not in listed}
-    remotes = listed | {key: deployment.connect(each) for key, each in formers.items()}
-    successors = {each.address: f"{each.name} has its address" for each in deployment.machines}
+    listed = {(machine.name, machine.address): machine.remote for machine in deployment.machines}
+    formers = {
+        (machine.name, machine.address): machine for machine in known if (machine.name, machine.address) not in listed
+    }
+    remotes = listed | {key: deployment.connect(former) for key, former in formers.items()}
+    successors = {machine.address: f"{machine.name} has its address" for machine in deployment.machines}
     left_out = [
-        each for each in deployment.machines if not each.is_master and each.remote.presence is Presence.EXCLUDED
+        machine
+        for machine in deployment.machines
+        if not machine.is_master and machine.remote.presence is Presence.EXCLUDED
     ]
 
     def read(key: tuple[str, str]) -> Installation | str:
@@ -126,31 +148,36 @@ def get_survey(deployment: Deployment) -> Survey:
         run_on_all(read, [key for key, remote in remotes.items() if remote not in (m.remote for m in left_out)])
     )
     if not any(
-        isinstance(each, Installation) and each.has_etcd_data for key, each in found.items() if key not in formers
+        isinstance(state, Installation) and state.has_etcd_data for key, state in found.items() if key not in formers
     ):
         # Only the excluded workers can still show that a cluster exists.
-        found |= run_on_all(read, [(each.name, each.address) for each in left_out])
-    were_masters = {each.address for each in known if each.was_master}
+        found |= run_on_all(read, [(machine.name, machine.address) for machine in left_out])
+    were_masters = {machine.address for machine in known if machine.was_master}
     observations = []
     for machine in deployment.machines:
-        key, is_excluded = (machine.name, machine.address), machine.remote.presence is Presence.EXCLUDED
+        key = (machine.name, machine.address)
+        is_excluded = machine.remote.presence is Presence.EXCLUDED
         state = found.get(key, "--limit excludes it")
         observations.append(Observation(machine, state, is_excluded, was_master=machine.address in were_masters))
         machine.installation = state if isinstance(state, Installation) else Installation()
     if not deployment.is_before_restore:
         refuse(check_store(observations, has_own_etcd=deployment.settings.external_etcd is None))
-        take_newer_keys(deployment, [each for each in deployment.masters if each.installation.keys])
+        take_newer_keys(deployment, [master for master in deployment.masters if master.installation.keys])
         known = read_known(deployment)  # the masters may know more than this host did
-        formers = {(each.name, each.address): each for each in known if (each.name, each.address) not in listed}
-        remotes |= {key: deployment.connect(each) for key, each in formers.items() if key not in remotes}
+        formers = {
+            (machine.name, machine.address): machine
+            for machine in known
+            if (machine.name, machine.address) not in listed
+        }
+        remotes |= {key: deployment.connect(former) for key, former in formers.items() if key not in remotes}
         found |= run_on_all(read, formers.keys() - found.keys())
     control_host = _read_control_host(deployment)
     observations += [
-        _check_former(each, found[key], deployment.machines, control_host) for key, each in formers.items()
+        _check_former(former, found[key], deployment.machines, control_host) for key, former in formers.items()
     ]
     survey = Survey(deployment, tuple(observations), remotes, tuple(known), control_host)
     # A dry run does not start the masters, and the guards need their state.
-    if not any(each.remote.presence is Presence.TO_START for each in deployment.masters):
+    if not any(master.remote.presence is Presence.TO_START for master in deployment.masters):
         survey = _judge(_add_moves(survey))
     for machine in deployment.masters:
         machine.is_moving = any((step.action, step.name) == (Action.MOVE, machine.name) for step in survey.plan.joins)
@@ -162,7 +189,8 @@ def read_known(deployment: Deployment) -> list[KnownMachine]:
 
 
 def _add_moves(survey: Survey) -> Survey:
-    deployment, api = survey.deployment, survey.find_apiserver()
+    deployment = survey.deployment
+    api = survey.find_apiserver()
     leaving = {name: remote for name, remote in survey.leaving.items() if survey.topology.volumes.get(name)}
     if api is None or not leaving or deployment.is_before_restore or deployment.is_limited:
         return survey
@@ -172,10 +200,8 @@ def _add_moves(survey: Survey) -> Survey:
 def _judge(survey: Survey) -> Survey:
     """Reads the masters again while a member that is starting could explain the problems."""
     for remaining in reversed(range(READINGS)):
-        problems, topology = (
-            tuple(find_problems(survey.observations, survey.control_host, survey.plan)),
-            survey.topology,
-        )
+        problems = tuple(find_problems(survey.observations, survey.control_host, survey.plan))
+        topology = survey.topology
         is_settled = topology.etcd is not None and all(member.is_healthy for member in topology.etcd.members)
         is_started = any(machine.is_etcd_started for machine in topology.machines)
         if not (remaining and problems and problems == survey.plan.problems and is_started) or is_settled:
@@ -207,7 +233,7 @@ def _check_former(
     """Another machine may have the address by now. It counts as not read, so that no step changes it."""
     if isinstance(found, Installation):
         authority = found.keys.get("ca.crt")
-        if same := [each.name for each in listed if each.address in found.addresses]:
+        if same := [machine.name for machine in listed if machine.address in found.addresses]:
             found = f"it is the machine {same[0]}"
         elif (
             not control_host.is_before_restore
@@ -222,7 +248,9 @@ def _check_former(
 
 
 def _read_control_host(deployment: Deployment) -> ControlHost:
-    data, store, settings = deployment.data, deployment.key_store, deployment.settings.dump_settings()
+    data = deployment.data
+    store = deployment.key_store
+    settings = deployment.settings.dump_settings()
     stored = store.read()
     masters, nodes = store.read_last_deployment()
     return ControlHost(

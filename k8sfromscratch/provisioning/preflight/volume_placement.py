@@ -20,11 +20,12 @@ Objects = Mapping[str, Sequence[Object]]
 
 def plan_moves(deployment: Deployment, objects: Objects, leaving: Mapping[str, Remote]) -> Placement:
     """`leaving` are the machines that have left the file and still respond."""
-    volumes, sizes_bytes = list_local_volumes(objects["persistentvolumes"]), dict[LocalVolume, int]()
+    volumes = list_local_volumes(objects["persistentvolumes"])
+    sizes_bytes = dict[LocalVolume, int]()
     for name, remote in leaving.items():
-        own = [each for each in volumes if each.node == name]
-        found = remote.measure_volumes([each.name for each in own]).sizes_bytes
-        sizes_bytes |= {each: found[each.name] for each in own if each.name in found}
+        own = [volume for volume in volumes if volume.node == name]
+        found = remote.measure_volumes([volume.name for volume in own]).sizes_bytes
+        sizes_bytes |= {volume: found[volume.name] for volume in own if volume.name in found}
     return place(deployment, objects, sizes_bytes, {})
 
 
@@ -32,14 +33,18 @@ def place(
     deployment: Deployment, objects: Objects, sizes_bytes: Mapping[LocalVolume, int], taken_bytes: Mapping[str, int]
 ) -> Placement:
     """`taken_bytes` is the space that each node needs for other volumes."""
-    machines = [each for each in deployment.machines if each.is_active or each.is_absent] if sizes_bytes else []
+    machines = (
+        [machine for machine in deployment.machines if machine.is_active or machine.is_absent] if sizes_bytes else []
+    )
     live = {key_of(node): node for node in objects["nodes"]}
-    nodes = [_describe_node(each, live.get(each.name)) for each in machines]
+    nodes = [_describe_node(machine, live.get(machine.name)) for machine in machines]
     # A dry run cannot measure a machine that the lab has yet to create.
-    free = run_on_all(lambda each: 2**60 if each.is_absent else each.remote.measure_volumes([]).free_bytes, machines)
-    free_bytes = {each.name: size - taken_bytes.get(each.name, 0) for each, size in free.items()}
-    listed = {each.name for each in deployment.machines}
-    staying = [each for each in list_local_volumes(objects["persistentvolumes"]) if each.node in listed]
+    free = run_on_all(
+        lambda machine: 2**60 if machine.is_absent else machine.remote.measure_volumes([]).free_bytes, machines
+    )
+    free_bytes = {machine.name: size - taken_bytes.get(machine.name, 0) for machine, size in free.items()}
+    listed = {machine.name for machine in deployment.machines}
+    staying = [volume for volume in list_local_volumes(objects["persistentvolumes"]) if volume.node in listed]
     return place_volumes(sizes_bytes, staying, objects["pods"], nodes, free_bytes)
 
 

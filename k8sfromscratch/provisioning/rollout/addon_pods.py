@@ -11,7 +11,8 @@ from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import CLUSTER, Change
 from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods, describe
 
-WAIT_S, POLL_S = 120.0, 1.0
+WAIT_S = 120.0
+POLL_S = 1.0
 """Each reading starts a program on the master, and takes processor time from the pods that start."""
 MOVES_MAX = 2
 """For each Deployment. A replica that returns this often has no room on the other nodes."""
@@ -23,7 +24,9 @@ def _find_master(deployment: Deployment) -> Machine | None:
 
 
 def _read(master: Machine) -> AddonPods:
-    return build_addon_pods(master.remote.list_workloads(NAMESPACES), {each.name for each in master.deployment.active})
+    return build_addon_pods(
+        master.remote.list_workloads(NAMESPACES), {machine.name for machine in master.deployment.active}
+    )
 
 
 def list_unavailable(deployment: Deployment) -> frozenset[str]:
@@ -31,11 +34,13 @@ def list_unavailable(deployment: Deployment) -> frozenset[str]:
     if (master := _find_master(deployment)) is None or master.installation.api is None:
         return frozenset()
     found = build_addon_pods(master.remote.list_workloads(NAMESPACES), ())
-    return frozenset(describe(each) for each in found.workloads if found.find_problem(each))
+    return frozenset(describe(workload) for workload in found.workloads if found.find_problem(workload))
 
 
 def _describe_moves(workloads: Iterable[str]) -> list[Change]:
-    return [Change(CLUSTER, "move", f"a pod of {each}", "it shares its node with another") for each in workloads]
+    return [
+        Change(CLUSTER, "move", f"a pod of {workload}", "it shares its node with another") for workload in workloads
+    ]
 
 
 def _plan(machine: Machine) -> Iterator[Change]:
@@ -49,7 +54,8 @@ def settle(deployment: Deployment) -> None:
     """Waits until the pods are in place. Raises StepFailed."""
     if (master := _find_master(deployment)) is None:
         return
-    within_s, moves = WAIT_S * master.data.patience, Counter[str]()
+    within_s = WAIT_S * master.data.patience
+    moves = Counter[str]()
     for _ in deployment.clock.repeat(within_s, POLL_S * master.data.patience):
         began_s = deployment.clock.monotonic()
         try:

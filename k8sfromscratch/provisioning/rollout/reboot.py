@@ -22,7 +22,8 @@ from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 from k8sfromscratch.provisioning.rollout.restarts import require_quorum
 
-BOOT_S, POLL_S = 900, 2
+BOOT_S = 900
+POLL_S = 2
 """The firmware of a server can need minutes. The machine's `patience` multiplies both times."""
 REFUSED = "the reboot stops before any change"
 
@@ -44,7 +45,7 @@ def _plan_resize(machine: Machine) -> Iterator[Change]:
 
 
 def _resize_all(deployment: Deployment) -> None:
-    chosen = [each for each in deployment.machines if each.is_active and each.data.machine_resize]
+    chosen = [machine for machine in deployment.machines if machine.is_active and machine.data.machine_resize]
     master, chosen = _check(deployment, chosen)
     for machine in chosen:
         try:
@@ -67,46 +68,47 @@ resize_machines = Procedure("Resize | One machine at a time", _resize_all, _plan
 
 
 def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) -> None:
-    if unknown := {*names} - {each.name for each in deployment.machines}:
+    if unknown := {*names} - {machine.name for machine in deployment.machines}:
         raise StepFailed(f"{REFUSED}: the cluster has no machine {min(unknown)}", code=Code.UNKNOWN_MACHINE)
-    chosen = [each for each in deployment.machines if each.name in names or not names]
+    chosen = [machine for machine in deployment.machines if machine.name in names or not names]
     master, chosen = _check(deployment, chosen)
     for number, machine in enumerate(chosen):
         try:
-            _reboot(machine, master, has_update, lambda each: each.remote.reboot())
+            _reboot(machine, master, has_update, lambda machine: machine.remote.reboot())
         except StepFailed as error:
-            done, rest = ([each.name for each in part] for part in (chosen[:number], chosen[number:]))
+            done, rest = ([machine.name for machine in part] for part in (chosen[:number], chosen[number:]))
             command = " ".join(("kfs cluster reboot", *["--update"] * has_update, *rest))
             raise StepFailed(
                 f"{error}\nComplete: {', '.join(done) or 'no machine'}. {machine.name} may stay cordoned. Repair the cause"
                 f" that `kfs cluster check` names, and continue with `{command}`"
             ) from error
-    deployment.report.notify(f"Rebooted: {', '.join(each.name for each in chosen)}")
+    deployment.report.notify(f"Rebooted: {', '.join(machine.name for machine in chosen)}")
 
 
 def _check(deployment: Deployment, chosen: Sequence[Machine]) -> tuple[Machine, list[Machine]]:
     """Returns a master for the drains, and the order. Broken machines are first, because a reboot may repair them."""
     found = diagnose(deployment, with_pods=False)
     broken = list_broken(found.findings)
-    if absent := [each.name for each in chosen if not each.is_active]:
+    if absent := [machine.name for machine in chosen if not machine.is_active]:
         fail_with(
             Code.MACHINES_MISSING.mark(
                 f"{REFUSED}, because it does not reach {', '.join(absent)}. You can name the others"
             ),
             found.failures,
         )
-    lasting = {each.machine for each in found.findings if each.outlasts_restarts}
-    if "nodes" in found.skipped or not deployment.active_masters or lasting & {each.name for each in chosen}:
+    lasting = {finding.machine for finding in found.findings if finding.outlasts_restarts}
+    if "nodes" in found.skipped or not deployment.active_masters or lasting & {machine.name for machine in chosen}:
         fail_with(
             Code.CLUSTER_UNHEALTHY.mark(f"{REFUSED}, because it needs a master's API, and machines that can start"),
             found.failures,
         )
-    master = min(deployment.active_masters, key=lambda each: each.name in broken)
-    ordered = sorted(chosen, key=lambda each: (each.name not in broken, not each.is_master))
+    master = min(deployment.active_masters, key=lambda master: master.name in broken)
+    ordered = sorted(chosen, key=lambda machine: (machine.name not in broken, not machine.is_master))
     try:
-        _require_spare_member(next((each for each in ordered if each.is_master), ordered[0]))
-        for machine in ordered if len(deployment.machines) > 1 else ():
-            refuse_unmanaged_pods(master.remote, machine.name)
+        _require_spare_member(next((machine for machine in ordered if machine.is_master), ordered[0]))
+        if len(deployment.machines) > 1:
+            for machine in ordered:
+                refuse_unmanaged_pods(master.remote, machine.name)
     except StepFailed as error:
         fail_with(f"{REFUSED}: {error}", found.failures)
     return master, ordered

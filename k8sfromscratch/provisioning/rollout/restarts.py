@@ -50,16 +50,22 @@ def wait_until_healthy(machine: Machine, checks: Sequence[Check]) -> None:
 
 def _read_health(master: Machine, within_s: float = 0) -> dict[str, bool]:
     """Returns whether etcd is healthy on each master. A master asks, so that `--limit` hides none."""
-    masters, credentials = master.deployment.masters, f"{PKI}/etcd/ca.crt {PKI}/etcd/peer.crt {PKI}/etcd/peer.key"
-    checks = [Check(ETCD, f"http https://{each.address}:{ETCD_CLIENT_PORT}/health {credentials}") for each in masters]
-    return dict(zip((each.name for each in masters), master.remote.test_health(checks, within_s), strict=True))
+    masters = master.deployment.masters
+    credentials = f"{PKI}/etcd/ca.crt {PKI}/etcd/peer.crt {PKI}/etcd/peer.key"
+    checks = [Check(ETCD, f"http https://{other.address}:{ETCD_CLIENT_PORT}/health {credentials}") for other in masters]
+    return dict(zip((other.name for other in masters), master.remote.test_health(checks, within_s), strict=True))
 
 
 def _read_former_voters(master: Machine) -> dict[str, bool]:
     """Returns the health of the members that have left the inventory. They count until the deployment's last step."""
-    etcd, listed = master.remote.read_members(), {each.address for each in master.deployment.masters}
+    etcd = master.remote.read_members()
+    listed = {other.address for other in master.deployment.masters}
     members = etcd.members if etcd else ()  # etcd has no quorum, so a restart cannot harm it
-    return {each.address: each.is_healthy for each in members if each.address not in listed and not each.is_learner}
+    return {
+        member.address: member.is_healthy
+        for member in members
+        if member.address not in listed and not member.is_learner
+    }
 
 
 def require_quorum(machine: Machine, units: Iterable[str]) -> None:
@@ -87,8 +93,8 @@ def _require_all_prepared(deployment: Deployment) -> None:
     """pyinfra continues without a host that fails, for example with a full disk. The workers would then be newer than a
     master, or the add-ons would get an image that a node lacks.
     """
-    failed = [each.name for each in deployment.machines if each.remote.presence is Presence.FAILED]
-    if failed and any(each.pending.has_code for each in deployment.active):
+    failed = [machine.name for machine in deployment.machines if machine.remote.presence is Presence.FAILED]
+    if failed and any(machine.pending.has_code for machine in deployment.active):
         raise StepFailed(
             f"the upgrade stops before any restart, because it has failed on {', '.join(failed)}: repair the cause, or"
             " exclude these machines with --limit",
@@ -102,12 +108,13 @@ def roll_forward(deployment: Deployment) -> None:
     A node that is not healthy afterwards stays cordoned.
     """
     _require_all_prepared(deployment)
-    machines = {each.name: each for each in deployment.active if each.pending.has_work}
-    masters = [name for name, each in machines.items() if each.is_master]
-    with_etcd = [each for each in machines.values() if ETCD in each.pending.units]
+    machines = {machine.name: machine for machine in deployment.active if machine.pending.has_work}
+    masters = [name for name, machine in machines.items() if machine.is_master]
+    with_etcd = [machine for machine in machines.values() if ETCD in machine.pending.units]
     health = _read_health(with_etcd[0]) if len(with_etcd) > 1 else {}
     for name in order_machines(masters, [name for name in machines if name not in masters], health):
-        machine, pending = machines[name], machines[name].pending
+        machine = machines[name]
+        pending = machines[name].pending
         checks = [check for check in pending.checks if check.unit in {*pending.units, *(pending.unfinished or ())}]
         require_quorum(machine, pending.units)
         if pending.needs_drain:
@@ -134,7 +141,7 @@ def read_histories(deployment: Deployment) -> dict[str, History]:
             found.is_rollback,
             found.changed_since,
         )
-        for machine, found in run_on_all(lambda each: each.remote.read_release(), deployment.active).items()
+        for machine, found in run_on_all(lambda machine: machine.remote.read_release(), deployment.active).items()
     }
 
 
@@ -144,7 +151,7 @@ def roll_back(deployment: Deployment, names: Sequence[str], histories: Mapping[s
     `first` is a machine that is broken. It goes back before all others and is not drained, since its kubelet may not run.
     The machines that a deployment has not restarted yet get their earlier files.
     """
-    machines = {each.name: each for each in deployment.active}
+    machines = {machine.name: machine for machine in deployment.active}
     for name in sorted(names, key=lambda name: name != first):
         machine = machines[name]
         if not histories[name].is_unfinished:
@@ -157,8 +164,8 @@ def roll_back(deployment: Deployment, names: Sequence[str], histories: Mapping[s
         wait_until_healthy(machine, machine.remote.undo())
         if installed.was_drained:
             _find_master(machine).uncordon(name)
-    others = [each for name, each in machines.items() if name not in names and not histories[name].is_unfinished]
-    run_on_all(lambda each: each.remote.undo(), others)
+    others = [machine for name, machine in machines.items() if name not in names and not histories[name].is_unfinished]
+    run_on_all(lambda machine: machine.remote.undo(), others)
     if deployment.leading_master.is_active:  # the manifests of other masters can be outdated
         deployment.leading_master.remote.restore_objects()
-    run_on_all(lambda each: each.remote.commit(), deployment.active)
+    run_on_all(lambda machine: machine.remote.commit(), deployment.active)

@@ -20,8 +20,10 @@ from k8sfromscratch.provisioning.rollout.restarts import MachineBroken, read_his
 @once
 def _select_machines(deployment: Deployment) -> tuple[list[str], dict[str, History]]:
     hold_lock(deployment)
-    failures = [each for each in judge_machines(list(observe_machines(deployment).values())) if not each.is_warning]
-    if missing := [each.name for each in deployment.machines if not each.is_active]:
+    failures = [
+        finding for finding in judge_machines(list(observe_machines(deployment).values())) if not finding.is_warning
+    ]
+    if missing := [machine.name for machine in deployment.machines if not machine.is_active]:
         fail_with(
             Code.MACHINES_MISSING.mark(
                 "a rollback needs all machines, so that no node stays newer than the masters: start"
@@ -34,7 +36,7 @@ def _select_machines(deployment: Deployment) -> tuple[list[str], dict[str, Histo
     names = plan_rollback(histories)
     if isinstance(names, str):
         raise StepFailed(f"the rollback stops before any change: {names}")
-    if lasting := [each for each in failures if each.outlasts_restarts]:
+    if lasting := [finding for finding in failures if finding.outlasts_restarts]:
         fail_with(
             Code.CLUSTER_UNHEALTHY.mark(
                 "the rollback stops before any change, because the services would not become healthy"

@@ -23,7 +23,8 @@ from k8sfromscratch.provisioning.rollout.decisions.rollout import STOPPED, check
 
 
 def _plan(machine: Machine) -> Iterator[Change]:
-    pending, name = machine.pending, machine.name
+    pending = machine.pending
+    name = machine.name
     for unit, reason in pending.reasons.items():
         effect = describe_effect(unit, masters=len(machine.deployment.masters), is_drained=pending.needs_drain)
         yield Change(name, "start", unit) if reason == STOPPED else Change(name, "restart", unit, f"{reason}; {effect}")
@@ -34,7 +35,7 @@ def _plan(machine: Machine) -> Iterator[Change]:
 
 
 def _roll(deployment: Deployment) -> None:
-    run_on_all(_record_health, [each for each in deployment.active if not each.is_new])
+    run_on_all(_record_health, [machine for machine in deployment.active if not machine.is_new])
     with suppress(StepFailed):  # then all add-ons must work afterwards
         deployment.broken_addons = addon_pods.list_unavailable(deployment)
     _go_back_on_failure(deployment, restarts.roll_forward)
@@ -45,18 +46,19 @@ def _record_health(machine: Machine) -> None:
     pending = machine.pending
     units = {unit for unit in machine.installation.release.units if pending.reasons.get(unit) != STOPPED}
     if pending.unfinished is None and (
-        checks := [each for each in list_checks(machine).values() if each.unit in units]
+        checks := [check for check in list_checks(machine).values() if check.unit in units]
     ):
         results = machine.remote.test_health(checks)
         pending.failed_before = frozenset(
-            each for each, is_healthy in zip(checks, results, strict=True) if not is_healthy
+            check for check, is_healthy in zip(checks, results, strict=True) if not is_healthy
         )
 
 
 def _report_health(deployment: Deployment) -> None:
     if keys := deployment.key_store.read():
-        for finding in () if keys.rotation else judge_rotation(keys):
-            deployment.report.notify(f"Warning: {finding}")
+        if not keys.rotation:
+            for finding in judge_rotation(keys):
+                deployment.report.notify(f"Warning: {finding}")
     if deployment.old_failures:
         title = Code.EARLIER_FAILURES.mark(
             "all changes are made, but the cluster has failures that it had before them:"
@@ -65,7 +67,7 @@ def _report_health(deployment: Deployment) -> None:
 
 
 def _repeat_old_checks(machine: Machine) -> None:
-    if checks := [each for each in machine.pending.checks if each in machine.pending.failed_before]:
+    if checks := [check for check in machine.pending.checks if check in machine.pending.failed_before]:
         try:
             machine.remote.wait_until_healthy(checks, crashes_max=CRASHES_MAX)
         except StepFailed as error:
@@ -73,7 +75,7 @@ def _repeat_old_checks(machine: Machine) -> None:
 
 
 def _check_cluster(deployment: Deployment) -> None:
-    run_on_all(lambda each: restarts.wait_until_healthy(each, each.pending.checks), deployment.active)
+    run_on_all(lambda machine: restarts.wait_until_healthy(machine, machine.pending.checks), deployment.active)
     for master in deployment.active_masters[:1]:
         with restarts.blaming(master):
             addon_pods.settle(deployment)
@@ -86,8 +88,12 @@ def _confirm(deployment: Deployment) -> None:
     elif deployment.is_rolling:
         _check_cluster(deployment)  # the cause of a failure may be a machine that takes no part
     deployment.forget_pending()
-    open_ = [each for each in deployment.active if deployment.has_changed or not each.installation.release.is_committed]
-    run_on_all(lambda each: each.remote.commit(), open_)
+    open_ = [
+        machine
+        for machine in deployment.active
+        if deployment.has_changed or not machine.installation.release.is_committed
+    ]
+    run_on_all(lambda machine: machine.remote.commit(), open_)
 
 
 def _go_back_on_failure(deployment: Deployment, work: Callable[[Deployment], None]) -> None:

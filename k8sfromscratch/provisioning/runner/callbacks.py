@@ -111,7 +111,8 @@ class Reporter(BaseStateCallback):
     def operation_host_start(self, state: State, host: Host, op_hash: str) -> None:  # type: ignore[override]
         if op_hash != self._operation:
             return  # a function of another operation runs it
-        name, (phase, _) = _get_name(host), _get_title(state, op_hash)
+        name = _get_name(host)
+        (phase, _) = _get_title(state, op_hash)
         if op_hash not in state.ops[host]:
             self.event_writer.end_phase(name, phase)
             return
@@ -120,7 +121,8 @@ class Reporter(BaseStateCallback):
         self.event_writer.begin_phase(name, phase, self._finished[host], len(state.ops[host]))
 
     def operation_end(self, state: State, op_hash: str) -> None:  # type: ignore[override]
-        started, self._started = self._started, []
+        started = self._started
+        self._started = []
         for host in started:
             self._report_result(state, host, op_hash)
 
@@ -136,11 +138,13 @@ class Reporter(BaseStateCallback):
 
     def _report_result(self, state: State, host: Host, op_hash: str) -> None:
         result = state.get_op_data_for_host(host, op_hash).operation_meta
-        name, (phase, operation) = _get_name(host), _get_title(state, op_hash)
+        name = _get_name(host)
+        (phase, operation) = _get_title(state, op_hash)
         if host not in state.failed_hosts:
             if result.is_complete():
                 self._finished[host] += 1
-                place, of = self._finished[host], len(state.ops[host])
+                place = self._finished[host]
+                of = len(state.ops[host])
                 self.event_writer.send(Event("step", name, phase, operation, result.did_change(), place, of))
             return
         self._reported.add(host)

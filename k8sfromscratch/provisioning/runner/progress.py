@@ -94,20 +94,25 @@ class Progress:
                 highlight=False,
                 markup=False,
             )
-        row.place, row.of = event.place or row.place, event.of or row.of
+        row.place = event.place or row.place
+        row.of = event.of or row.of
         if event.what == "begin":
-            row.phase, row.operation = event.phase, ""
+            row.phase = event.phase
+            row.operation = ""
         elif event.what == "step":
             row.operation = event.operation
             self.changes += [event] if event.changed else []
         elif event.what == "wait":
-            row.phase, row.operation = "", "waits for other machines"
+            row.phase = ""
+            row.operation = "waits for other machines"
         elif event.what == "done":
-            row.state, row.operation = "done", ""
+            row.state = "done"
+            row.operation = ""
         else:
-            row.state, row.operation = event.what, event.operation
+            row.state = event.what
+            row.operation = event.operation
             # Each host may report the error that ends the whole run.
-            if not any((each.host, each.cause) == (event.host, event.cause) for each in self.failures):
+            if not any((finding.host, finding.cause) == (event.host, event.cause) for finding in self.failures):
                 self.failures.append(event)
 
     @property
@@ -129,7 +134,8 @@ class Progress:
         if not unreachable or not self.has_reached_hosts or any(row.state != "done" for row in others.values()):
             return False
         self.messages["notice"] |= {f"{event.host} was not reached: {event.cause}": None for event in self.failures}
-        self._rows, self.failures = others, []
+        self._rows = others
+        self.failures = []
         return True
 
     def _print_timings(self) -> None:

@@ -47,11 +47,11 @@ def _plan(machine: Machine) -> Iterator[Change]:
         yield Change(
             annotations_of(volume)[LOCAL_NODE], "move", f"volume {name}", "an interrupted deployment has copied it"
         )
-    for each, target in survey.moves.targets.items():
+    for volume, target in survey.moves.targets.items():
         if survey.topology.may_prune:
-            yield Change(each.node, "move", str(each), f"to {target}; its pods stop meanwhile")
+            yield Change(volume.node, "move", str(volume), f"to {target}; its pods stop meanwhile")
         elif machine.deployment.is_dry:
-            yield Change(each.node, "move", str(each), f"to {target}; {AFTER_CONFIRMATION}")
+            yield Change(volume.node, "move", str(volume), f"to {target}; {AFTER_CONFIRMATION}")
 
 
 def _move_all(deployment: Deployment) -> None:
@@ -255,14 +255,15 @@ def _copy(name: str, source: Remote, target: Remote) -> None:
 def _complete(api: Remote, volume: Object, target: Machine, *, has_files: bool = True) -> None:
     """The copy gets its name last, because the provisioner deletes an empty directory that belongs to another node."""
     api.rebind_volume(volume, target.name)
-    deployment, aside = target.deployment, f"before-{format_time(target.deployment.clock.now())}"
+    deployment = target.deployment
+    aside = f"before-{format_time(target.deployment.clock.now())}"
     record_moved_volume(deployment, key_of(volume), target.name)
     if has_files:
         target.remote.use_uploaded_volume(key_of(volume), aside)
     # After an interruption, the source may be in the file again.
     for other in (
         *get_survey(deployment).leaving.values(),
-        *(each.remote for each in deployment.active if each is not target),
+        *(machine.remote for machine in deployment.active if machine is not target),
     ):
         other.set_volume_aside(key_of(volume), aside)
     api.end_volume_move(key_of(volume))

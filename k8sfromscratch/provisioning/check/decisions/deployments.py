@@ -14,25 +14,29 @@ ROTATE = "run `kfs cluster rotate`"
 
 def judge_deployments(machines: Sequence[Observed]) -> Iterator[Finding]:
     examined = list_examined(machines)
-    if unfinished := {each.name: found.unfinished for each, found in examined if found.unfinished}:
+    if unfinished := {machine.name: found.unfinished for machine, found in examined if found.unfinished}:
         command = "rollback" if "rollback" in unfinished.values() else "apply"
         cause = f"`{command}` was interrupted on {', '.join(unfinished)}, or still runs"
         yield Finding("deployments", "", cause, f"run `kfs cluster {command}`")
-    first = next((found.release for each, found in examined if each.is_master and found.release), None)
-    for each, found in () if unfinished else examined:
-        if first and not first.is_same_code(found.release):
-            cause = f"{each.name} runs {found.release or 'incomplete code'}, but a master runs {first}"
-            yield Finding("deployments", each.name, cause, APPLY, is_warning=True)
-        if found.changed_files:
-            cause = f"{', '.join(found.changed_files)} on {each.name} has changed since the last complete deployment"
-            yield Finding("deployments", each.name, cause, APPLY, is_warning=True)
-    if keys := select_newest(found.keys for each, found in examined if each.is_master and found.keys):
+    first = next((found.release for machine, found in examined if machine.is_master and found.release), None)
+    if not unfinished:
+        for machine, found in examined:
+            if first and not first.is_same_code(found.release):
+                cause = f"{machine.name} runs {found.release or 'incomplete code'}, but a master runs {first}"
+                yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
+            if found.changed_files:
+                cause = (
+                    f"{', '.join(found.changed_files)} on {machine.name} has changed since the last complete deployment"
+                )
+                yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
+    if keys := select_newest(found.keys for machine, found in examined if machine.is_master and found.keys):
         yield from judge_rotation(keys)
         yield from _judge_list(keys, machines)
-        for each, found in () if keys.rotation or unfinished else examined:
-            if found.keys and (found.keys.step, found.keys.revision) < (keys.step, keys.revision):
-                cause = f"{each.name} has an outdated copy of the cluster's keys and records"
-                yield Finding("deployments", each.name, cause, APPLY, is_warning=True)
+        if not (keys.rotation or unfinished):
+            for machine, found in examined:
+                if found.keys and (found.keys.step, found.keys.revision) < (keys.step, keys.revision):
+                    cause = f"{machine.name} has an outdated copy of the cluster's keys and records"
+                    yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
 
 
 def judge_rotation(keys: KeySet) -> Iterator[Finding]:
@@ -45,7 +49,7 @@ def judge_rotation(keys: KeySet) -> Iterator[Finding]:
 
 
 def _judge_list(keys: KeySet, machines: Sequence[Observed]) -> Iterator[Finding]:
-    listed = {each.name: each for each in machines}
+    listed = {machine.name: machine for machine in machines}
     for entry in read_machine_list(keys.files):
         if entry.name not in listed:
             cause = f"{entry.name} ({entry.address}) belongs to the cluster, but is not in the file"

@@ -41,9 +41,13 @@ class Diagnosis:
 
     @property
     def failures(self) -> list[Finding]:
-        return [each for each in self.findings if not each.is_warning]
+        return [finding for finding in self.findings if not finding.is_warning]
 
 
 def list_broken(findings: Iterable[Finding]) -> set[str]:
     """Returns the machines on which further failures are expected. "" stands for all of them."""
-    return {each.machine for each in findings if not each.is_warning and each.topic not in ("backups", "deployments")}
+    return {
+        finding.machine
+        for finding in findings
+        if not finding.is_warning and finding.topic not in ("backups", "deployments")
+    }

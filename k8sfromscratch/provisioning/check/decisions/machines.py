@@ -43,29 +43,33 @@ def measure_clock_offset_s(own_s: Sequence[float], asked_s: tuple[float, float])
 
 def judge_machines(machines: Sequence[Observed]) -> list[Finding]:
     examined = list_examined(machines)
-    findings = [_judge_absence(each, machines) for each in machines if not each.found]
-    findings += [finding for each, found in examined for finding in _judge_system(each, found)]
+    findings = [_judge_absence(machine, machines) for machine in machines if not machine.found]
+    findings += [finding for machine, found in examined for finding in _judge_system(machine, found)]
     if any(found.unfinished == "restore" for _, found in examined):
         interrupted = Finding("etcd", "", "a restore was interrupted", "run `kfs cluster restore` again")
-        return [*(each for each in findings if each.topic == "machines"), interrupted]
+        return [*(finding for finding in findings if finding.topic == "machines"), interrupted]
     broken = list_broken(findings)
     findings += [
-        one for each, found in examined if each.name not in broken for one in _judge_units(each, found, machines)
+        one
+        for machine, found in examined
+        if machine.name not in broken
+        for one in _judge_units(machine, found, machines)
     ]
     findings += _judge_ports(machines)
     findings += judge_store(machines, list_broken(findings))
     broken = list_broken(findings)
-    has_api = any(each.is_master and "kube-apiserver" not in found.problems for each, found in examined)
-    for each, found in examined:
-        if not broken & {"", each.name} and (has_api or each.is_master):
-            findings += _judge_health(each.name, found)
+    has_api = any(machine.is_master and "kube-apiserver" not in found.problems for machine, found in examined)
+    for machine, found in examined:
+        if not broken & {"", machine.name} and (has_api or machine.is_master):
+            findings += _judge_health(machine.name, found)
         if found.backup:
-            findings += judge_backup(each.name, found.backup, found.clock_s[0])
+            findings += judge_backup(machine.name, found.backup, found.clock_s[0])
     return [*findings, *judge_deployments(machines)]
 
 
 def _judge_absence(machine: Observed, machines: Sequence[Observed]) -> Finding:
-    name, is_only_master = machine.name, [each for each in machines if each.is_master] == [machine]
+    name = machine.name
+    is_only_master = [other for other in machines if other.is_master] == [machine]
     if not machine.is_reached:
         remedy = advise_on_lost(name, is_master=machine.is_master, is_only_master=is_only_master)
         return Finding("machines", name, f"{name} is down or hangs ({machine.problem})", remedy, False, is_only_master)
@@ -97,7 +101,8 @@ def _judge_certificates(name: str, found: Examination, now_s: float) -> Iterator
     late = {file: end for file, (begin, end) in valid.items() if end - now_s < (end - begin) * LEFT_AT_RENEWAL / 2}
     if late:
         file = min(late, key=late.__getitem__)
-        is_expired, time = late[file] <= now_s, f"{datetime.fromtimestamp(late[file], UTC):%Y-%m-%d %H:%M} UTC"
+        is_expired = late[file] <= now_s
+        time = f"{datetime.fromtimestamp(late[file], UTC):%Y-%m-%d %H:%M} UTC"
         cause = f"the certificate {file} of {name} {'has expired' if is_expired else 'expires'} on {time}"
         remedy = "run `kfs cluster rotate`" if file.endswith("ca.crt") else APPLY
         yield Finding("certificates", name, cause, remedy, is_warning=not is_expired)
@@ -128,7 +133,7 @@ def _judge_units(machine: Observed, found: Examination, machines: Sequence[Obser
 
 def _judge_ports(machines: Sequence[Observed]) -> Iterator[Finding]:
     """A firewall can also reject a connection in the way of a port on which nothing listens."""
-    targets = {each.address: (each.name, found) for each, found in list_examined(machines)}
+    targets = {machine.address: (machine.name, found) for machine, found in list_examined(machines)}
     for source, found in list_examined(machines):
         for address, port, state in found.closed_ports:
             name, other = targets.get(address, ("", None))

@@ -32,7 +32,8 @@ def judge_backup(name: str, status: BackupStatus, now_s: float) -> Iterator[Find
 
 def judge_nodes(nodes: Iterable[Object]) -> Iterator[Finding]:
     for node in nodes:
-        name, ready = key_of(node), condition_of(node, "Ready") or {}
+        name = key_of(node)
+        ready = condition_of(node, "Ready") or {}
         if ready.get("status") != "True":
             cause = f"the node {name} is not ready ({ready.get('message') or 'its kubelet has not reported'})"
             yield Finding("nodes", name, cause, "check that its machine, its kubelet and its runtime run")
@@ -71,8 +72,8 @@ def judge_objects(found: Mapping[str, Any], addons: AddonPods, broken: Collectio
 
 def advise_on_addon(edited: Sequence[str], name: str = "") -> str:
     """`edited` are the add-ons' objects that differ from their manifests, as arguments of kubectl."""
-    if suspects := [each for each in edited if name in each] or edited:
-        commands = " and ".join(f"`kubectl delete {each}`" for each in suspects)
+    if suspects := [reference for reference in edited if name in reference] or edited:
+        commands = " and ".join(f"`kubectl delete {suspect}`" for suspect in suspects)
         return f"objects of the add-ons were changed by hand. Take that back, or run {commands}, and then {APPLY}"
     return "read `kubectl --namespace kube-system describe pods`, and the logs of these pods"
 

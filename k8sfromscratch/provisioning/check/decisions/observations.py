@@ -69,4 +69,4 @@ class Observed:
 
 
 def list_examined(machines: Sequence[Observed]) -> list[tuple[Observed, Examination]]:
-    return [(each, each.found) for each in machines if each.found]
+    return [(machine, machine.found) for machine in machines if machine.found]

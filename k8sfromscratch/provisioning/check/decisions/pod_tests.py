@@ -38,7 +38,7 @@ def judge_pod_test(
         return [Finding("pods", "", f"the API does not accept a pod ({result['refused']})", remedy)]
     findings = [finding for name, pod in result["pods"].items() for finding in _judge_pod(name, pod)]
     running: Pods = {
-        name: pod for name, pod in result["pods"].items() if all(each.machine != name for each in findings)
+        name: pod for name, pod in result["pods"].items() if all(finding.machine != name for finding in findings)
     }
     if not has_flannel:
         running, warnings = _excuse_hairpins(running)
@@ -54,7 +54,7 @@ def list_unjudged_topics(result: Mapping[str, Any], findings: Sequence[Finding])
     """Returns the topics that an earlier failure has kept from being tested."""
     if not any("received" in pod for pod in result["pods"].values()):
         return TOPICS[TOPICS.index("pods") :]
-    failed = {each.topic for each in findings if not each.is_warning}
+    failed = {finding.topic for finding in findings if not finding.is_warning}
     return TOPICS[TOPICS.index("DNS") :] if failed & {"pod network", "Services"} else ()
 
 

@@ -15,8 +15,8 @@ def advise_on_quota(used_bytes: int) -> str:
 
 def advise_on_damage(name: str, machines: Sequence[Observed]) -> str:
     """Returns the remedy for a member whose files are damaged."""
-    others = [each for each in machines if each.quota_bytes and each.name != name]
-    if any(each.found and each.found.etcd for each in others):
+    others = [machine for machine in machines if machine.quota_bytes and machine.name != name]
+    if any(other.found and other.found.etcd for other in others):
         return f"stop etcd.service on {name}, move the contents of its /var/lib/etcd away, and {APPLY}"
     return f"first repair the other masters. If that gives etcd no quorum, {RESTORE}" if others else RESTORE
 
@@ -32,21 +32,22 @@ def describe_lost_quorum(down: Collection[str], masters: int) -> Finding:
 
 def judge_store(machines: Sequence[Observed], broken: Collection[str]) -> Iterator[Finding]:
     """`broken` are the machines with a known failure."""
-    masters = [each for each in machines if each.quota_bytes]
-    etcd = next((each.found.etcd for each in masters if each.found and each.found.etcd), None)
-    empty = [each.name for each in masters if each.found and not each.found.has_etcd_data]
+    masters = [machine for machine in machines if machine.quota_bytes]
+    etcd = next((master.found.etcd for master in masters if master.found and master.found.etcd), None)
+    empty = [master.name for master in masters if master.found and not master.found.has_etcd_data]
     if etcd is None:
-        yield from _explain_no_quorum(masters, empty, broken) if masters else ()
+        if masters:
+            yield from _explain_no_quorum(masters, empty, broken)
         return
     yield from (Finding("etcd", name, f"{name} has no data of etcd", APPLY) for name in empty)
     for member in etcd.members:
         name = member.name or member.address
-        if all(each.address != member.address for each in masters):
+        if all(master.address != member.address for master in masters):
             cause = f"the etcd member {name} is no master of the file"
             yield Finding("etcd", name, cause, "run `kfs cluster apply --prune`", is_warning=member.is_healthy)
         elif member.is_learner:
             yield Finding("etcd", name, f"the etcd member {name} does not vote yet", APPLY)
-    quota_bytes = min(each.quota_bytes for each in masters)
+    quota_bytes = min(master.quota_bytes for master in masters)
     size = f"{etcd.used_bytes / 1e6:.0f} of {quota_bytes / 1e6:.0f} MB"
     if etcd.is_full:
         yield Finding("etcd", "", f"etcd is full ({size}), and rejects all writes", APPLY, is_blocking=True)
@@ -55,9 +56,10 @@ def judge_store(machines: Sequence[Observed], broken: Collection[str]) -> Iterat
 
 
 def _explain_no_quorum(masters: Sequence[Observed], empty: list[str], broken: Collection[str]) -> Iterator[Finding]:
-    down, tolerated = [each.name for each in masters if not each.is_reached], (len(masters) - 1) // 2
-    new = [each.name for each in masters if each.is_reached and not each.found and not each.problem]
-    failed = [each.name for each in masters if each.name in broken]
+    down = [master.name for master in masters if not master.is_reached]
+    tolerated = (len(masters) - 1) // 2
+    new = [master.name for master in masters if master.is_reached and not master.found and not master.problem]
+    failed = [master.name for master in masters if master.name in broken]
     if len(empty) > tolerated:
         remedy = f"{RESTORE}. Without one, and without a master that still has data, no repair exists"
         yield Finding("etcd", "", f"etcd has no quorum, because its data on {', '.join(empty)} are lost", remedy)

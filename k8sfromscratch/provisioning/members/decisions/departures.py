@@ -42,7 +42,7 @@ def _plan(topology: Topology) -> Plan:
     topology = members.joined
     replacements = plan_replacements(topology)
     leaving = [machine for machine in topology.select(Role.FORMER) if not _has_successor(topology, machine)]
-    demoted = [each for each in topology.select(Role.WORKER) if each.is_usable and _is_master(topology, each)]
+    demoted = [worker for worker in topology.select(Role.WORKER) if worker.is_usable and _is_master(topology, worker)]
     staying = {machine.name for machine in topology.listed if machine.is_usable} - {step.name for step in replacements}
     repairs = tuple(
         Step(Action.UNCORDON, node.name) for node in topology.nodes if node.is_drained and node.name in staying
@@ -57,7 +57,7 @@ def _plan(topology: Topology) -> Plan:
             for step in _list_lost_volumes(topology, _list_freed_names(topology, leaving))
         ),
         *(f"the control plane of {machine.name}" for machine in demoted),
-        *(f"etcd member {each.name} ({each.address})" for each in members.kept if each.address not in known),
+        *(f"etcd member {member.name} ({member.address})" for member in members.kept if member.address not in known),
     )
     return Plan(members.joins, replacements, repairs, kept)
 
@@ -127,8 +127,8 @@ def _has_master_moved(topology: Topology) -> bool:
     """Kubelets may not reach the API then until their restart, so they would end no evicted pod."""
     addresses = {machine.address for machine in topology.listed}
     return any(
-        each.was_master and each.address not in addresses and _has_successor(topology, each)
-        for each in topology.select(Role.FORMER)
+        machine.was_master and machine.address not in addresses and _has_successor(topology, machine)
+        for machine in topology.select(Role.FORMER)
     )
 
 
@@ -136,7 +136,7 @@ def _make_way(topology: Topology, node: Node) -> Iterator[Step]:
     """Two nodes with one address, or two machines with one name, break the routes to their pods."""
     usable = [machine for machine in topology.listed if machine.is_usable]
     namesake = _find_listed(topology, node.name)
-    neighbor = next((each for each in usable if each.name != node.name and each.ips & node.addresses), None)
+    neighbor = next((machine for machine in usable if machine.name != node.name and machine.ips & node.addresses), None)
     if namesake and not namesake.is_usable:
         if neighbor:
             raise Refused(
@@ -148,11 +148,11 @@ def _make_way(topology: Topology, node: Node) -> Iterator[Step]:
         return
     if namesake and (namesake.node_name == node.name or not node.addresses or namesake.ips & node.addresses):
         return
-    renamed = next((each for each in usable if each.node_name == node.name), None)
+    renamed = next((machine for machine in usable if machine.node_name == node.name), None)
     successor = renamed or namesake or neighbor
     if successor is None:
         return
-    is_running = any(each.node_name == node.name for each in topology.select(Role.FORMER))
+    is_running = any(machine.node_name == node.name for machine in topology.select(Role.FORMER))
     if successor is namesake and not is_running:
         yield Step(Action.REVOKE, node.name)
         return
@@ -175,13 +175,15 @@ def _make_way(topology: Topology, node: Node) -> Iterator[Step]:
 
 def _list_freed_names(topology: Topology, leaving: list[Machine]) -> list[str]:
     """If a listed machine has the name of one that leaves, the node is its own by now."""
-    return [*dict.fromkeys(each.name for each in leaving if _find_listed(topology, each.name) is None)]
+    return [*dict.fromkeys(machine.name for machine in leaving if _find_listed(topology, machine.name) is None)]
 
 
 def _list_lost_volumes(topology: Topology, names: Collection[str]) -> list[Step]:
     """Returns a step for each volume that only these nodes can use."""
-    kept = {each for node in topology.nodes if node.name not in names for each in topology.volumes.get(node.name, ())}
-    lost = {each: name for name in names for each in topology.volumes.get(name, ()) if each not in kept}
+    kept = {
+        volume for node in topology.nodes if node.name not in names for volume in topology.volumes.get(node.name, ())
+    }
+    lost = {volume: name for name in names for volume in topology.volumes.get(name, ()) if volume not in kept}
     return [Step(Action.DISCARD_VOLUME, name, volume=volume) for volume, name in lost.items()]
 
 

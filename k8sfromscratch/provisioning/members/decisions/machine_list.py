@@ -18,10 +18,10 @@ class Entry(NamedTuple):
 def read_machine_list(files: Files) -> list[Entry]:
     """A missing or damaged list is empty. The next deployment writes it again."""
     try:
-        return [Entry(*(each[name] for name in Entry._fields)) for each in json.loads(files.get(MACHINES, "[]"))]
+        return [Entry(*(entry[name] for name in Entry._fields)) for entry in json.loads(files.get(MACHINES, "[]"))]
     except (ValueError, KeyError, TypeError):
         return []
 
 
 def format_machine_list(entries: Iterable[Entry]) -> str:
-    return json.dumps([each._asdict() for each in sorted(entries)], indent=1) + "\n"
+    return json.dumps([entry._asdict() for entry in sorted(entries)], indent=1) + "\n"

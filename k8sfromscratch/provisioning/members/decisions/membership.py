@@ -81,7 +81,7 @@ def may_remove(etcd: Etcd, member: Member) -> bool:
 def may_restart(etcd: Etcd, member: Member) -> bool:
     voters = _list_voters(etcd)
     return voters == [member] or has_majority(
-        [replace(each, is_healthy=False) if each == member else each for each in voters]
+        [replace(voter, is_healthy=False) if voter == member else voter for voter in voters]
     )
 
 
@@ -96,12 +96,13 @@ def explain_lost_address(topology: Topology) -> str:
     """
     voters = _list_voters(_get_etcd(topology))
     for voter in voters:
-        holder, names = find_holder(topology, voter), topology.holders[voter.id]
+        holder = find_holder(topology, voter)
+        names = topology.holders[voter.id]
         # A killed MOVE can leave a single voter listening on another address than that of its member.
         is_half_moved = (
             len(voters) == 1
-            and any(each.address != voter.address for each in names)
-            and not any(each.role is Role.MASTER and each.address == voter.address for each in names)
+            and any(machine.address != voter.address for machine in names)
+            and not any(machine.role is Role.MASTER and machine.address == voter.address for machine in names)
         )
         if holder and (is_half_moved or (holder.own_addresses and voter.address not in holder.own_addresses)):
             return Code.MEMBER_ADDRESS_CONFLICT.mark(
@@ -114,7 +115,7 @@ def explain_lost_address(topology: Topology) -> str:
 def list_unread_masters(topology: Topology) -> list[Machine]:
     """Returns the machines that may have data of etcd and were not read."""
     read = {machine.address for machine in topology.machines if machine.is_read}
-    suspects = (each for each in topology.machines if each.role is Role.MASTER or each.was_master)
+    suspects = (machine for machine in topology.machines if machine.role is Role.MASTER or machine.was_master)
     return [machine for machine in suspects if machine.address not in read]
 
 
@@ -131,17 +132,17 @@ def _plan_without_quorum(topology: Topology) -> list[Step]:
             raise Refused(
                 *(
                     Code.MASTER_UNREADABLE.mark(
-                        f"the master {each.name} ({each.address}) may contain the cluster's data and keys, but cannot"
+                        f"the master {master.name} ({master.address}) may contain the cluster's data and keys, but cannot"
                         " be read: start it, or use `kfs cluster restore`. A new cluster needs another name or"
                         " directory"
                     )
-                    for each in unread
+                    for master in unread
                 )
             )
         return [Step(Action.FOUND, machine.name, machine.address) for machine in empty[:1]]
-    if any(each.role is Role.MASTER and each.is_usable and not each.is_etcd_started for each in holders):
+    if any(holder.role is Role.MASTER and holder.is_usable and not holder.is_etcd_started for holder in holders):
         return []  # the deployment starts this member, and then observes the cluster again
-    down = [each for each in list_unread_masters(topology) if each.was_master]
+    down = [master for master in list_unread_masters(topology) if master.was_master]
     if empty and len(down) >= len(holders):
         raise Refused(
             Code.NO_QUORUM.mark(
@@ -159,9 +160,10 @@ def _plan_without_quorum(topology: Topology) -> list[Step]:
         )
     former = {(machine.name, machine.address) for machine in topology.select(Role.FORMER) if machine.was_master}
     moved = [
-        each
-        for each in holders
-        if each.is_usable and any(name == each.node_name and old not in each.own_addresses for name, old in former)
+        holder
+        for holder in holders
+        if holder.is_usable
+        and any(name == holder.node_name and old not in holder.own_addresses for name, old in former)
     ]
     if moved and len(masters) > 1:
         raise Refused(
@@ -174,7 +176,7 @@ def _plan_without_quorum(topology: Topology) -> list[Step]:
 
 
 def _join_names(named: Iterable[Machine | Member]) -> str:
-    return ", ".join(each.name or each.address for each in named)
+    return ", ".join(item.name or item.address for item in named)
 
 
 # Members and their machines
@@ -197,7 +199,7 @@ def find_holder(topology: Topology, member: Member) -> Machine | None:
 def _list_outsiders(topology: Topology) -> list[Machine]:
     """Returns the masters that this run can change and that are no members."""
     inside = {machine.address for holders in topology.holders.values() for machine in holders}
-    return [each for each in topology.select(Role.MASTER) if each.is_usable and each.address not in inside]
+    return [master for master in topology.select(Role.MASTER) if master.is_usable and master.address not in inside]
 
 
 def _check_data(topology: Topology) -> None:
@@ -212,7 +214,7 @@ def _check_data(topology: Topology) -> None:
                 )
             )
     for holders in topology.holders.values():
-        if len(copies := [each for each in holders if each.role is not Role.FORMER]) > 1:
+        if len(copies := [holder for holder in holders if holder.role is not Role.FORMER]) > 1:
             raise Refused(
                 Code.ETCD_DATA_CONFLICT.mark(
                     f"{_join_names(copies)} have the data of the same member of etcd: stop etcd on the copy, and"
@@ -269,8 +271,9 @@ def _choose(candidates: Iterable[Candidate]) -> Step | None:
 
 def _list_joins(topology: Topology) -> Iterator[Candidate]:
     etcd = _get_etcd(topology)
-    for member in sorted(etcd.members, key=lambda each: each.is_healthy):
-        holder, is_leaving = find_holder(topology, member), _is_leaving(topology, member)
+    for member in sorted(etcd.members, key=lambda member: member.is_healthy):
+        holder = find_holder(topology, member)
+        is_leaving = _is_leaving(topology, member)
         is_ours = holder is not None and holder.role is Role.MASTER and holder.is_usable
         if _is_lost(topology, member) or (is_leaving and member.is_learner):
             yield _remove(etcd, member)
@@ -287,10 +290,11 @@ def _list_joins(topology: Topology) -> Iterator[Candidate]:
 
 
 def _list_removals(topology: Topology) -> Iterator[Candidate]:
-    etcd, leaving = _get_etcd(topology), _list_leaving(topology)
+    etcd = _get_etcd(topology)
+    leaving = _list_leaving(topology)
     voting = {voter.address for voter in _list_voters(etcd) if voter not in leaving}
     missing = [machine for machine in topology.select(Role.MASTER) if machine.address not in voting]
-    for member in sorted(leaving, key=lambda each: each.is_leader):
+    for member in sorted(leaving, key=lambda member: member.is_leader):
         if missing:
             yield Code.MEMBER_CHANGE_WAITS.mark(
                 f"the master {_join_names([member])} cannot leave before {_join_names(missing)} has joined: start it"
@@ -309,7 +313,9 @@ def _explain_majority(etcd: Etcd, member: Member, change: str) -> str:
 
 def _hand_over(etcd: Etcd, member: Member, avoided: Sequence[Member] = ()) -> Step | None:
     """Returns the step that moves the leadership away, because clients would otherwise wait for an election."""
-    successors = [each for each in _list_voters(etcd) if each.is_healthy and each != member and each not in avoided]
+    successors = [
+        voter for voter in _list_voters(etcd) if voter.is_healthy and voter != member and voter not in avoided
+    ]
     if not member.is_leader or not member.is_healthy or not successors:
         return None
     return Step(Action.LEAD, successors[0].name, successors[0].address, successors[0].id)
@@ -323,7 +329,7 @@ def _remove(etcd: Etcd, member: Member, leaving: Sequence[Member] = ()) -> Candi
 
 
 def _move(etcd: Etcd, member: Member, machine: Machine) -> Candidate:
-    if others := [each for each in etcd.members if each.address == machine.address]:
+    if others := [other for other in etcd.members if other.address == machine.address]:
         return Code.MEMBER_ADDRESS_CONFLICT.mark(
             f"{machine.name} cannot get the address {machine.address} of the etcd member {_join_names(others)}: move or"
             " remove that member in a deployment of its own"
@@ -365,7 +371,8 @@ def _join(topology: Topology, machine: Machine) -> Candidate:
 def predict(topology: Topology, step: Step) -> Topology:
     """Returns the topology after a step has succeeded."""
     etcd = topology.etcd or Etcd(1, ())
-    members, machines = {member.id: member for member in etcd.members}, list(topology.machines)
+    members = {member.id: member for member in etcd.members}
+    machines = list(topology.machines)
 
     def set_data(data: EtcdData | None) -> None:
         for place, machine in enumerate(machines):
@@ -375,7 +382,7 @@ def predict(topology: Topology, step: Step) -> Topology:
     match step.action:
         case Action.FOUND | Action.JOIN:
             # Real IDs are positive.
-            new = min([0, *members, *(each.data.member_id for each in machines if each.data)]) - 1
+            new = min([0, *members, *(machine.data.member_id for machine in machines if machine.data)]) - 1
             is_first = step.action is Action.FOUND
             members[new] = Member(new, step.name, step.address, not is_first, True, is_first)
             set_data(EtcdData(etcd.cluster_id, new))

@@ -122,8 +122,9 @@ class Topology:
             if machine.data and machine.data.cluster_id == self.etcd.cluster_id:
                 found.get(machine.data.member_id, []).append(machine)
             elif machine.data and not machine.data.member_id:
-                for member in (each for each in self.etcd.members if each.address == machine.address):
-                    found[member.id].append(machine)
+                for member in self.etcd.members:
+                    if member.address == machine.address:
+                        found[member.id].append(machine)
         return found
 
     @property

@@ -33,7 +33,11 @@ class AddonPods:
 
     def list_problems(self) -> list[str]:
         """Returns what each workload still waits for, such as `Deployment/coredns: 1 of 2 pods are …`."""
-        return [f"{describe(each)}: {problem}" for each in self.workloads if (problem := self.find_problem(each))]
+        return [
+            f"{describe(workload)}: {problem}"
+            for workload in self.workloads
+            if (problem := self.find_problem(workload))
+        ]
 
     def list_crowded(self) -> Iterator[tuple[Object, Object]]:
         """Yields each Deployment with a pod that should move to a free node. A ready pod moves only if all are ready."""
@@ -49,7 +53,7 @@ class AddonPods:
     def list_stranded_claims(self, workload: Object) -> list[str]:
         """Returns the workload's claims whose local volumes are on a node that is down, or that has left."""
         volumes = spec_of(spec_of(workload)["template"]).get("volumes", ())
-        used = {each["persistentVolumeClaim"]["claimName"] for each in volumes if "persistentVolumeClaim" in each}
+        used = {volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume}
         return [
             claim["metadata"]["name"]
             for claim in self.claims
@@ -59,15 +63,18 @@ class AddonPods:
         ]
 
     def find_problem(self, workload: Object) -> str:
-        status, pods = status_of(workload), self._list_pods(workload)
+        status = status_of(workload)
+        pods = self._list_pods(workload)
         if status.get("observedGeneration", 0) < workload["metadata"]["generation"]:
             return "the controller manager has not processed it yet"
         living = [pod for pod in pods if not self._is_down(_get_node(pod))]
         if workload["kind"] == "Deployment":
-            wanted, updated = spec_of(workload)["replicas"] - (len(pods) - len(living)), "updatedReplicas"
+            wanted = spec_of(workload)["replicas"] - (len(pods) - len(living))
+            updated = "updatedReplicas"
         else:  # our DaemonSets tolerate all taints
             down = sum(self._is_down(node["metadata"]["name"]) for node in self.nodes)
-            wanted, updated = status.get("desiredNumberScheduled", 0) - down, "updatedNumberScheduled"
+            wanted = status.get("desiredNumberScheduled", 0) - down
+            updated = "updatedNumberScheduled"
         count = min(status.get(updated, 0), sum(map(_is_ready, living)))
         if count < max(wanted, len(living)) and not self.list_stranded_claims(workload):
             waiting = "".join(f"; {_explain(pod)}" for pod in living if not _is_ready(pod))
@@ -115,7 +122,7 @@ def _accepts(node: Object, pod_spec: Object, ignored_taints: Collection[str]) ->
         _is_ready(node)
         and not spec_of(node).get("unschedulable")
         and pod_spec.get("nodeSelector", {}).items() <= labels_of(node).items()
-        and all(any(tolerates(each, taint) for each in pod_spec.get("tolerations", ())) for taint in taints)
+        and all(any(tolerates(toleration, taint) for toleration in pod_spec.get("tolerations", ())) for taint in taints)
     )
 
 
@@ -128,7 +135,9 @@ def _is_ready(found: Object) -> bool:
 
 
 def _explain(pod: Object) -> str:
-    states = (each.get("state", {}).get("waiting", {}) for each in status_of(pod).get("containerStatuses", ()))
+    states = (
+        container.get("state", {}).get("waiting", {}) for container in status_of(pod).get("containerStatuses", ())
+    )
     reason = next((state["reason"] for state in states if "reason" in state), "not ready")
     name = f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
     return f"{name} on {_get_node(pod)}: {reason}" if _get_node(pod) else f"{name} has no node"

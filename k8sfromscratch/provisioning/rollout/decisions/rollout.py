@@ -11,7 +11,9 @@ from dataclasses import dataclass
 
 from k8sfromscratch.provisioning.codes import Code
 
-ETCD, APISERVER, KUBELET = "etcd.service", "kube-apiserver.service", "kubelet.service"
+ETCD = "etcd.service"
+APISERVER = "kube-apiserver.service"
+KUBELET = "kubelet.service"
 STOPPED = "it does not run"
 """The reason for a start that must follow a restart."""
 OLDEST_COMMIT = "b80ec526"
@@ -138,10 +140,15 @@ def describe_effect(unit: str, *, masters: int, is_drained: bool) -> str:
 
 def check_way_back(machines: Mapping[str, History]) -> str | None:
     """Returns why the stored data do not allow the earlier release, or None. Only masters store data."""
-    for name, each in machines.items():
-        if each.is_master and each.current and each.earlier and each.earlier.data_format < each.current.data_format:
+    for name, history in machines.items():
+        if (
+            history.is_master
+            and history.current
+            and history.earlier
+            and history.earlier.data_format < history.current.data_format
+        ):
             return Code.DATA_FORMAT_NEWER.mark(
-                f"{name} has run {each.current}, and {each.earlier} cannot read the data that it has stored: stay with"
+                f"{name} has run {history.current}, and {history.earlier} cannot read the data that it has stored: stay with"
                 " this version, or restore a backup from before the upgrade on new machines"
             )
     return None
@@ -152,29 +159,35 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
 
     If a deployment is unfinished, only that one is taken back. An interrupted rollback continues.
     """
-    chosen = {name: each for name, each in machines.items() if each.is_unfinished and not each.is_going_back}
+    chosen = {
+        name: history for name, history in machines.items() if history.is_unfinished and not history.is_going_back
+    }
     if chosen:
         return check_way_back(chosen) or list(reversed(chosen))
     # The masters are upgraded first and go back last, so the first machine knows the last upgrade.
-    first = next((each for each in machines.values() if each.earlier or each.is_going_back), None)
+    first = next((history for history in machines.values() if history.earlier or history.is_going_back), None)
     if first is None or (target := first.earlier or first.current) is None:
         return Code.NO_EARLIER_VERSION.mark(
             "no machine has an earlier version: the cluster has had no upgrade, or has gone back already"
         )
     instead = f"install {target.version} on this host and deploy instead, with --allow-downgrade"
     chosen = {
-        name: each
-        for name, each in machines.items()
-        if each.is_going_back or (each.current and not target.is_same_code(each.current))
+        name: history
+        for name, history in machines.items()
+        if history.is_going_back or (history.current and not target.is_same_code(history.current))
     }
     if first.earlier and target.is_same_code(first.current):  # the upgrade has only rebuilt the wheels
-        chosen = {name: each for name, each in machines.items() if name in chosen or target.is_same_code(each.earlier)}
-    for name, each in chosen.items():
-        if not each.is_going_back and not target.is_same_code(each.earlier):
+        chosen = {
+            name: history
+            for name, history in machines.items()
+            if name in chosen or target.is_same_code(history.earlier)
+        }
+    for name, history in chosen.items():
+        if not history.is_going_back and not target.is_same_code(history.earlier):
             return Code.NO_EARLIER_VERSION.mark(f"{name} has not run {target} before its present version: {instead}")
-        if not each.is_going_back and each.changed_since:
+        if not history.is_going_back and history.changed_since:
             return Code.CHANGED_SINCE_UPGRADE.mark(
-                f"{name} has had other changes since the upgrade ({', '.join(each.changed_since)}), which a rollback"
+                f"{name} has had other changes since the upgrade ({', '.join(history.changed_since)}), which a rollback"
                 f" would lose: take them back in the cluster's file and deploy first, or {instead}"
             )
     return check_way_back(chosen) or list(reversed(chosen))

@@ -46,11 +46,11 @@ class Placement(NamedTuple):
 def list_local_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
     """Returns those of our provisioner, unless it is about to delete them."""
     return [
-        LocalVolume(key_of(each), annotations_of(each)[volume_fields.LOCAL_NODE], _name_claim(each))
-        for each in volumes
-        if volume_fields.LOCAL_NODE in annotations_of(each)
-        and spec_of(each).get("local") == {"path": f"{DIRECTORY}/{key_of(each)}"}
-        and not must_delete(each, volume_fields.LOCAL_PROVISIONER)
+        LocalVolume(key_of(volume), annotations_of(volume)[volume_fields.LOCAL_NODE], _name_claim(volume))
+        for volume in volumes
+        if volume_fields.LOCAL_NODE in annotations_of(volume)
+        and spec_of(volume).get("local") == {"path": f"{DIRECTORY}/{key_of(volume)}"}
+        and not must_delete(volume, volume_fields.LOCAL_PROVISIONER)
     ]
 
 
@@ -66,16 +66,16 @@ def _name_claim(volume: Object) -> str:
 
 def list_users(volumes: Sequence[LocalVolume], pods: Sequence[Object]) -> list[Object]:
     """Returns the pods that need one of the volumes."""
-    claims = {each.claim for each in volumes}
+    claims = {volume.claim for volume in volumes}
     return [pod for pod in pods if not is_terminal(pod) and not claims.isdisjoint(_list_claims(pod))]
 
 
 def _list_claims(pod: Object) -> Iterator[str]:
-    for each in spec_of(pod).get("volumes", ()):
-        if "persistentVolumeClaim" in each:
-            yield f"{pod['metadata']['namespace']}/{each['persistentVolumeClaim']['claimName']}"
-        elif "ephemeral" in each:
-            yield f"{key_of(pod)}-{each['name']}"
+    for volume in spec_of(pod).get("volumes", ()):
+        if "persistentVolumeClaim" in volume:
+            yield f"{pod['metadata']['namespace']}/{volume['persistentVolumeClaim']['claimName']}"
+        elif "ephemeral" in volume:
+            yield f"{key_of(pod)}-{volume['name']}"
 
 
 def place_volumes(
@@ -86,13 +86,15 @@ def place_volumes(
     free_bytes: Mapping[str, int],
 ) -> Placement:
     """`sizes_bytes` has the volumes that need one of the `nodes`. `staying` are the cluster's other local volumes."""
-    result, free = Placement({}, {}), dict(free_bytes)
+    result = Placement({}, {})
+    free = dict(free_bytes)
     places = {key_of(pod): spec_of(pod).get("nodeName") for pod in pods}
-    for group in sorted(_group(list(sizes_bytes), pods), key=lambda each: -sum(map(sizes_bytes.__getitem__, each))):
-        users, size_bytes = list_users(group, pods), sum(map(sizes_bytes.__getitem__, group))
+    for group in sorted(_group(list(sizes_bytes), pods), key=lambda group: -sum(map(sizes_bytes.__getitem__, group))):
+        users = list_users(group, pods)
+        size_bytes = sum(map(sizes_bytes.__getitem__, group))
         owners = [owner for pod in users if (owner := controller_of(pod))]
         crowded = {places[key_of(pod)] for pod in pods if pod not in users and controller_of(pod) in owners}
-        fixed = {each.node for each in staying if list_users([each], users)}  # an interrupted run has moved these
+        fixed = {volume.node for volume in staying if list_users([volume], users)}  # an interrupted run has moved these
         allowed = [key_of(node) for node in nodes if _accepts(node, users, key_of(node) in crowded)]
         allowed = [name for name in allowed if name in fixed or not fixed]
         if fitting := [name for name in allowed if free[name] >= size_bytes + SPARE_BYTES]:
@@ -107,16 +109,16 @@ def place_volumes(
 
 
 def _group(volumes: Sequence[LocalVolume], pods: Sequence[Object]) -> list[list[LocalVolume]]:
-    groups = [[each] for each in volumes]
+    groups = [[volume] for volume in volumes]
     for pod in list_users(volumes, pods):
         used = [group for group in groups if list_users(group, [pod])]
-        groups = [*(group for group in groups if group not in used), [each for group in used for each in group]]
+        groups = [*(group for group in groups if group not in used), [volume for group in used for volume in group]]
     return groups
 
 
 def _accepts(node: Object, pods: Sequence[Object], has_replica: bool) -> bool:
     """A claim without pods gets a node for a pod without tolerations."""
-    taints = [each for each in spec_of(node).get("taints", ()) if each["effect"] != "PreferNoSchedule"]
+    taints = [taint for taint in spec_of(node).get("taints", ()) if taint["effect"] != "PreferNoSchedule"]
     for spec in [*map(spec_of, pods)] or [{}]:
         avoids = (
             spec.get("affinity", {}).get("podAntiAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution")
