@@ -116,7 +116,7 @@ def take_over(backup: str = "", identity: str = "") -> None:
 
 def support(file: str, logs: str = "") -> None:
     """Writes a bug report without secrets to `file`, which must not exist. `logs` is a directory with logs of deployments."""
-    passwords = [str(password) for other in inventory if (password := other.data.get("_sudo_password"))]
+    passwords = [str(other.data.get("_sudo_password")) for other in inventory if other.data.get("_sudo_password")]
     procedure(collect_support(_locate(file), _locate(logs) if logs else None, passwords))
 
 

@@ -207,7 +207,8 @@ def _applied(machine: Machine, manifests: Sequence[File]) -> Commands:
     # A new machine's kubelet may have registered its Node earlier in this run. The plan calls that a creation too.
     api = machine.installation.api
     new_nodes = {other.name for other in deployment.machines} - {node.name for node in api.nodes} if api else ()
-    for action, _, subject in (change.partition(" ") for change in changes):
+    for change in changes:
+        action, _, subject = change.partition(" ")
         machine.announce("create" if subject.removeprefix("Node/") in new_nodes else action, subject, place=CLUSTER)
     if changes:
         yield FunctionCommand(lambda state, host: None, (), {})  # pyinfra counts a command as a change

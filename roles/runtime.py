@@ -32,8 +32,9 @@ from k8sfromscratch.provisioning.operations.services import healthy, services
 from k8sfromscratch.provisioning.operations.units import component, find_start_s, service
 
 PACKAGED_PLUGINS = "/usr/lib/cni"
+"""The directory of the distribution's CNI plugins."""
 USERS_PLUGINS = "/opt/cni/bin"
-"""Directories of CNI plugins. The published manifests of network plugins install their programs in the second."""
+"""The published manifests of network plugins install their programs here."""
 CERTIFICATES = "/etc/containerd/certs.d"
 PAUSE_IMAGE = "registry.k8s.io/pause:3.10"
 
@@ -116,7 +117,7 @@ def _provide_plugins(machine: Machine) -> Commands:
     Without flannel they are copies, because a network plugin would write through a link into the package's file.
     """
     add = "ln -sf" if machine.settings.cni == "flannel" else "cp"
-    unit = f'for plugin in {PACKAGED_PLUGINS}/./*; do copy="{USERS_PLUGINS}/${{plugin##*/}}"; test -e "$copy" ||'
+    for_missing = f'for plugin in {PACKAGED_PLUGINS}/./*; do copy="{USERS_PLUGINS}/${{plugin##*/}}"; test -e "$copy" ||'
     if USERS_PLUGINS in read_fact(machine, IncompleteCopies, [(PACKAGED_PLUGINS, USERS_PLUGINS)]):
         machine.announce("create", USERS_PLUGINS, "the reference plugins")
-        yield f'mkdir -p {USERS_PLUGINS} && {unit} {{ {add} "$plugin" "$copy.new" && mv "$copy.new" "$copy"; }} || exit 1; done'
+        yield f'mkdir -p {USERS_PLUGINS} && {for_missing} {{ {add} "$plugin" "$copy.new" && mv "$copy.new" "$copy"; }} || exit 1; done'

@@ -25,10 +25,12 @@ def hold_lock(deployment: Deployment) -> None:
     machines = sorted(deployment.active, key=lambda machine: (not machine.is_master, machine.name))
     # The first machine is locked before the others, so that one of two simultaneous deployments gets all locks.
     for part in (machines[:1], machines[1:]):
-        if problem := next(filter(None, run_on_all(lambda machine: _lock(machine, holder), part).values()), ""):
+        results = run_on_all(lambda machine: _lock(machine, holder), part)
+        problems = [problem for problem in results.values() if problem]
+        if problems:
             if not deployment.is_dry:
-                raise StepFailed(problem)
-            deployment.report.notes.append(problem)
+                raise StepFailed(problems[0])
+            deployment.report.notes.append(problems[0])
             return
 
 

@@ -65,20 +65,20 @@ class Plan:
     def describe_count(self) -> str:
         """Returns a text such as `3 changes`."""
         count = len(self._list_distinct())
-        return f"{count or 'no'} change{'s' * (count != 1)}"
+        return "1 change" if count == 1 else f"{count or 'no'} changes"
 
     def summarize(self) -> list[str]:
         """Returns a line for each machine, such as `  worker-1: restart kubelet.service, update (3)`."""
         subjects: dict[str, dict[str, list[str]]] = {}
         for machine, action, subject in self._list_distinct():
             subjects.setdefault(machine, {}).setdefault(action, []).append(subject)
-        return [
-            f"  {machine}: "
-            + ", ".join(
-                f"{verb} {names[0] if len(names) == 1 else f'({len(names)})'}" for verb, names in actions.items()
-            )
-            for machine, actions in subjects.items()
-        ]
+        lines = []
+        for machine, actions in subjects.items():
+            parts = [
+                f"{verb} {names[0]}" if len(names) == 1 else f"{verb} ({len(names)})" for verb, names in actions.items()
+            ]
+            lines.append(f"  {machine}: {', '.join(parts)}")
+        return lines
 
     def _list_distinct(self) -> list[tuple[str, str, str]]:
         return sorted({(change.machine, change.action, change.subject) for change in self.changes})
@@ -123,7 +123,8 @@ def build_diff(before: str, after: str) -> str:
     """Returns the changed lines in the unified format, without the names of the files. Hides what looks like a secret,
     and replaces control characters, which a terminal would execute.
     """
-    old, new = (hide_secrets(text).splitlines() for text in (before, after))
+    old = hide_secrets(before).splitlines()
+    new = hide_secrets(after).splitlines()
     lines = list(difflib.unified_diff(old, new, lineterm="", n=1))[2:]
     return re.sub(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]", "?", "\n".join(lines)) or "(only secrets or line ends differ)"
 

@@ -41,7 +41,11 @@ def environment(machine: Machine) -> Commands:
     machine.pending.has_code = is_in_use
     if is_in_use and installed.next == release and not installed.changed_file:
         return
-    cause = f"{installed.changed_file} was changed" if current == release else f"replaces {current}" if current else ""
+    cause = ""
+    if current == release:
+        cause = f"{installed.changed_file} was changed"
+    elif current:
+        cause = f"replaces {current}"
     machine.announce("install", f"k8sfromscratch {release}", cause)
     place = NEXT_VENV if is_in_use else VENV
     site = wanted.site.replace(VENV, place, 1)

@@ -119,7 +119,8 @@ def advance(keys: KeySet) -> KeySet:
         replaced = {name for part in parts for name in FILES[part]}
         if "certificates" in parts:
             replaced |= {path for path in files if _is_key_of_certificate(path)}
-        files = _move({PREVIOUS + path if path in replaced else path: text for path, text in files.items()}, NEXT, "")
+        files = {PREVIOUS + path if path in replaced else path: text for path, text in files.items()}
+        files = _move(files, NEXT, "")
         following = Rotation(parts, "switch")
     elif stage == "switch" and any(FILES[part] for part in parts):
         files = _move(files, PREVIOUS, RETIRING)

@@ -58,10 +58,13 @@ def _split_version(version: str) -> tuple[str, str, str]:
 def _weigh(part: str) -> Iterator[tuple[list[int], int]]:
     """Yields a key for each text with its following number. The order is: tilde, end of the text, letters, others."""
     for text, number in re.findall(r"(\D*)(\d*)", part):
-        weights = [
-            -1 if character == "~" else ord(character) + (0 if character.isalpha() else 256) for character in text
-        ]
-        yield [*weights, 0], int(number or 0)
+        yield [*map(_weigh_character, text), 0], int(number or 0)
+
+
+def _weigh_character(character: str) -> int:
+    if character == "~":
+        return -1
+    return ord(character) if character.isalpha() else ord(character) + 256
 
 
 class Index:
@@ -69,10 +72,11 @@ class Index:
 
     def __init__(self, texts: Iterable[str]) -> None:
         self._paragraphs: dict[str, list[str]] = {}
-        for paragraph in (paragraph.strip("\n") for text in texts for paragraph in text.split("\n\n")):
-            if paragraph:
-                name = paragraph.partition("\n")[0].removeprefix("Package: ")
-                self._paragraphs.setdefault(name, []).append(paragraph)
+        for text in texts:
+            for part in text.split("\n\n"):
+                if paragraph := part.strip("\n"):
+                    name = paragraph.partition("\n")[0].removeprefix("Package: ")
+                    self._paragraphs.setdefault(name, []).append(paragraph)
 
     def find(self, name: str) -> Fields | None:
         latest = None

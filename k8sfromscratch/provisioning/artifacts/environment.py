@@ -180,11 +180,12 @@ def _install(files: Sequence[Path], wheels: Wheelhouse, root: Path, site: Path, 
         [sys.executable, "-m", "pip", "install", *options, *wheels.pip_options, "--target", site, *files], timeout_s=600
     )
     shutil.rmtree(site / "bin", ignore_errors=True)  # scripts for this host's Python
-    for path in (path for pattern in UNUSED for path in sorted(site.rglob(pattern), reverse=True)):
-        if path.is_dir():
-            shutil.rmtree(path)
-        else:
-            path.unlink()
+    for pattern in UNUSED:
+        for path in sorted(site.rglob(pattern), reverse=True):
+            if path.is_dir():
+                shutil.rmtree(path)
+            else:
+                path.unlink()
     for library in site.rglob("*.so"):
         library.write_bytes(elf.strip(library.read_bytes()))
     if compiler is not None:

@@ -166,8 +166,9 @@ def _ensure_base(
         for package in packages:
             if package.source in lowest and compare_versions(package.source_version, lowest[package.source]) < 0:
                 raise ProvisioningError(
-                    f"the mirror has {package.source} {package.source_version}, but {LOCK} requires {lowest[package.source]}:"
-                    f" try again later, or set {MIRROR_VARIABLE} to a mirror that is up to date",
+                    f"the mirror has {package.source} {package.source_version}, but {LOCK} requires"
+                    f" {lowest[package.source]}: try again later, or set {MIRROR_VARIABLE} to a mirror that is up to"
+                    " date",
                     code=Code.MIRROR_OUTDATED,
                 )
         release = {suite: number for number, suite in SUITES.items()}[recipe.debian]

@@ -57,11 +57,10 @@ def _create(
 ) -> None:
     cipher = select_cipher(recipients)
     notify = deployment.report.notify
-    if file.exists() or not file.parent.is_dir():
-        raise StepFailed(
-            f"{file} exists already: choose another name" if file.exists() else f"{file.parent} is missing",
-            code=Code.OUTPUT_PATH_UNUSABLE,
-        )
+    if file.exists():
+        raise StepFailed(f"{file} exists already: choose another name", code=Code.OUTPUT_PATH_UNUSABLE)
+    if not file.parent.is_dir():
+        raise StepFailed(f"{file.parent} is missing", code=Code.OUTPUT_PATH_UNUSABLE)
     master, member = _select_source(deployment)
     objects = _list_volumes(master) if has_volumes else None
     if is_final:

@@ -189,8 +189,9 @@ def _replace(
         machine.remote.forget_kubelet_certificates()
         machine.remote.set_data_aside(aside)
         machine.remote.set_keys_aside(aside, with_certificates=has_other_keys)
-        for name in (name for name, holder in volumes.items() if holder is machine):
-            machine.remote.use_uploaded_volume(name, aside)
+        for name, holder in volumes.items():
+            if holder is machine:
+                machine.remote.use_uploaded_volume(name, aside)
 
     masters = deployment.active_masters
     machines = deployment.active

@@ -130,15 +130,15 @@ def _move_volumes(backend: LmdbBackend, nodes: Mapping[str, str]) -> None:
     def write(stored_at: Revision, kv: KeyValue, changed: Object) -> None:
         backend.put(stored_at, KeyValue(kv.key, orjson.dumps(changed), kv.create_revision, kv.mod_revision, kv.version))
 
-    if nodes:
-        for stored_at, kv, volume in _read_objects(backend, "persistentvolumes"):
-            if key_of(volume) in nodes:
-                write(stored_at, kv, build_moved(volume, nodes[key_of(volume)]))
-    if nodes:
-        for stored_at, kv, claim in _read_objects(backend, "persistentvolumeclaims"):
-            if node := nodes.get(spec_of(claim).get("volumeName", "")):
-                claim["metadata"].setdefault("annotations", {})[SELECTED_NODE] = node
-                write(stored_at, kv, claim)
+    if not nodes:
+        return
+    for stored_at, kv, volume in _read_objects(backend, "persistentvolumes"):
+        if key_of(volume) in nodes:
+            write(stored_at, kv, build_moved(volume, nodes[key_of(volume)]))
+    for stored_at, kv, claim in _read_objects(backend, "persistentvolumeclaims"):
+        if node := nodes.get(spec_of(claim).get("volumeName", "")):
+            claim["metadata"].setdefault("annotations", {})[SELECTED_NODE] = node
+            write(stored_at, kv, claim)
 
 
 def _drop_lost(backend: LmdbBackend, lost_nodes: Collection[str]) -> None:

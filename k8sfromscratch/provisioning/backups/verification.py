@@ -79,9 +79,8 @@ async def _count(server: ApiServer, storage: Storage, revision: int) -> Contents
     objects = {}
     for resource, directory in sorted(directories.items()):
         prefix = ROOT + directory.encode()
-        if count := (
-            await storage.range(RangeOp(prefix + b"/", prefix + b"0", revision=revision, count_only=True))
-        ).count:
-            objects[resource] = count
+        result = await storage.range(RangeOp(prefix + b"/", prefix + b"0", revision=revision, count_only=True))
+        if result.count:
+            objects[resource] = result.count
     unreadable = (f"{resource} {key}" for resource, served in built_in.items() for key in served.cache.unreadable)
     return Contents(objects, sorted(unreadable))

@@ -17,8 +17,9 @@ def check_cluster(file: Path | None) -> Procedure:
         if file:
             file.write_text(json.dumps(asdict(found)))
             return
-        for warning in (finding for finding in found.findings if finding.is_warning):
-            deployment.report.notify(f"Warning: {warning}")
+        for finding in found.findings:
+            if finding.is_warning:
+                deployment.report.notify(f"Warning: {finding}")
         if found.failures:
             fail_with(Code.CLUSTER_UNHEALTHY.mark("the cluster is not healthy"), found.failures)
 

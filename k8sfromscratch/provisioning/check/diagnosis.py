@@ -152,10 +152,12 @@ def _list_untested_addons(deployment: Deployment, addons: AddonPods, *, has_fail
     }
     for topic, name in started.items():
         workload = workloads.get(f"kube-system/{name}")
-        is_off = workload is None or workload["spec"].get("replicas") == 0
-        reasons[topic] = (
-            "it starts with its first use" if on_demand.is_waiting(workload) else "it is off" if is_off else ""
-        )
+        if on_demand.is_waiting(workload):
+            reasons[topic] = "it starts with its first use"
+        elif workload is None or workload["spec"].get("replicas") == 0:
+            reasons[topic] = "it is off"
+        else:
+            reasons[topic] = ""
     return {topic: reason or "repair the failures first" for topic, reason in reasons.items() if reason or has_failures}
 
 
@@ -184,7 +186,9 @@ def wait_or_explain(machine: Machine, checks: Sequence[Check]) -> None:
     """Waits until the checks succeed. Raises StepFailed with the causes, and with the unit's log if that shows one."""
     deployment = machine.deployment
     is_new = all(other.is_new for other in deployment.active)
-    for is_last in (True,) if is_new else (False, True):
+    attempts = 1 if is_new else 2
+    for attempt in range(1, attempts + 1):
+        is_last = attempt == attempts
         try:
             limited = checks if is_last else [check._replace(timeout_s=FIRST_WAIT_S) for check in checks]
             return machine.remote.wait_until_healthy(limited, crashes_max=0 if is_new else CRASHES_MAX)

@@ -8,7 +8,7 @@ Nothing here needs pyinfra, so tests run the procedures on fake machines.
 
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property, wraps
+from functools import cached_property, partial, wraps
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
@@ -399,7 +399,7 @@ def once(function: Callable[[Deployment], T]) -> Callable[[Deployment], T]:
 
 def run_on_all(function: Callable[[K], T], machines: Iterable[K]) -> Mapping[K, T]:
     """Calls the function for all machines at the same time. Raises the first exception after all calls have ended."""
-    running = {machine: gevent.spawn(_attempt, lambda machine=machine: function(machine)) for machine in machines}
+    running = {machine: gevent.spawn(_attempt, partial(function, machine)) for machine in machines}
     outcomes = {machine: greenlet.get() for machine, greenlet in running.items()}
     return {machine: _unpack(outcome) for machine, outcome in outcomes.items()}
 

@@ -57,7 +57,9 @@ class Installed:
 
     @property
     def interrupted_command(self) -> Literal["", "apply", "rollback"]:
-        return "rollback" if self.is_rollback else "apply" if self.unfinished is not None or self.is_restored else ""
+        if self.is_rollback:
+            return "rollback"
+        return "apply" if self.unfinished is not None or self.is_restored else ""
 
     @property
     def is_in_use(self) -> bool:
@@ -126,7 +128,9 @@ def parse_release(found: Mapping[str, Any] | None) -> Installed:
     """Converts the result of `machine_tool.releases.describe`."""
 
     def convert(value: Any) -> Any:
-        return Release(**value) if isinstance(value, dict) else tuple(value) if isinstance(value, list) else value
+        if isinstance(value, dict):
+            return Release(**value)
+        return tuple(value) if isinstance(value, list) else value
 
     return Installed(**{name: convert(value) for name, value in (found or {}).items()})
 
@@ -149,8 +153,10 @@ def _parse_units(lines: Sequence[str]) -> tuple[set[str], dict[tuple[str, str], 
     pairs = [line.split(".service:", 1) for line in lines]
     units = {unit for unit, line in pairs if "KFS_INPUTS" in line}
     flags = {}
-    parts = dict[str, str]()
-    for unit, line in (pair for pair in pairs if pair[0] in units):
+    parts: dict[str, str] = {}
+    for unit, line in pairs:
+        if unit not in units:
+            continue
         if match := re.match(r" *--([\w-]+)=(\S*)", line):
             flags[parts.get(unit, unit), match[1]] = match[2]
         elif match := re.match(r" *(kube-proxy|flanneld) ", line):
@@ -169,7 +175,9 @@ def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Instal
         for name, pem in (line.split(" ", 1) for line in values.get("certificate", ()))
     }
     ips = [flags.get(("flanneld", flag), "") for flag in ("public-ip", "public-ipv6")]
-    plugin = {"cni": "flannel" if "flanneld" in units else "none"} if "kubelet" in units else {}
+    plugin = {}
+    if "kubelet" in units:
+        plugin["cni"] = "flannel" if "flanneld" in units else "none"
     if plugin == {"cni": "none"}:
         ips = flags.get(("kubelet", "node-ip"), "").split(",")
     settings = {name: flags.get((unit, flag), usual) for name, (unit, flag, usual) in SETTINGS.items() if unit in units}

@@ -252,11 +252,17 @@ class OwnConnector(BaseConnector):
 
 def _encode_lines(stdin: Any) -> list[bytes]:
     """Converts pyinfra's argument `_stdin`: a text, a list of lines or a file. Each part ends with a newline."""
-    lines = stdin.readlines() if hasattr(stdin, "readlines") else [stdin] if isinstance(stdin, str) else stdin
-    return [(line if line.endswith("\n") else f"{line}\n").encode() for line in lines] if stdin else []
+    if not stdin:
+        return []
+    if hasattr(stdin, "readlines"):
+        stdin = stdin.readlines()
+    lines = [stdin] if isinstance(stdin, str) else stdin
+    return [line.removesuffix("\n").encode() + b"\n" for line in lines]
 
 
 def _remove_noise(done: Completed) -> Completed:
     """Removes what was printed before the command began. If it has not begun, the output explains why."""
-    stdout, stderr = (output.split(f"{MARK}\n".encode(), 1)[-1] for output in (done.stdout, done.stderr))
+    mark = f"{MARK}\n".encode()
+    stdout = done.stdout.split(mark, 1)[-1]
+    stderr = done.stderr.split(mark, 1)[-1]
     return Completed(done.code, stdout, stderr)

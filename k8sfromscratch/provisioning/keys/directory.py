@@ -121,7 +121,8 @@ def renew_kubeconfig(kubeconfig: Path, directory: Path) -> None:
     if end - datetime.now(UTC) > (end - begin) * LEFT_AT_RENEWAL:
         return
     issue_certificates(directory)
-    issued, authority = (pki.read_certificate(directory / name) for name in ("admin.crt", "ca.crt"))
+    issued = pki.read_certificate(directory / "admin.crt")
+    authority = pki.read_certificate(directory / "ca.crt")
     if issued and authority and issued != held and is_renewal(issued, held, authority):
         pki.write(kubeconfig, replace_certificate(text, issued).encode(), pki.KEY_MODE)
 
@@ -198,7 +199,8 @@ def _complete_journal(directory: Path) -> None:
     wanted = archive_lost_keys({name: text for name, text in present.items() if is_stored(name)}, keys.files)
     for name in sorted(wanted, key=lambda name: (name in present, name in keys.files)):
         if present.get(name) != wanted[name]:
-            if name.endswith(".key") and not is_stored(certificate := name.removesuffix(".key") + ".crt"):
+            certificate = name.removesuffix(".key") + ".crt"
+            if name.endswith(".key") and not is_stored(certificate):
                 (directory / certificate).unlink(missing_ok=True)
             mode = pki.CERT_MODE if name.endswith((".crt", ".pub")) else pki.KEY_MODE
             pki.write(directory / name, wanted[name].encode(errors="surrogateescape"), mode)

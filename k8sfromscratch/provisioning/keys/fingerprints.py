@@ -36,9 +36,11 @@ def list_rotated_fingerprints(files: Files) -> frozenset[tuple[str, str]]:
     """
     found = set()
     for name in (*CERTIFICATES, *SHIPPED_KEYS, ENCRYPTION_KEY):
-        for other in (files[folder + name] for folder in (NEXT, PREVIOUS, RETIRING) if folder + name in files):
-            own = files.get(name, "")
-            found |= {(name, _fingerprint(name, text)) for text in (other, own + other, other + own)}
+        own = files.get(name, "")
+        for folder in (NEXT, PREVIOUS, RETIRING):
+            if folder + name in files:
+                other = files[folder + name]
+                found |= {(name, _fingerprint(name, text)) for text in (other, own + other, other + own)}
     retired = [text for path, text in files.items() if path.startswith(RETIRED) and path.split("/")[2:] == ["ca.crt"]]
     return frozenset(found | {("ca.crt", fingerprint_certificates(text)) for text in retired})
 

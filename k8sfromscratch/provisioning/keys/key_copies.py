@@ -79,10 +79,11 @@ def record_machines(deployment: Deployment, machines: Iterable[KnownMachine]) ->
     if keys.files.get(MACHINES) == text:
         return
     update_copies(deployment, {MACHINES: text})
-    if not deployment.active_masters:
-        for master in deployment.masters:
-            if master.installation.keys:
-                theirs = master.remote.read_keys()
-                ours = deployment.key_store.read()
-                if theirs and ours and is_outdated(theirs, ours):
-                    master.remote.write_keys(ours)
+    if deployment.active_masters:
+        return
+    for master in deployment.masters:
+        if master.installation.keys:
+            theirs = master.remote.read_keys()
+            ours = deployment.key_store.read()
+            if theirs and ours and is_outdated(theirs, ours):
+                master.remote.write_keys(ours)

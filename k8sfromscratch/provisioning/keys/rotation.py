@@ -112,13 +112,15 @@ def _check(machine: Machine, expected: Expectation, within_s: float) -> list[str
 
 
 def _require_all_machines(deployment: Deployment) -> None:
-    listed, active = ([machine.name for machine in group] for group in (deployment.machines, deployment.active))
+    listed = [machine.name for machine in deployment.machines]
+    active = [machine.name for machine in deployment.active]
     _require(rotation.find_missing_machines(listed, active))
 
 
 def _require(obstacles: list[str]) -> None:
     if obstacles:
-        more = [f"and {len(obstacles) - OBSTACLES_SHOWN} more"] * (len(obstacles) > OBSTACLES_SHOWN)
+        hidden = obstacles[OBSTACLES_SHOWN:]
+        more = [f"and {len(hidden)} more"] if hidden else []
         title = Code.ROTATION_BLOCKED.mark(
             "the rotation stops before its next stage, and the cluster keeps working. Repair this and run it again:"
         )

@@ -47,9 +47,9 @@ def name_download(source: Source) -> str | None:
         if all(isinstance(part, Path) for part in parts):
             return None
         inputs = [hashlib.sha256(part.read_bytes()).hexdigest() for part in parts if isinstance(part, Path)]
-    digest = hashlib.sha256(json.dumps(inputs if source.chart else [source.namespace, *inputs]).encode()).hexdigest()[
-        :16
-    ]
+    if not source.chart:
+        inputs = [source.namespace, *inputs]
+    digest = hashlib.sha256(json.dumps(inputs).encode()).hexdigest()[:16]
     return f"chart-{digest}.tgz" if source.chart else f"manifests-{digest}.json"
 
 
@@ -140,7 +140,8 @@ def render_entry(source: Source, earlier: Sequence[Object]) -> list[Object]:
     if not source.chart:
         return read_source(source)
     kinds = {f"{resource.api_version}/{resource.kind}" for resource in RESOURCES}
-    for spec in (spec_of(manifest) for manifest in (*build_definitions(), *earlier) if manifest["kind"] == DEFINITION):
+    definitions = [manifest for manifest in (*build_definitions(), *earlier) if manifest["kind"] == DEFINITION]
+    for spec in map(spec_of, definitions):
         with suppress(KeyError, TypeError):  # the apiserver will report an invalid definition
             kinds |= {f"{spec['group']}/{version['name']}/{spec['names']['kind']}" for version in spec["versions"]}
     words = (

@@ -87,7 +87,9 @@ def describe_inputs(source: Source) -> str:
     """Returns the description for a release of this chart with these values. Local paths are no part of it."""
     is_local = not (source.repository or is_url(source.chart))
     chart = Path(source.chart)
-    files = (_list_files(chart) if chart.is_dir() else [chart]) if is_local else []
+    files = []
+    if is_local:
+        files = list(_list_files(chart)) if chart.is_dir() else [chart]
     inputs = {
         "remote": None if is_local else [source.repository, source.chart, source.version],
         "files": {str(file.relative_to(chart)): _hash(file.read_bytes()) for file in files},

@@ -57,10 +57,13 @@ def list_contents(api: Api | None, sources: Sequence[Source]) -> list[Reference]
     found: dict[Reference, str] = {}
     for source in sources:
         try:
-            objects = [] if source.chart else [refer_to(api, manifest) for manifest in read_source(source)]
+            if source.chart:
+                references = [releases.refer_to_release(source)]
+            else:
+                references = [refer_to(api, manifest) for manifest in read_source(source)]
         except ProvisioningError as error:
             raise CommandFailed(f"{source.location}: {error}", code=Code.MANIFEST_INVALID) from error
-        for reference in [releases.refer_to_release(source)] if source.chart else objects:
+        for reference in references:
             if reference in found:
                 raise CommandFailed(
                     f"{reference} is in {found[reference]} and again in {source.location}: remove one",
@@ -179,7 +182,8 @@ class Manifests:
         for manifest in objects:
             if manifest["kind"] == DEFINITION:
                 spec = manifest["spec"]
-                for version in (version["name"] for version in spec["versions"] if version.get("served")):
+                served = [version["name"] for version in spec["versions"] if version.get("served")]
+                for version in served:
                     stub = Reference(spec["group"], spec["names"]["kind"], "", "", version).build_stub()
                     problem = f"the apiserver does not serve {stub['kind']} in {stub['apiVersion']}"
                     _wait(lambda stub=stub: self._api.collection(stub), source.timeout_s, problem)  # type: ignore[misc]

@@ -31,14 +31,19 @@ def _describe(deployment: Deployment, steps: Iterable[Step]) -> Iterator[Change]
     for step in steps:
         verb, _, effect = step.action.value
         yield Change(step.name, verb, step.subject, effect)
-        if step.action is Action.FORGET and (
-            certificates := node_steps.list_unused_certificates(deployment, step.name)
-        ):
-            for certificate in (deployment.data.pki_directory / name for name in certificates):
-                for file in (certificate, certificate.with_suffix(".key")):
-                    if file.exists():
-                        yield Change(THIS_HOST, "delete", str(file), f"the key of {step.name} is archived")
-            yield from (Change(master.name, "update", KEYS, "content") for master in deployment.active_masters)
+        if step.action is Action.FORGET:
+            yield from _describe_retired_certificates(deployment, step.name)
+
+
+def _describe_retired_certificates(deployment: Deployment, name: str) -> Iterator[Change]:
+    certificates = node_steps.list_unused_certificates(deployment, name)
+    for path in certificates:
+        certificate = deployment.data.pki_directory / path
+        for file in (certificate, certificate.with_suffix(".key")):
+            if file.exists():
+                yield Change(THIS_HOST, "delete", str(file), f"the key of {name} is archived")
+    if certificates:
+        yield from (Change(master.name, "update", KEYS, "content") for master in deployment.active_masters)
 
 
 def _remember_machines(survey: Survey) -> None:
@@ -50,7 +55,8 @@ def _remember_machines(survey: Survey) -> None:
 def _read_nodes(survey: Survey) -> Survey:
     """Waits for an apiserver, which may have just started."""
     for _ in survey.deployment.clock.repeat(SETTLE_S * survey.deployment.data.patience, POLL_S):
-        if (survey := survey.read_again(with_nodes=True)).find_apiserver() is not None:
+        survey = survey.read_again(with_nodes=True)
+        if survey.find_apiserver() is not None:
             break
     return survey
 
@@ -58,11 +64,10 @@ def _read_nodes(survey: Survey) -> Survey:
 def _join(deployment: Deployment) -> None:
     survey = get_survey(deployment)
     topology = survey.topology
-    has_other_masters = any(machine.was_master for machine in topology.select(Role.FORMER)) or any(
-        master.is_usable and master.data is None for master in topology.select(Role.MASTER)
-    )
+    has_leaving_master = any(machine.was_master for machine in topology.select(Role.FORMER))
+    has_new_master = any(master.is_usable and master.data is None for master in topology.select(Role.MASTER))
     # The members may also have to change if etcd did not respond to the preflight.
-    if survey.plan.joins or (topology.is_etcd_unknown and has_other_masters):
+    if survey.plan.joins or (topology.is_etcd_unknown and (has_leaving_master or has_new_master)):
         _remember_machines(survey)  # before a machine gets data
         converge(survey, with_removals=False)
 

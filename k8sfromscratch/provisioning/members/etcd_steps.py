@@ -15,8 +15,8 @@ from k8sfromscratch.provisioning.preflight.survey import Survey
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 
 SETTLE_S = 60.0
-POLL_S = 1.0
 """After a restart or an election, members are healthy again within this time."""
+POLL_S = 1.0
 REPEATS_MAX = 3
 """A step that is necessary again this often has no lasting effect."""
 ROTATE = (
@@ -118,7 +118,10 @@ def _select_voter(survey: Survey, step: Step) -> Remote:
     topology = survey.topology
     assert topology.etcd is not None
     voters = [member for member in topology.etcd.members if member.is_healthy and not member.is_learner]
-    holders = [(voter, holder) for voter in voters if (holder := find_holder(topology, voter))]
+    holders = []
+    for voter in voters:
+        if holder := find_holder(topology, voter):
+            holders.append((voter, holder))
     if not holders:
         raise StepFailed(
             "no machine of a healthy member of etcd can be reached: check `ssh` to the masters",

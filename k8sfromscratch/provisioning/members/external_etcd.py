@@ -75,13 +75,14 @@ def _check(deployment: Deployment, reader: Machine) -> None:
             f"{title}: a move needs all masters, but {', '.join(absent)} is not reached", code=Code.MACHINES_MISSING
         )
     has_run = has_members or any(machine.installation.has_pods for machine in deployment.active)
-    if problem := check_store(
+    problem = check_store(
         wanted,
         previous,
         is_changed=bool(changed),
         has_run=has_run or deployment.data.admin_kubeconfig.exists(),
         is_serving=any(master.installation.is_serving for master in changed),
-    ):
+    )
+    if problem:
         raise StepFailed(f"{title}: {problem}")
 
 

@@ -61,7 +61,8 @@ def _observe(deployment: Deployment) -> Mapping[Machine, Etcd | None]:
     found: Mapping[Machine, Etcd | None] = {master: master.installation.etcd for master in deployment.active_masters}
     if topology.is_etcd_unknown and any(machine.data for machine in topology.machines):
         for _ in deployment.clock.repeat(START_S * deployment.data.patience, POLL_S):
-            if all((found := run_on_all(lambda master: master.remote.read_members(), found)).values()):
+            found = run_on_all(lambda master: master.remote.read_members(), found)
+            if all(found.values()):
                 break
     return found
 

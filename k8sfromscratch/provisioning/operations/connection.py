@@ -99,7 +99,7 @@ class HostConnection:
 
 def describe_login(host: Host) -> KnownMachine:
     data = host.data
-    access = {name: value for name in ACCESS if (value := data.get(name)) is not None}
+    access = {name: data.get(name) for name in ACCESS if data.get(name) is not None}
     access.setdefault("ssh_hostname", data.node_address if host.name.startswith("@") else host.name)
     connector = "ssh" if type(host.connector) is SSHConnector else "own"
     return KnownMachine(data.node_name, data.node_address, "masters" in host.groups, connector, access)
@@ -108,7 +108,7 @@ def describe_login(host: Host) -> KnownMachine:
 def build_former_host(machine: KnownMachine, first_master: Host) -> Host:
     """Returns a host for a machine that is not in the inventory. It is not connected."""
     usable = PASSWORDS if machine.connector == "ssh" else PASSWORDS[:1]
-    data = {name: value for name in usable if (value := first_master.data.get(name))}
+    data = {name: first_master.data.get(name) for name in usable if first_master.data.get(name)}
     data |= machine.access | {"node_name": machine.name, "node_address": machine.address}
     names = [(f"@{machine.connector}/{machine.name}", data)]
     built: Host = next(iter(Inventory((names, {}), override_data=first_master.inventory.override_data)))

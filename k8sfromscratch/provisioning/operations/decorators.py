@@ -172,7 +172,9 @@ def _take_part(step: Procedure, machine: Machine) -> Commands:
     else:
         outcome = deployment.remember(op_hash, lambda: _execute(step, deployment, machine, op_hash))
         changed = machine in outcome.changed
-        error = outcome.error if machine is outcome.leader or not outcome.error else ProvisioningError(FAILED_ELSEWHERE)
+        error = outcome.error
+        if error and machine is not outcome.leader:
+            error = ProvisioningError(FAILED_ELSEWHERE)
     if changed:
         yield FunctionCommand(lambda state, host: None, (), {})
     if error:

@@ -102,5 +102,6 @@ def _build_diffs(edited: Sequence[File], present: Mapping[str, FileState]) -> di
 
 def _describe_difference(file: File, before: FileState) -> str:
     pairs = {"mode": (before.mode, file.mode), "owner": (before.owner, file.owner), "group": (before.group, file.owner)}
-    attributes = (f"{name} {old} to {new}" for name, (old, new) in pairs.items() if old != new)
-    return ", ".join((*["content"] * (before.sha256 != file.sha256), *attributes))
+    differences = ["content"] if before.sha256 != file.sha256 else []
+    differences += [f"{name} {old} to {new}" for name, (old, new) in pairs.items() if old != new]
+    return ", ".join(differences)

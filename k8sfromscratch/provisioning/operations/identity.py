@@ -62,9 +62,9 @@ def select_identities(
     logins: Mapping[str, tuple[str, Login]], remembered: Mapping[str, Identity]
 ) -> dict[str, Identity]:
     """Returns the identity of each host. `logins` has its host name and its login, by its name in the inventory."""
-    counts = Counter(
-        address for _, login in logins.values() for address in {own_address for own_address, _ in login.addresses}
-    )
+    counts: Counter[str] = Counter()
+    for _, login in logins.values():
+        counts.update({address for address, _ in login.addresses})
     shared = {address for address, count in counts.items() if count > 1}
     return {
         name: _select(host_name, login, remembered.get(name, Identity()), shared, name.startswith("@vagrant"))
@@ -80,10 +80,12 @@ def _select(host_name: str, login: Login, last: Identity, shared: set[str], is_v
         return address not in shared, is_last, is_vagrant and not is_default, address == login.ssh_address, is_default
 
     usable = [
-        entry for entry in login.addresses if not entry[1].startswith(OWN_DEVICES) or entry[0] == login.ssh_address
+        (address, device)
+        for address, device in login.addresses
+        if not device.startswith(OWN_DEVICES) or address == login.ssh_address
     ]
-    address, device = max((machine for machine in usable if ":" not in machine[0]), key=rank, default=("", ""))
-    ipv6, _ = max(
-        (machine for machine in usable if ":" in machine[0] and machine[1] == device), key=rank, default=("", "")
-    )
+    usable_ipv4 = [(address, device) for address, device in usable if ":" not in address]
+    address, chosen_device = max(usable_ipv4, key=rank, default=("", ""))
+    usable_ipv6 = [(address, device) for address, device in usable if ":" in address and device == chosen_device]
+    ipv6, _ = max(usable_ipv6, key=rank, default=("", ""))
     return Identity(host_name.strip().lower().partition(".")[0], address, ipv6, login.uid != 0)

@@ -101,9 +101,8 @@ def _follow_overrides(machine: Host, settings: ClusterSettings) -> None:
     derived = {"dns_address": settings.dns_address, "api_service_address": settings.api_service_address}
     if overrides.get("api_virtual_address") and data.api_address == _list_masters()[0].data.node_address:
         derived["api_address"] = str(settings.api_virtual_address)
-    for name, value in (
-        settings.dump_settings() | {name: overrides.get(name, value) for name, value in derived.items()}
-    ).items():
+    derived = {name: overrides.get(name, value) for name, value in derived.items()}
+    for name, value in (settings.dump_settings() | derived).items():
         setattr(data, name, value)
 
 
@@ -132,7 +131,8 @@ def _identify(machines: list[Host]) -> dict[Host, Identity]:
         )
     ]
     reading = {machine.name: gevent.spawn(_read_login, machine) for machine in machines if machine not in skipped}
-    logins = {name: login for name, greenlet in reading.items() if (login := greenlet.get())}
+    results = {name: greenlet.get() for name, greenlet in reading.items()}
+    logins = {name: login for name, login in results.items() if login}
     found = remembered | select_identities(logins, remembered)
     return {machine: found.get(machine.name, Identity()) for machine in machines}
 
@@ -173,7 +173,8 @@ def _check_nodes() -> None:
     for key in ("node_name", "node_address"):
         seen: dict[str, str] = {}
         for host in inventory:
-            if (first := seen.setdefault(host.data.get(key), host.name)) != host.name:
+            first = seen.setdefault(host.data.get(key), host.name)
+            if first != host.name:
                 raise ValueError(
                     f"{first} and {host.name} both have the {key} {host.data.get(key)}: list each machine once, or set"
                     f" the data {key}"

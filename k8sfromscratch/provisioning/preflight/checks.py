@@ -56,14 +56,14 @@ def _check_all(deployment: Deployment) -> None:
         deployment.report.notify(f"Skipped: {names}. Run `kfs cluster apply` when these machines are back")
     for machine, found in run_on_all(check, [*deployment.active, *unreachable]).items():
         machine.problems = found
-        problems |= {machine.name: "; ".join(found)} if found else {}
+        if found:
+            problems[machine.name] = "; ".join(found)
     if (outage or (problems and not deployment.is_dry)) and not deployment.is_before_restore:
         lines = [f"{machine.name}: {problem}" for machine in deployment.machines for problem in machine.problems]
         refuse([*lines, *(outage or _advise(deployment))])
     if not deployment.is_before_restore:
-        refuse(
-            [problem for machine in deployment.active if not machine.problems and (problem := _check_version(machine))]
-        )
+        results = [_check_version(machine) for machine in deployment.active if not machine.problems]
+        refuse([problem for problem in results if problem])
     refuse(_check_downgrade(deployment))
 
 

@@ -76,8 +76,10 @@ def find_problems(machines: Sequence[Observation], control_host: ControlHost, pl
 
     `plan` is that of the machines' changes, if the caller has it.
     """
-    guards = (_check_keys, _check_settings, _check_new_cluster, _check_api_address)
-    for guard in (_check_settings, _check_api_address) if control_host.is_before_restore else guards:
+    guards = [_check_keys, _check_settings, _check_new_cluster, _check_api_address]
+    if control_host.is_before_restore:
+        guards = [_check_settings, _check_api_address]
+    for guard in guards:
         if found := list(dict.fromkeys(guard(machines, control_host))):
             return found
     if control_host.is_before_restore:

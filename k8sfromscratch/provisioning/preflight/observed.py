@@ -75,7 +75,9 @@ def _select_etcd(machines: Sequence[Observation]) -> Etcd | None:
 def _convert(machine: Observation) -> topology.Machine:
     node = machine.node
     found = machine.found
-    role = Role.FORMER if machine.is_former else Role.MASTER if machine.node.is_master else Role.WORKER
+    role = Role.MASTER if node.is_master else Role.WORKER
+    if machine.is_former:
+        role = Role.FORMER
     listed = (node.name, node.address, role, frozenset(node.ips), machine.was_master)
     if isinstance(found, str):
         return topology.Machine(*listed)

@@ -130,10 +130,10 @@ def _check_system(facts: MachineFacts) -> Iterable[str]:
     if not facts.apt:
         yield Code.UNSUPPORTED_SYSTEM.mark("apt-get is missing, which installs packages")
     if facts.missing_packages:
-        mount_point = "enable the component universe, or " if facts.release.startswith("ubuntu") else ""
+        universe = "enable the component universe, or " if facts.release.startswith("ubuntu") else ""
         yield Code.PACKAGES_MISSING.mark(
             f"packages {', '.join(facts.missing_packages)} are neither installed nor in apt's lists:"
-            f" {mount_point}`apt-get update`, or install them"
+            f" {universe}`apt-get update`, or install them"
         )
 
 
@@ -141,7 +141,7 @@ def _check_resources(facts: MachineFacts, requirements: Requirements) -> Iterabl
     memory_mb = max((MEMORY_MB[group] for group in requirements.groups if group in MEMORY_MB), default=0)
     memory_mb = min(memory_mb, MEMORY_MB["workers"]) if requirements.is_compact else memory_mb
     if facts.memory_mb < memory_mb:
-        other = ", or `control_plane: compact`" * (facts.memory_mb >= MEMORY_MB["workers"])
+        other = ", or `control_plane: compact`" if facts.memory_mb >= MEMORY_MB["workers"] else ""
         yield Code.MEMORY_LOW.mark(f"memory is {facts.memory_mb} MB: at least {memory_mb} MB are needed{other}")
     needed_mb = FREE_MIN_MB if facts.deployed else DISK_MB
     for mount_point, free_mb in facts.disk_mb.items():

@@ -7,7 +7,7 @@ Masters are read even if `--limit` excludes them, because only they know the clu
 the inventory. `procedures.members` continues from the result, and reads the masters again between its steps.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
@@ -15,7 +15,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, once, run_on_all
 from k8sfromscratch.provisioning.cluster.host_data import Node
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine, read_known_machines
-from k8sfromscratch.provisioning.connections.installation import Installation
+from k8sfromscratch.provisioning.connections.installation import ApiState, Installation
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
@@ -30,8 +30,8 @@ from k8sfromscratch.provisioning.preflight.volume_placement import plan_moves
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Placement
 
 READINGS = 4
-PAUSE_S = 3
 """A member that has just started, or has lost its leader, is healthy within these readings."""
+PAUSE_S = 3
 
 
 @dataclass(frozen=True)
@@ -53,24 +53,28 @@ class Survey:
             node: tuple(volume for volume in own if volume.split()[0] not in moved)
             for node, own in found.volumes.items()
         }
-        return replace(
-            found, volumes=volumes, unmovable={volume.name: why for volume, why in self.moves.obstacles.items()}
-        )
+        unmovable = {volume.name: reason for volume, reason in self.moves.obstacles.items()}
+        return replace(found, volumes=volumes, unmovable=unmovable)
 
     @property
     def leaving(self) -> dict[str, Remote]:
         """The machines that still respond, and whose names have left the file."""
         listed = {machine.name for machine in self.deployment.machines}
-        responding = (
-            observation
-            for observation, _ in list_installations(self.observations)
-            if observation.node.name not in listed
-        )
-        return {observation.node.name: self.remotes[observation.key] for observation in responding}
+        return {
+            machine.node.name: self.remotes[machine.key]
+            for machine, _ in list_installations(self.observations)
+            if machine.node.name not in listed
+        }
+
+    @property
+    def _api_state(self) -> ApiState:
+        """It is empty if no apiserver responds."""
+        found = find_apiserver(self.observations)
+        return found[1] if found else ApiState()
 
     @property
     def unfinished_moves(self) -> Mapping[str, Object]:
-        return found[1].moves if (found := find_apiserver(self.observations)) else {}
+        return self._api_state.moves
 
     @property
     def volume_nodes(self) -> dict[str, str]:
@@ -83,7 +87,7 @@ class Survey:
 
     @property
     def revoked(self) -> Mapping[str, str]:
-        return found[1].revoked if (found := find_apiserver(self.observations)) else {}
+        return self._api_state.revoked
 
     def find_apiserver(self) -> Remote | None:
         """Returns a master of the inventory whose apiserver has responded."""
@@ -104,11 +108,8 @@ class Survey:
             found = observation.found
             if isinstance(found, Installation) and (observation.node.is_master or found.has_control_plane):
                 found = _read(remote, with_nodes=with_nodes, with_release=False)
-            return replace(
-                observation,
-                found=found,
-                is_excluded=not observation.is_former and remote.presence is not Presence.ACTIVE,
-            )
+            is_excluded = not observation.is_former and remote.presence is not Presence.ACTIVE
+            return replace(observation, found=found, is_excluded=is_excluded)
 
         known = {(machine.name, machine.address) for machine in read_known(self.deployment)}
         remaining = [
@@ -130,28 +131,26 @@ def get_survey(deployment: Deployment) -> Survey:
     """Raises StepFailed with all problems."""
     known = read_known(deployment)
     listed = {(machine.name, machine.address): machine.remote for machine in deployment.machines}
-    formers = {
-        (machine.name, machine.address): machine for machine in known if (machine.name, machine.address) not in listed
-    }
+    formers = _select_formers(known, listed)
     remotes = listed | {key: deployment.connect(former) for key, former in formers.items()}
     successors = {machine.address: f"{machine.name} has its address" for machine in deployment.machines}
-    left_out = [
-        machine
+    excluded_workers = [
+        (machine.name, machine.address)
         for machine in deployment.machines
         if not machine.is_master and machine.remote.presence is Presence.EXCLUDED
     ]
 
     def read(key: tuple[str, str]) -> Installation | str:
-        return (key in formers and successors.get(key[1])) or _read(remotes[key])
+        _, address = key
+        if key in formers and address in successors:
+            return successors[address]
+        return _read(remotes[key])
 
-    found = dict(
-        run_on_all(read, [key for key, remote in remotes.items() if remote not in (m.remote for m in left_out)])
-    )
-    if not any(
-        isinstance(state, Installation) and state.has_etcd_data for key, state in found.items() if key not in formers
-    ):
+    found = dict(run_on_all(read, [key for key in remotes if key not in excluded_workers]))
+    states = [state for key, state in found.items() if key not in formers]
+    if not any(isinstance(state, Installation) and state.has_etcd_data for state in states):
         # Only the excluded workers can still show that a cluster exists.
-        found |= run_on_all(read, [(machine.name, machine.address) for machine in left_out])
+        found |= run_on_all(read, excluded_workers)
     were_masters = {machine.address for machine in known if machine.was_master}
     observations = []
     for machine in deployment.machines:
@@ -164,11 +163,7 @@ def get_survey(deployment: Deployment) -> Survey:
         refuse(check_store(observations, has_own_etcd=deployment.settings.external_etcd is None))
         take_newer_keys(deployment, [master for master in deployment.masters if master.installation.keys])
         known = read_known(deployment)  # the masters may know more than this host did
-        formers = {
-            (machine.name, machine.address): machine
-            for machine in known
-            if (machine.name, machine.address) not in listed
-        }
+        formers = _select_formers(known, listed)
         remotes |= {key: deployment.connect(former) for key, former in formers.items() if key not in remotes}
         found |= run_on_all(read, formers.keys() - found.keys())
     control_host = _read_control_host(deployment)
@@ -182,6 +177,14 @@ def get_survey(deployment: Deployment) -> Survey:
     for machine in deployment.masters:
         machine.is_moving = any((step.action, step.name) == (Action.MOVE, machine.name) for step in survey.plan.joins)
     return survey
+
+
+def _select_formers(
+    known: Iterable[KnownMachine], listed: Collection[tuple[str, str]]
+) -> dict[tuple[str, str], KnownMachine]:
+    """Returns the machines of earlier deployments that have left the inventory, by their name and address."""
+    by_key = {(machine.name, machine.address): machine for machine in known}
+    return {key: machine for key, machine in by_key.items() if key not in listed}
 
 
 def read_known(deployment: Deployment) -> list[KnownMachine]:
@@ -204,7 +207,9 @@ def _judge(survey: Survey) -> Survey:
         topology = survey.topology
         is_settled = topology.etcd is not None and all(member.is_healthy for member in topology.etcd.members)
         is_started = any(machine.is_etcd_started for machine in topology.machines)
-        if not (remaining and problems and problems == survey.plan.problems and is_started) or is_settled:
+        is_plan_refused = bool(problems) and problems == survey.plan.problems
+        may_recover = is_plan_refused and is_started and not is_settled
+        if not may_recover or not remaining:
             break
         survey.deployment.clock.sleep(PAUSE_S * survey.deployment.data.patience)
         survey = survey.read_again(with_nodes=True)

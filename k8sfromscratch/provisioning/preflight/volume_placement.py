@@ -21,7 +21,7 @@ Objects = Mapping[str, Sequence[Object]]
 def plan_moves(deployment: Deployment, objects: Objects, leaving: Mapping[str, Remote]) -> Placement:
     """`leaving` are the machines that have left the file and still respond."""
     volumes = list_local_volumes(objects["persistentvolumes"])
-    sizes_bytes = dict[LocalVolume, int]()
+    sizes_bytes: dict[LocalVolume, int] = {}
     for name, remote in leaving.items():
         own = [volume for volume in volumes if volume.node == name]
         found = remote.measure_volumes([volume.name for volume in own]).sizes_bytes

@@ -31,7 +31,8 @@ def _read(master: Machine) -> AddonPods:
 
 def list_unavailable(deployment: Deployment) -> frozenset[str]:
     """Returns the workloads that lack pods on nodes that are Ready."""
-    if (master := _find_master(deployment)) is None or master.installation.api is None:
+    master = _find_master(deployment)
+    if master is None or master.installation.api is None:
         return frozenset()
     found = build_addon_pods(master.remote.list_workloads(NAMESPACES), ())
     return frozenset(describe(workload) for workload in found.workloads if found.find_problem(workload))
@@ -52,10 +53,11 @@ def _plan(machine: Machine) -> Iterator[Change]:
 
 def settle(deployment: Deployment) -> None:
     """Waits until the pods are in place. Raises StepFailed."""
-    if (master := _find_master(deployment)) is None:
+    master = _find_master(deployment)
+    if master is None:
         return
     within_s = WAIT_S * master.data.patience
-    moves = Counter[str]()
+    moves: Counter[str] = Counter()
     for _ in deployment.clock.repeat(within_s, POLL_S * master.data.patience):
         began_s = deployment.clock.monotonic()
         try:

@@ -23,8 +23,8 @@ from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 from k8sfromscratch.provisioning.rollout.restarts import require_quorum
 
 BOOT_S = 900
+"""The firmware of a server can need minutes. The machine's `patience` multiplies this time and the next one."""
 POLL_S = 2
-"""The firmware of a server can need minutes. The machine's `patience` multiplies both times."""
 REFUSED = "the reboot stops before any change"
 
 
@@ -76,8 +76,10 @@ def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) 
         try:
             _reboot(machine, master, has_update, lambda machine: machine.remote.reboot())
         except StepFailed as error:
-            done, rest = ([machine.name for machine in part] for part in (chosen[:number], chosen[number:]))
-            command = " ".join(("kfs cluster reboot", *["--update"] * has_update, *rest))
+            done = [other.name for other in chosen[:number]]
+            rest = [other.name for other in chosen[number:]]
+            options = ["--update"] if has_update else []
+            command = " ".join(("kfs cluster reboot", *options, *rest))
             raise StepFailed(
                 f"{error}\nComplete: {', '.join(done) or 'no machine'}. {machine.name} may stay cordoned. Repair the cause"
                 f" that `kfs cluster check` names, and continue with `{command}`"

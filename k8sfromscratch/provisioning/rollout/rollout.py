@@ -45,20 +45,19 @@ def _record_health(machine: Machine) -> None:
     """A service that is new or stopped, or that an interrupted deployment has restarted, must work afterwards."""
     pending = machine.pending
     units = {unit for unit in machine.installation.release.units if pending.reasons.get(unit) != STOPPED}
-    if pending.unfinished is None and (
-        checks := [check for check in list_checks(machine).values() if check.unit in units]
-    ):
-        results = machine.remote.test_health(checks)
-        pending.failed_before = frozenset(
-            check for check, is_healthy in zip(checks, results, strict=True) if not is_healthy
-        )
+    if pending.unfinished is not None:
+        return
+    checks = [check for check in list_checks(machine).values() if check.unit in units]
+    if checks:
+        results = zip(checks, machine.remote.test_health(checks), strict=True)
+        pending.failed_before = frozenset(check for check, is_healthy in results if not is_healthy)
 
 
 def _report_health(deployment: Deployment) -> None:
-    if keys := deployment.key_store.read():
-        if not keys.rotation:
-            for finding in judge_rotation(keys):
-                deployment.report.notify(f"Warning: {finding}")
+    keys = deployment.key_store.read()
+    if keys and not keys.rotation:
+        for finding in judge_rotation(keys):
+            deployment.report.notify(f"Warning: {finding}")
     if deployment.old_failures:
         title = Code.EARLIER_FAILURES.mark(
             "all changes are made, but the cluster has failures that it had before them:"
@@ -88,12 +87,12 @@ def _confirm(deployment: Deployment) -> None:
     elif deployment.is_rolling:
         _check_cluster(deployment)  # the cause of a failure may be a machine that takes no part
     deployment.forget_pending()
-    open_ = [
+    uncommitted = [
         machine
         for machine in deployment.active
         if deployment.has_changed or not machine.installation.release.is_committed
     ]
-    run_on_all(lambda machine: machine.remote.commit(), open_)
+    run_on_all(lambda machine: machine.remote.commit(), uncommitted)
 
 
 def _go_back_on_failure(deployment: Deployment, work: Callable[[Deployment], None]) -> None:

@@ -101,7 +101,8 @@ class Progress:
             row.operation = ""
         elif event.what == "step":
             row.operation = event.operation
-            self.changes += [event] if event.changed else []
+            if event.changed:
+                self.changes.append(event)
         elif event.what == "wait":
             row.phase = ""
             row.operation = "waits for other machines"

@@ -122,7 +122,8 @@ class Pyinfra:
         if status != 0:
             text = f"The deployment failed. Run the command again to continue. Complete log: {progress.log}"
             self.console.print(text, markup=False)
-        notices, removals = (list(progress.messages[kind]) for kind in ("notice", "removal"))
+        notices = list(progress.messages["notice"])
+        removals = list(progress.messages["removal"])
         applied = Plan.parse_json(report.read_text()) if status == 0 and report.exists() else Plan()
         report.unlink(missing_ok=True)
         return Outcome(

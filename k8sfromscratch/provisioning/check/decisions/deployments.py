@@ -6,7 +6,7 @@ from k8sfromscratch.core.lifecycle.keys import KeySet
 from k8sfromscratch.core.lifecycle.rotation import list_due_parts
 from k8sfromscratch.provisioning.backups.decisions.restored_keys import select_newest
 from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding
-from k8sfromscratch.provisioning.check.decisions.observations import Observed, list_examined
+from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed, list_examined
 from k8sfromscratch.provisioning.members.decisions.machine_list import read_machine_list
 
 ROTATE = "run `kfs cluster rotate`"
@@ -14,29 +14,37 @@ ROTATE = "run `kfs cluster rotate`"
 
 def judge_deployments(machines: Sequence[Observed]) -> Iterator[Finding]:
     examined = list_examined(machines)
-    if unfinished := {machine.name: found.unfinished for machine, found in examined if found.unfinished}:
+    unfinished = {machine.name: found.unfinished for machine, found in examined if found.unfinished}
+    if unfinished:
         command = "rollback" if "rollback" in unfinished.values() else "apply"
         cause = f"`{command}` was interrupted on {', '.join(unfinished)}, or still runs"
         yield Finding("deployments", "", cause, f"run `kfs cluster {command}`")
-    first = next((found.release for machine, found in examined if machine.is_master and found.release), None)
-    if not unfinished:
-        for machine, found in examined:
-            if first and not first.is_same_code(found.release):
-                cause = f"{machine.name} runs {found.release or 'incomplete code'}, but a master runs {first}"
-                yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
-            if found.changed_files:
-                cause = (
-                    f"{', '.join(found.changed_files)} on {machine.name} has changed since the last complete deployment"
-                )
-                yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
-    if keys := select_newest(found.keys for machine, found in examined if machine.is_master and found.keys):
+    else:
+        yield from _judge_installations(examined)
+    keys = select_newest(found.keys for machine, found in examined if machine.is_master and found.keys)
+    if keys:
         yield from judge_rotation(keys)
         yield from _judge_list(keys, machines)
-        if not (keys.rotation or unfinished):
-            for machine, found in examined:
-                if found.keys and (found.keys.step, found.keys.revision) < (keys.step, keys.revision):
-                    cause = f"{machine.name} has an outdated copy of the cluster's keys and records"
-                    yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
+        if not keys.rotation and not unfinished:
+            yield from _judge_key_copies(keys, examined)
+
+
+def _judge_installations(examined: Sequence[tuple[Observed, Examination]]) -> Iterator[Finding]:
+    first = next((found.release for machine, found in examined if machine.is_master and found.release), None)
+    for machine, found in examined:
+        if first and not first.is_same_code(found.release):
+            cause = f"{machine.name} runs {found.release or 'incomplete code'}, but a master runs {first}"
+            yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
+        if found.changed_files:
+            cause = f"{', '.join(found.changed_files)} on {machine.name} has changed since the last complete deployment"
+            yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
+
+
+def _judge_key_copies(newest: KeySet, examined: Sequence[tuple[Observed, Examination]]) -> Iterator[Finding]:
+    for machine, found in examined:
+        if found.keys and (found.keys.step, found.keys.revision) < (newest.step, newest.revision):
+            cause = f"{machine.name} has an outdated copy of the cluster's keys and records"
+            yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
 
 
 def judge_rotation(keys: KeySet) -> Iterator[Finding]:

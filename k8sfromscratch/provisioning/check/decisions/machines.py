@@ -49,12 +49,9 @@ def judge_machines(machines: Sequence[Observed]) -> list[Finding]:
         interrupted = Finding("etcd", "", "a restore was interrupted", "run `kfs cluster restore` again")
         return [*(finding for finding in findings if finding.topic == "machines"), interrupted]
     broken = list_broken(findings)
-    findings += [
-        one
-        for machine, found in examined
-        if machine.name not in broken
-        for one in _judge_units(machine, found, machines)
-    ]
+    for machine, found in examined:
+        if machine.name not in broken:
+            findings += _judge_units(machine, found, machines)
     findings += _judge_ports(machines)
     findings += judge_store(machines, list_broken(findings))
     broken = list_broken(findings)
@@ -72,7 +69,9 @@ def _judge_absence(machine: Observed, machines: Sequence[Observed]) -> Finding:
     is_only_master = [other for other in machines if other.is_master] == [machine]
     if not machine.is_reached:
         remedy = advise_on_lost(name, is_master=machine.is_master, is_only_master=is_only_master)
-        return Finding("machines", name, f"{name} is down or hangs ({machine.problem})", remedy, False, is_only_master)
+        return Finding(
+            "machines", name, f"{name} is down or hangs ({machine.problem})", remedy, is_blocking=is_only_master
+        )
     if machine.problem:
         return Finding("services", name, f"{name} cannot be examined ({machine.problem})", f"correct that, or {APPLY}")
     return Finding("services", name, f"the cluster's software is not installed on {name}", APPLY)
@@ -122,7 +121,8 @@ def _judge_units(machine: Observed, found: Examination, machines: Sequence[Obser
         elif service.state == "crashing":
             remedy = f"correct the cause that `journalctl --unit {unit}` shows on {name}"
             remedy += ". If it is a file in /etc/kubernetes, `kfs cluster apply` writes that again"
-            remedy += f". If its data are damaged, {advise_on_damage(name, machines)}" if unit == ETCD else ""
+            if unit == ETCD:
+                remedy += f". If its data are damaged, {advise_on_damage(name, machines)}"
             cause = f"{unit} on {name} ends again and again ({service.log})"
             yield Finding("services", name, cause, APPLY if found.changed_files or found.unfinished else remedy)
         elif service.state != "running":

@@ -46,7 +46,9 @@ def judge_pod_test(
     findings += [*_judge_network(running, traffic)] or _judge_addons(running, result, edited)
     if result["left"]:
         cause = f"the namespace {result['left']} of this check is not deleted yet"
-        findings.append(Finding("pods", "", cause, f"read `kubectl describe namespace {result['left']}`", True))
+        findings.append(
+            Finding("pods", "", cause, f"read `kubectl describe namespace {result['left']}`", is_warning=True)
+        )
     return findings
 
 
@@ -70,7 +72,8 @@ def _excuse_hairpins(pods: Pods) -> tuple[Pods, list[Finding]]:
     }
     cause = f"pods on {', '.join(excused)} do not reach themselves through a new Service"
     remedy = "turn on the hairpin mode of your network plugin; if it is on, read the journal of kube-proxy"
-    return {**pods, **excused}, [Finding("Services", "", cause, remedy, is_warning=True)] if excused else []
+    warnings = [Finding("Services", "", cause, remedy, is_warning=True)] if excused else []
+    return {**pods, **excused}, warnings
 
 
 def _judge_pod(name: str, pod: Mapping[str, Any]) -> Iterator[Finding]:
@@ -104,7 +107,8 @@ def _judge_network(pods: Pods, traffic: str) -> Iterator[Finding]:
         if source in closed or target in closed:
             continue
         if "full" in sizes:
-            if problem := pods[source].get(f"to {target}") if arrived[target, source] else "":
+            problem = pods[source].get(f"to {target}")
+            if problem and arrived[target, source]:
                 cause = f"TCP from the pods on {source} to those on {target} is blocked ({problem})"
                 yield Finding("pod network", target, cause, "let the firewalls of both machines forward it")
         elif sizes:

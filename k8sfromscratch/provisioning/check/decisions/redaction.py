@@ -97,9 +97,13 @@ def redact_strings(document: Any, spellings: Iterable[str]) -> Any:
 def _list_strings(value: Any, *, with_keys: bool = False) -> Iterator[str]:
     if isinstance(value, str):
         yield value
-    elif isinstance(value, list | dict):
-        for item in value if isinstance(value, list) else [*value.values(), *(value if with_keys else ())]:
+    elif isinstance(value, list):
+        for item in value:
             yield from _list_strings(item, with_keys=with_keys)
+    elif isinstance(value, dict):
+        yield from _list_strings(list(value.values()), with_keys=with_keys)
+        if with_keys:
+            yield from _list_strings(list(value))
 
 
 def redact_objects(objects: Mapping[str, Sequence[Any]], spellings: Sequence[str]) -> dict[str, list[Any]]:

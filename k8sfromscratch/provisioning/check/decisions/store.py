@@ -25,9 +25,8 @@ def describe_lost_quorum(down: Collection[str], masters: int) -> Finding:
     """`down` are the names of the masters that do not respond."""
     rescue = "`kfs cluster backup create` still saves the data of the others. Then " if len(down) < masters else ""
     remedy = f"start {', '.join(down)}. If they are lost, {rescue}replace them in the file, and {RESTORE}"
-    return Finding(
-        "etcd", "", f"etcd has no quorum, because {len(down)} of {masters} masters are down", remedy, False, True
-    )
+    cause = f"etcd has no quorum, because {len(down)} of {masters} masters are down"
+    return Finding("etcd", "", cause, remedy, is_blocking=True)
 
 
 def judge_store(machines: Sequence[Observed], broken: Collection[str]) -> Iterator[Finding]:

@@ -132,8 +132,8 @@ def _plan_without_quorum(topology: Topology) -> list[Step]:
             raise Refused(
                 *(
                     Code.MASTER_UNREADABLE.mark(
-                        f"the master {master.name} ({master.address}) may contain the cluster's data and keys, but cannot"
-                        " be read: start it, or use `kfs cluster restore`. A new cluster needs another name or"
+                        f"the master {master.name} ({master.address}) may contain the cluster's data and keys, but"
+                        " cannot be read: start it, or use `kfs cluster restore`. A new cluster needs another name or"
                         " directory"
                     )
                     for master in unread
@@ -214,7 +214,8 @@ def _check_data(topology: Topology) -> None:
                 )
             )
     for holders in topology.holders.values():
-        if len(copies := [holder for holder in holders if holder.role is not Role.FORMER]) > 1:
+        copies = [holder for holder in holders if holder.role is not Role.FORMER]
+        if len(copies) > 1:
             raise Refused(
                 Code.ETCD_DATA_CONFLICT.mark(
                     f"{_join_names(copies)} have the data of the same member of etcd: stop etcd on the copy, and"
@@ -384,7 +385,9 @@ def predict(topology: Topology, step: Step) -> Topology:
             # Real IDs are positive.
             new = min([0, *members, *(machine.data.member_id for machine in machines if machine.data)]) - 1
             is_first = step.action is Action.FOUND
-            members[new] = Member(new, step.name, step.address, not is_first, True, is_first)
+            members[new] = Member(
+                new, step.name, step.address, is_learner=not is_first, is_healthy=True, is_leader=is_first
+            )
             set_data(EtcdData(etcd.cluster_id, new))
         case Action.PROMOTE:
             members[step.member_id] = replace(members[step.member_id], is_learner=False)

@@ -19,7 +19,8 @@ _REMOVED_KEY = re.compile(rf"{RETIRED}removed-\w+/kubelet-server-(.+)\.key")
 
 def list_removed_nodes(files: Files) -> set[str]:
     """Returns the names of all nodes that a deployment has removed. A later machine can have such a name."""
-    return {found[1] for path in files if (found := _REMOVED_KEY.fullmatch(path))}
+    matches = map(_REMOVED_KEY.fullmatch, files)
+    return {match[1] for match in matches if match}
 
 
 def merge_revocations(*sources: Entries) -> dict[str, str]:

@@ -33,11 +33,11 @@ class AddonPods:
 
     def list_problems(self) -> list[str]:
         """Returns what each workload still waits for, such as `Deployment/coredns: 1 of 2 pods are …`."""
-        return [
-            f"{describe(workload)}: {problem}"
-            for workload in self.workloads
-            if (problem := self.find_problem(workload))
-        ]
+        problems = []
+        for workload in self.workloads:
+            if problem := self.find_problem(workload):
+                problems.append(f"{describe(workload)}: {problem}")
+        return problems
 
     def list_crowded(self) -> Iterator[tuple[Object, Object]]:
         """Yields each Deployment with a pod that should move to a free node. A ready pod moves only if all are ready."""

@@ -148,8 +148,8 @@ def check_way_back(machines: Mapping[str, History]) -> str | None:
             and history.earlier.data_format < history.current.data_format
         ):
             return Code.DATA_FORMAT_NEWER.mark(
-                f"{name} has run {history.current}, and {history.earlier} cannot read the data that it has stored: stay with"
-                " this version, or restore a backup from before the upgrade on new machines"
+                f"{name} has run {history.current}, and {history.earlier} cannot read the data that it has stored:"
+                " stay with this version, or restore a backup from before the upgrade on new machines"
             )
     return None
 
@@ -166,7 +166,8 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
         return check_way_back(chosen) or list(reversed(chosen))
     # The masters are upgraded first and go back last, so the first machine knows the last upgrade.
     first = next((history for history in machines.values() if history.earlier or history.is_going_back), None)
-    if first is None or (target := first.earlier or first.current) is None:
+    target = (first.earlier or first.current) if first else None
+    if first is None or target is None:
         return Code.NO_EARLIER_VERSION.mark(
             "no machine has an earlier version: the cluster has had no upgrade, or has gone back already"
         )

@@ -89,10 +89,14 @@ def place_volumes(
     result = Placement({}, {})
     free = dict(free_bytes)
     places = {key_of(pod): spec_of(pod).get("nodeName") for pod in pods}
-    for group in sorted(_group(list(sizes_bytes), pods), key=lambda group: -sum(map(sizes_bytes.__getitem__, group))):
+
+    def measure(group: Sequence[LocalVolume]) -> int:
+        return sum(sizes_bytes[volume] for volume in group)
+
+    for group in sorted(_group(list(sizes_bytes), pods), key=measure, reverse=True):
         users = list_users(group, pods)
-        size_bytes = sum(map(sizes_bytes.__getitem__, group))
-        owners = [owner for pod in users if (owner := controller_of(pod))]
+        size_bytes = measure(group)
+        owners = [controller_of(pod) for pod in users if controller_of(pod)]
         crowded = {places[key_of(pod)] for pod in pods if pod not in users and controller_of(pod) in owners}
         fixed = {volume.node for volume in staying if list_users([volume], users)}  # an interrupted run has moved these
         allowed = [key_of(node) for node in nodes if _accepts(node, users, key_of(node) in crowded)]
