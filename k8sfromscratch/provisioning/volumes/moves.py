@@ -30,10 +30,14 @@ from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
     DIRECTORY,
     InterruptedMove,
     LocalVolume,
+    MoveFiles,
+    Recovery,
     build_moved,
+    check_loss,
     describe_move,
     list_local_volumes,
     list_users,
+    plan_recovery,
 )
 
 Targets = Mapping[LocalVolume, Machine]
@@ -43,10 +47,9 @@ Sources = Mapping[str, Remote]
 
 def _plan(machine: Machine) -> Iterator[Change]:
     survey = get_survey(machine.deployment)
-    for name, volume in survey.unfinished_moves.items():
-        yield Change(
-            annotations_of(volume)[LOCAL_NODE], "move", f"volume {name}", "an interrupted deployment has copied it"
-        )
+    for name, moved in survey.unfinished_moves.items():
+        target = annotations_of(moved)[LOCAL_NODE]
+        yield Change(target, "move", f"volume {name}", "an interrupted deployment has copied it")
     for volume, target in survey.moves.targets.items():
         if survey.topology.may_prune:
             yield Change(volume.node, "move", str(volume), f"to {target}; its pods stop meanwhile")
@@ -122,21 +125,10 @@ def _continue_moves(survey: Survey, api: Remote) -> None:
 
 def _finish(survey: Survey, api: Remote, moves: Sequence[tuple[InterruptedMove, Machine]]) -> None:
     """Completes interrupted moves. First updates each copy that pods cannot use yet."""
-    targets: dict[LocalVolume, Machine] = {}
-    sources: dict[str, Remote] = {}
-    without_copy = []
-    for move, target in moves:
-        name = move.source.name
-        if move.bound_to == target.name and target.remote.list_volumes([name]):
-            continue  # pods may have written to the copy, so the source is outdated
-        if source := _find_source(survey, move.source):
-            targets[move.source] = target
-            sources[move.source.node] = source
-        elif not target.remote.has_uploaded_volume(name):
-            _accept_loss(survey, move.source, f"{target.name} has no copy")
-            without_copy.append(move)
-        elif move.bound_to == move.source.node:
-            _accept_loss(survey, move.source, f"the copy on {target.name} may lack its last writes")
+    recoveries = {move.source: _plan_recovery(survey, move, target) for move, target in moves}
+    targets = {move.source: target for move, target in moves if recoveries[move.source].needs_update}
+    remotes = _list_remotes(survey)
+    sources = {volume.node: remotes[volume.node] for volume in targets}
     # The nodes that stay keep their other pods.
     staying = {
         node: source for node, source in sources.items() if node not in survey.leaving or not survey.topology.may_prune
@@ -149,37 +141,44 @@ def _finish(survey: Survey, api: Remote, moves: Sequence[tuple[InterruptedMove, 
     with _serving_after_failure(api, sources):
         _update_copies(targets, sources)
     for move, target in moves:
-        _complete(api, move.moved, target, has_files=move not in without_copy)
+        _complete(api, move.moved, target, has_files=recoveries[move.source].has_files)
     for node, source in staying.items():
         _serve_again(api, node, source)
 
 
-def _find_source(survey: Survey, volume: LocalVolume) -> Remote | None:
-    """Returns the volume's node, if it responds and has the files. No other machine is asked."""
-    remotes = survey.leaving | {machine.name: machine.remote for machine in survey.deployment.active}
-    remote = remotes.get(volume.node)
-    return remote if remote and remote.list_volumes([volume.name]) else None
+def _plan_recovery(survey: Survey, move: InterruptedMove, target: Machine) -> Recovery:
+    """Reads where the files are, and reports a loss. Raises StepFailed unless the user has agreed to it."""
+    name = move.source.name
+    files = MoveFiles(
+        on_source=_has_source(survey, move.source),
+        on_target=bool(target.remote.list_volumes([name])),
+        uploaded=target.remote.has_uploaded_volume(name),
+    )
+    recovery = plan_recovery(move, files)
+    if recovery.loss:
+        listed = {machine.name for machine in survey.deployment.machines}
+        if problem := check_loss(move, recovery.loss, listed, may_discard=survey.topology.may_discard_volumes):
+            raise StepFailed(problem)
+        survey.deployment.report.notify(f"Warning: {recovery.loss}")
+    return recovery
 
 
-def _accept_loss(survey: Survey, volume: LocalVolume, loss: str) -> None:
-    """Reports that a move ends without its source. Raises StepFailed unless the user has agreed."""
-    node = volume.node or "its earlier node"
-    problem = f"the {volume} cannot be read on {node} after an interrupted move, and {loss}"
-    is_listed = any(machine.name == volume.node for machine in survey.deployment.machines)
-    if is_listed or not survey.topology.may_discard_volumes:
-        raise StepFailed(
-            f"{problem}: start {node} with its disks, and deploy again. If the files are lost, remove {node} from the"
-            " file, and run `kfs cluster apply --prune --discard-volumes`",
-            code=Code.VOLUME_AT_RISK,
-        )
-    survey.deployment.report.notify(f"Warning: {problem}")
+def _list_remotes(survey: Survey) -> Sources:
+    """Returns the machines that respond, also those that have left the file."""
+    return survey.leaving | {machine.name: machine.remote for machine in survey.deployment.active}
+
+
+def _has_source(survey: Survey, volume: LocalVolume) -> bool:
+    """Returns whether the volume's node responds and has the files. No other machine is asked."""
+    remote = _list_remotes(survey).get(volume.node)
+    return remote is not None and bool(remote.list_volumes([volume.name]))
 
 
 def _cancel(survey: Survey, api: Remote, move: InterruptedMove) -> str:
     """Ends a move to a lost machine. The volume returns to its source if that still has it. Returns the result."""
     name = move.source.name
     node = move.source.node
-    if _find_source(survey, move.source):
+    if _has_source(survey, move.source):
         present = {key_of(volume): volume for volume in api.list_volume_objects()["persistentvolumes"]}
         api.rebind_volume(build_moved(present.get(name, move.moved), node), node)
         record_moved_volume(survey.deployment, name, node)

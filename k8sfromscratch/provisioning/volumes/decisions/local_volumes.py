@@ -2,9 +2,10 @@
 
 A node is suitable if it has room, and if the pods of the claim may run on it. Volumes that one pod uses stay together.
 Replicas of one workload get different nodes if possible. Only the directories of our own provisioner move.
+`plan_recovery` decides how a move continues after an interruption.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -14,6 +15,7 @@ from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.core.pods.node_selection import is_selected_by_pod
 from k8sfromscratch.core.pods.tolerations import find_tolerations
 from k8sfromscratch.core.volumes.provisioning import build_node_affinity, must_delete
+from k8sfromscratch.provisioning.codes import Code
 
 DIRECTORY = "/var/lib/k8sfromscratch/volumes"
 SPARE_BYTES = 512 * 2**20
@@ -162,3 +164,53 @@ def describe_move(moved: Object, volumes: Sequence[Object]) -> InterruptedMove:
     if bound_to and bound_to != target:
         source = bound_to
     return InterruptedMove(moved, LocalVolume(name, source, _name_claim(moved)), target, bound_to)
+
+
+class MoveFiles(NamedTuple):
+    """Where the files of an interrupted move were found."""
+
+    on_source: bool
+    """True if the source node responds, and has the volume's directory."""
+    on_target: bool
+    """True if the target has the volume's directory."""
+    uploaded: bool
+    """True if the target has a complete copy that is not in use yet."""
+
+
+@dataclass(frozen=True)
+class Recovery:
+    """How an interrupted move continues."""
+
+    needs_update: bool = False
+    """True if the copy must first become equal to the source, because pods may have written to that."""
+    has_files: bool = True
+    loss: str = ""
+    """What the volume loses if the move ends now. `check_loss` decides whether it may."""
+
+
+def plan_recovery(move: InterruptedMove, files: MoveFiles) -> Recovery:
+    if move.bound_to == move.target and files.on_target:
+        return Recovery()  # pods may have written to the copy, so the source is outdated
+    if files.on_source:
+        return Recovery(needs_update=True)
+    problem = f"the {move.source} cannot be read on {_name_source(move)} after an interrupted move"
+    if not files.uploaded:
+        return Recovery(has_files=False, loss=f"{problem}, and {move.target} has no copy")
+    if move.bound_to == move.source.node:
+        return Recovery(loss=f"{problem}, and the copy on {move.target} may lack its last writes")
+    return Recovery()  # the copy was compared before the volume left its source
+
+
+def check_loss(move: InterruptedMove, loss: str, listed: Collection[str], *, may_discard: bool) -> str | None:
+    """Returns why a move must not end with this loss, or None. `listed` are the names of the file's machines."""
+    if may_discard and move.source.node not in listed:
+        return None
+    node = _name_source(move)
+    return Code.VOLUME_AT_RISK.mark(
+        f"{loss}: start {node} with its disks, and deploy again. If the files are lost, remove {node} from the file,"
+        " and run `kfs cluster apply --prune --discard-volumes`"
+    )
+
+
+def _name_source(move: InterruptedMove) -> str:
+    return move.source.node or "its earlier node"
