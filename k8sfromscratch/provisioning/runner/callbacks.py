@@ -18,6 +18,7 @@ from pyinfra.api.host import Host
 from pyinfra.api.state import BaseStateCallback, State
 
 from k8sfromscratch.component_base import memory
+from k8sfromscratch.provisioning.codes import find_codes
 from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
 from k8sfromscratch.provisioning.runner.events import (
     CONNECT_REMEDY,
@@ -30,7 +31,7 @@ from k8sfromscratch.provisioning.runner.events import (
 )
 
 CAUSE_LINES = 25
-"""Maximum number of lines that are shown of a failed operation's output."""
+"""Number of the last lines that are shown of a failed operation's output."""
 SILENT_REMEDY = (
     "correct the problem, then run the command again. If the connection to the machine broke, check its console and its"
     " SSH server"
@@ -149,7 +150,7 @@ class Reporter(BaseStateCallback):
             return
         self._reported.add(host)
         printed = [*result.stdout_lines, *result.stderr_lines] if result.is_complete() else []
-        cause = [line for line in printed or self.logged[host] if line.strip()][-CAUSE_LINES:]
+        cause = _select_cause(printed or self.logged[host])
         if cause == [FAILED_ELSEWHERE]:
             self.event_writer.send(Event("wait", name, phase))
             return
@@ -162,6 +163,13 @@ class Reporter(BaseStateCallback):
             self._reported.add(host)
             cause = "\n".join(("the state of the machine could not be read", *self.logged[host][-CAUSE_LINES:]))
             self.event_writer.send(Event("failed", _get_name(host), "Look", cause=cause, remedy=SILENT_REMEDY))
+
+
+def _select_cause(output: list[str]) -> list[str]:
+    """Returns the last lines, and the earlier ones with an error code. A service's log can follow such a line."""
+    lines = [line for line in output if line.strip()]
+    headlines = [line for line in lines[:-CAUSE_LINES] if find_codes(line)]
+    return [*headlines, *lines[-CAUSE_LINES:]]
 
 
 def _count_operations(state: State, host: Host) -> int:

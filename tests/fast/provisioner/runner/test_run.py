@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
+from k8sfromscratch.provisioning.codes import Code, find_codes
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
 
 INVENTORY = """
@@ -93,6 +94,7 @@ def test_a_failed_step_for_all_hosts_is_reported_once_and_ends_the_run(tmp_path:
     text = """
     from pyinfra import host
     from k8sfromscratch.provisioning.cluster.deployment import Procedure
+    from k8sfromscratch.provisioning.codes import Code
     from k8sfromscratch.provisioning.errors import StepFailed
     from k8sfromscratch.provisioning.operations.decorators import procedure
     from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
@@ -103,13 +105,14 @@ def test_a_failed_step_for_all_hosts_is_reported_once_and_ends_the_run(tmp_path:
         for name, value in (data | {"node_name": f"m{number}", "node_address": f"192.0.2.{number}"}).items():
             setattr(each.data, name, value)
     def fail(deployment):
-        raise StepFailed("no quorum")
+        raise StepFailed("no quorum" + "\\na line of a long log" * 100, code=Code.NO_QUORUM)
     procedure(Procedure("Members | step", fail))
     role("Node", "touch changed")
     """
-    outcome, _ = deploy(tmp_path, text, ("a", "b", "c"))
+    outcome, shown = deploy(tmp_path, text, ("a", "b", "c"))
     assert outcome.status == 1 and not (tmp_path / "changed").exists()
-    assert [(event.phase, event.cause) for event in outcome.failures] == [("Members", "no quorum")]
+    assert [(event.phase, find_codes(event.cause)) for event in outcome.failures] == [("Members", [Code.NO_QUORUM])]
+    assert shown.count("no quorum [NO_QUORUM]") == 1 and shown.count("a long log") < 100
 
 
 def test_the_failure_of_the_last_host_has_its_cause(tmp_path: Path) -> None:
