@@ -19,7 +19,8 @@ def name_backup(cluster: str, time: datetime, master: str = "") -> str:
 
 def sort_backups(names: Iterable[str], cluster: str) -> list[str]:
     """Returns the names of the cluster's backups, the newest last."""
-    return sorted(name for name in names if (parts := _NAME.fullmatch(name)) and parts["cluster"] == cluster)
+    matches = filter(None, map(_NAME.fullmatch, names))
+    return sorted(match.string for match in matches if match["cluster"] == cluster)
 
 
 def select_expired(names: Collection[str], latest: str, keep: int) -> list[str]:
@@ -28,7 +29,8 @@ def select_expired(names: Collection[str], latest: str, keep: int) -> list[str]:
     """
 
     def find_source(name: str) -> tuple[str, str] | None:
-        return (parts["cluster"], parts["master"]) if (parts := _NAME.fullmatch(name)) else None
+        parts = _NAME.fullmatch(name)
+        return (parts["cluster"], parts["master"]) if parts else None
 
     source = find_source(latest)
     others = sorted((name for name in names if name != latest and find_source(name) == source), reverse=True)

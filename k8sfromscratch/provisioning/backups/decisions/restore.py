@@ -70,7 +70,8 @@ def find_restore_problems(restore: Restore) -> list[str]:
                 " etcdutl"
             )
         )
-    saved, own = parse_version(restore.backup_version), parse_version(restore.version)
+    saved = parse_version(restore.backup_version)
+    own = parse_version(restore.version)
     if saved > own or own[:2] > [saved[0], saved[1] + 1]:  # an upgrade also skips no minor version
         problems.append(
             Code.VERSION_UNSUPPORTED.mark(
@@ -79,12 +80,14 @@ def find_restore_problems(restore: Restore) -> list[str]:
             )
         )
     for name, value in restore.backup_settings.items():
-        if (wanted := restore.settings.get(name, value)) != value:
+        wanted = restore.settings.get(name, value)
+        if wanted != value:
             problems.append(
                 Code.IMMUTABLE_SETTING.mark(
                     f"{name} is {value} in the backup and cannot be changed (got {wanted}): restore it"
                 )
             )
+    needed = restore.data_bytes + RESERVE_BYTES
     for target in restore.targets:
         if target.is_master and not target.is_reached:
             problems.append(
@@ -93,14 +96,14 @@ def find_restore_problems(restore: Restore) -> list[str]:
                     " do not use --limit, or power it off and replace it in the list"
                 )
             )
-        elif not target.is_reached and any(each.other_keys for each in restore.targets):
+        elif not target.is_reached and any(other.other_keys for other in restore.targets):
             problems.append(
                 Code.MACHINES_MISSING.mark(
                     f"{target.name} is not reached, and would keep other keys than the backup's: start {target.name}."
                     " If it is lost, remove it from the file"
                 )
             )
-        elif target.is_master and target.free_bytes < (needed := restore.data_bytes + RESERVE_BYTES):
+        elif target.is_master and target.free_bytes < needed:
             problems.append(
                 Code.DISK_LOW.mark(
                     f"{target.name} has {target.free_bytes // 2**20} MiB for etcd's data, but needs {needed // 2**20}"
