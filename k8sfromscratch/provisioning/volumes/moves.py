@@ -147,7 +147,7 @@ def _finish(survey: Survey, api: Remote, moves: Sequence[tuple[InterruptedMove, 
 
 
 def _plan_recovery(survey: Survey, move: InterruptedMove, target: Machine) -> Recovery:
-    """Reads where the files are, and reports a loss. Raises StepFailed unless the user has agreed to it."""
+    """Looks for the volume's files, and reports a loss. Raises StepFailed unless the user has agreed to it."""
     name = move.source.name
     files = MoveFiles(
         on_source=_has_source(survey, move.source),

@@ -77,7 +77,7 @@ def _list_claims(pod: Object) -> Iterator[str]:
         if "persistentVolumeClaim" in volume:
             yield f"{pod['metadata']['namespace']}/{volume['persistentVolumeClaim']['claimName']}"
         elif "ephemeral" in volume:
-            yield f"{key_of(pod)}-{volume['name']}"
+            yield f"{pod['metadata']['namespace']}/{volume_fields.ephemeral_claim_name(pod, volume)}"
 
 
 def place_volumes(
@@ -167,7 +167,7 @@ def describe_move(moved: Object, volumes: Sequence[Object]) -> InterruptedMove:
 
 
 class MoveFiles(NamedTuple):
-    """Where the files of an interrupted move were found."""
+    """The places that have files of an interrupted move."""
 
     on_source: bool
     """True if the source node responds, and has the volume's directory."""
