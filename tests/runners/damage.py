@@ -12,8 +12,8 @@ import logging
 import random
 import sys
 
+from tests.support.fake_machines.caches import use_caches
 from tests.support.fake_machines.damage import SHAPES, STATES, play
-from tests.support.fake_machines.fast_keys import FastKeys
 from tests.support.fake_machines.operator import COMMANDS
 
 
@@ -27,12 +27,13 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--first", type=int, default=0)
     parser.add_argument("--count", type=int, default=5000)
-    options, failed, keys = parser.parse_args(), 0, FastKeys()
+    options = parser.parse_args()
+    failed = 0
     logging.disable()
     gc.set_threshold(100_000)
     for seed in range(options.first, options.first + options.count):
         try:
-            with keys.use():
+            with use_caches():
                 play_random(seed)
         except AssertionError as error:
             failed += 1

@@ -33,7 +33,6 @@ from pyinfra.context import ctx_config, ctx_host, ctx_inventory, ctx_state
 
 from k8sfromscratch import deploy
 from k8sfromscratch.provisioning.artifacts import build, mirror
-from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
@@ -46,20 +45,7 @@ from k8sfromscratch.provisioning.operations import session
 from k8sfromscratch.provisioning.operations.decorators import procedure
 from k8sfromscratch.provisioning.rollout.rollout import roll_out
 from tests.support.deploys.simulated_host import SimulatedHost
-
-
-def build_artifacts(
-    project: str = "p1", dependencies: str = "d1", *, image: str = "1", python: str = "3.11", is_compiled: bool = True
-) -> build.Artifacts:
-    """The arguments are the hashes of the parts. `image` is the digest of the add-ons' image."""
-    archives = Path(f"dependencies-{dependencies}.tar.gz"), Path(f"masters-{dependencies}.tar.gz")
-    images = tuple(
-        Image(name, f"localhost/kfs-{name}:1", Path(f"{name}@{digest}.tar"), digest)
-        for name, digest in {"addons": image, "prometheus": "2"}.items()
-    )
-    environment = Environment(python, *archives, dependencies, Path(f"project-{project}.tar.gz"), project, is_compiled)
-    return build.Artifacts(environment, images)
-
+from tests.support.fake_machines.artifacts import build_artifacts
 
 ARTIFACTS = build_artifacts()
 
@@ -130,7 +116,7 @@ class _Remote(Remote):
             raise Unreachable(self.simulated.name, "no route to it")
         if not self.simulated.has_sudo:
             raise StepFailed("a password is required")
-        return Installation(release=self.simulated.read_release())
+        return Installation(release=self.simulated.describe_release())
 
     def test_health(self, checks: Sequence[Check], within_s: float = 0) -> list[bool]:
         return [False] * len(checks)
@@ -229,7 +215,7 @@ def run_deploy(
 def _switch(deployment: Deployment) -> None:
     for machine in deployment.active:
         assert isinstance(machine.remote, _Remote)
-        machine.remote.simulated.switch(machine.pending.units, has_code=machine.pending.has_code)
+        machine.remote.simulated.roll_out(machine.pending)
     deployment.forget_pending()
 
 

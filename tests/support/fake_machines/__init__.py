@@ -1,11 +1,13 @@
-"""Fake machines for the procedures of the provisioner, in memory and on a virtual clock.
+"""Fake machines for the roles and procedures of the provisioner, in memory and on a virtual clock.
 
-    test ─► `site.Site` ─► `executor`: the real deploy.py and tasks.py ─┬─► the real procedures ─► `remote.FakeRemote`
-                                                                        └─► `roles`, short stand-ins      │
-            `world.World`: machines (`host`) and etcd's clusters (`store`) ◄──────────────────────────────┘
+    test ─► `site.Site` ─► `executor`: deploy.py, tasks.py ─┬─► the procedures ─► `remote.FakeRemote` ─┐
+                                                            └─► the roles' operations ─► `commands` ───┤
+            `world.World`: machines (`host`) and etcd's clusters (`store`) ◄───────────────────────────┘
 
-The fake does single steps, and decides nothing. `network` records each call, injects faults, and checks the
-`invariants` after it. `contract` has the tests that run against a fake machine and against a real one.
+The deploy, the procedures, the roles and their operations are the real ones. The fake does single steps, and decides
+nothing. Its services run with the flags and files that the roles have written (`processes`). `network` records each
+call, injects faults, and checks the `invariants` after it. `contract` has the tests that run against a fake machine and
+against a real one.
 """
 
 import pytest

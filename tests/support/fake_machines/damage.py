@@ -15,7 +15,7 @@ from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
 from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
-from tests.support.fake_machines.host import Host, Unit
+from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.operator import COMMANDS, RECIPIENT, Operator
 from tests.support.fake_machines.site import Saved, Site
 
@@ -48,7 +48,7 @@ def _set(operator: Operator, rng: random.Random, **fields: object) -> None:
 
 def _expire(operator: Operator, rng: random.Random) -> None:
     for host in _list_hosts(operator):
-        host.has_expired_certificates = host.code is not None
+        host.expire_certificates()
 
 
 def _fill_etcd(operator: Operator, rng: random.Random, *, field: str) -> None:
@@ -57,8 +57,8 @@ def _fill_etcd(operator: Operator, rng: random.Random, *, field: str) -> None:
 
 
 def _edit(operator: Operator, rng: random.Random) -> None:
-    if KUBELET in (host := rng.choice(_list_hosts(operator))).config:
-        host.config[KUBELET] = (host.find_unit(KUBELET) or Unit())._replace(flags=["--by-hand"]).text
+    if KUBELET in (host := rng.choice(_list_hosts(operator))).units:
+        host.install_unit(KUBELET, host.units[KUBELET].replace("--kubeconfig=", "--by-hand --kubeconfig="))
         host.crashes[KUBELET] = "--by-hand"
         host.start(KUBELET)
 
@@ -95,7 +95,7 @@ def _interrupt(operator: Operator, rng: random.Random, *, command: str, changes_
 def _miss_changes(operator: Operator, rng: random.Random) -> None:
     host = rng.choice(_list_hosts(operator)[1:] or _list_hosts(operator))
     was_on, host.is_on = host.is_on, False
-    operator.site.flags = {KUBELET: ("--missed",)}
+    operator.site.flags = {KUBELET: ("--max-pods=90",)}
     operator.attempt(partial(operator.apply, skip_unreachable=True))
     host.is_on = was_on
 

@@ -1,116 +1,190 @@
-"""Runs the real `deploy.cluster` and `k8sfromscratch.tasks` on fake machines, in the way of pyinfra.
+"""Runs the real `deploy.cluster` and `k8sfromscratch.tasks`, with their roles and operations, on fake machines.
 
-    prepare: the function runs once for each machine, and the procedures run their checks
-    execute: the steps run in the order of their lines, each for all machines that have reached it
+    prepare: the function runs once for each machine. The roles declare their operations, and procedures run their checks.
+    execute: the operations run in the order of their lines, each for all machines that have declared it
 
-A machine whose role fails takes no further part. A procedure that fails ends the run.
+This replaces only pyinfra, which would need ten times as long. A machine whose role fails takes no further part. A
+procedure that fails ends the run. `tests.support.deploys` runs the same code with pyinfra.
 """
 
-import inspect
+import sys
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
-from functools import partial
-from typing import Any
-from unittest.mock import patch
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from dataclasses import dataclass
+from types import FrameType, SimpleNamespace
+from typing import Any, cast
 
 import gevent
+import pytest
+from pyinfra.api import FileUploadCommand, FunctionCommand
+from pyinfra.context import ctx_host, ctx_inventory, ctx_state
 
-from k8sfromscratch import deploy, tasks
+from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.decisions.observations import Observed
 from k8sfromscratch.provisioning.check.diagnosis import fail_with
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
+from k8sfromscratch.provisioning.operations import decorators, session
+from k8sfromscratch.provisioning.operations.read_ahead import ReadAhead
 from k8sfromscratch.provisioning.runner.callbacks import OWN_REMEDY
-from tests.support.fake_machines.roles import Roles
+from tests.support.fake_machines import commands
+from tests.support.fake_machines.network import Network
 
-ROLES = {name: value for name, value in vars(deploy).items() if ".roles." in getattr(value, "__module__", "")}
+Place = tuple[int, ...]
+"""The lines that have led to an operation, from the outermost one. It serves as pyinfra's hash of the operation."""
 
 gevent.config.track_greenlet_tree = False  # each greenlet would copy the stack of its creator
 
 
+@dataclass(frozen=True)
+class _Operation:
+    name: str
+    role: str
+    """The name of the role's function, or "" for a procedure."""
+    list_commands: Callable[[], decorators.Commands]
+
+
+class _Host:
+    """The parts of pyinfra's `Host` that our code uses."""
+
+    def __init__(self, machine: Machine, network: Network) -> None:
+        self.machine = machine
+        self.data: dict[str, object] = {}
+        self.op_hash_order: list[Place] = []
+        self.current_op_hash: Place = ()
+        self._network = network
+        self._fake = network.world.find_host(machine.address)
+
+    def deploy(self, **_: object) -> AbstractContextManager[None]:
+        return nullcontext()
+
+    def get_fact(self, fact: type, **arguments: Any) -> Any:
+        """Only a failure counts as a call, because nothing else can happen between the facts of an operation."""
+        if self._fake is None or not self._fake.responds:
+            with self._network.call(self.machine.name, self._fake, "get_fact", changes=False):
+                raise AssertionError("the network has reached a machine that is down")
+        return self._fake.get_fact(fact, **arguments)
+
+    def execute(self, role: str, command: object) -> None:
+        if isinstance(command, FunctionCommand):
+            command.function(None, self)
+            return
+        with self._network.call(self.machine.name, self._fake, f"role {role}", (command,), changes=True):
+            assert self._fake is not None
+            if isinstance(command, FileUploadCommand):
+                commands.upload(self._fake, str(command.src), command.dest)
+            else:
+                commands.execute(self._fake, command)
+
+
+class _Session(session.Session):
+    """Has its machines from the site instead of an inventory, and lets errors reach the test."""
+
+    def __init__(self, state: Any, deployment: Deployment, hosts: list[_Host]) -> None:
+        super().__init__(state)
+        self.deployment = deployment
+        self.read_ahead = ReadAhead(deployment)
+        self.machines = {cast(Any, host): host.machine for host in hosts}
+
+    def get_machine(self) -> Machine:
+        return self.machines[ctx_host.get()]
+
+    def ending_on_errors(self) -> Any:
+        return nullcontext()
+
+
 class Executor:
-    def __init__(self, deployment: Deployment, roles: Mapping[Machine, Roles]) -> None:
-        self._deployment, self._roles = deployment, roles
-        self._steps: dict[tuple[int, ...], dict[Machine, Procedure | str]] = defaultdict(dict)
-        self._is_rehearsing = False
+    def __init__(self, deployment: Deployment, network: Network) -> None:
+        self._deployment = deployment
+        self._hosts = [_Host(machine, network) for machine in deployment.active]
+        self._operations: dict[_Host, dict[Place, _Operation]] = defaultdict(dict)
+        self._state = SimpleNamespace(
+            inventory=[],
+            limit_hosts=None,
+            config=SimpleNamespace(DIFF=False, FAIL_PERCENT=None),
+            check_for_changes=deployment.is_dry,
+            ops=self._operations,
+        )
         self.done: list[str] = []
-        """The names of the roles and the titles of the procedures, in the order in which they have run."""
+        """The names of the roles and the titles of the procedures, in the order in which the run has reached them."""
 
     def run(self, task: Callable[[], None]) -> None:
         """Raises ProvisioningError."""
         deployment = self._deployment
         if not deployment.active:  # pyinfra runs no deploy, and `kfs cluster` prints this
-            down = [Observed(each.name, "", each.is_master, None, is_reached=False) for each in deployment.machines]
+            down = [
+                Observed(machine.name, "", machine.is_master, None, is_reached=False) for machine in deployment.machines
+            ]
             fail_with(OWN_REMEDY, judge_machines(down) if task is tasks.check else [])
-        with (
-            patch.multiple(deploy, **self._list_replacements(vars(deploy))),
-            patch.multiple(tasks, **self._list_replacements(vars(tasks))),
-        ):
-            for self._machine in deployment.active:
+        with self._replacing_pyinfra():
+            for host in self._hosts:
+                ctx_host.set(host)
                 task()
-        deployment.is_executing = not deployment.is_dry
-        failures: list[str] = []
-        for _, steps in sorted(self._steps.items()):
-            self._execute({machine: step for machine, step in steps.items() if machine.is_active}, failures)
-        if failures:
-            raise StepFailed("\n".join(failures))
-        waiting = [each.name for each in deployment.active if each.pending.has_work]
-        assert not waiting, f"services on {waiting} have not restarted with their changes"
-
-    def _list_replacements(self, names: Mapping[str, object]) -> dict[str, Any]:
-        replacements: dict[str, object] = {
-            name: partial(self._declare, name) for name in ROLES if names.get(name) is ROLES[name]
-        }
-        replacements |= {"procedure": self._declare, "rehearsal": self._rehearse, "inventory": []}
-        replacements |= {"get_machine": lambda: self._machine, "name_kubeconfig_at_end": lambda: None}
-        return {name: value for name, value in replacements.items() if name in names}
+            if not deployment.is_dry:
+                self._execute_all()
 
     @contextmanager
-    def _rehearse(self) -> Iterator[None]:
-        self._deployment.is_before_restore = self._is_rehearsing = True
-        yield
-        self._is_rehearsing = False
+    def _replacing_pyinfra(self) -> Iterator[None]:
+        with pytest.MonkeyPatch.context() as patches, ExitStack() as stack:
+            patches.setattr(decorators, "_operation", self._declare)
+            patches.setattr(sys.modules["pyinfra.api.deploy"], "pop_global_arguments", lambda *_: ({}, []))
+            patches.setattr(session, "inspect", SimpleNamespace(stack=lambda _: []))
+            self._state.callback_handlers = [_Session(self._state, self._deployment, self._hosts)]
+            for context, value in ((ctx_state, self._state), (ctx_inventory, []), (ctx_host, None)):
+                stack.callback(context.set, context.get())
+                context.set(value)
+            yield
 
-    def _declare(self, step: Procedure | str) -> None:
-        machine = self._machine
-        if machine.is_unreachable and self._deployment.active:
-            return
-        if machine.problems and (self._is_rehearsing or not self._deployment.is_before_restore):
-            return
-        if isinstance(step, Procedure):
-            step.check(machine)
-        if not self._is_rehearsing and (isinstance(step, str) or step.run):
-            self._steps[_find_lines()][machine] = step
+    def _declare(self, commands: Callable[[], decorators.Commands], name: str, **_: object) -> None:
+        host: _Host = ctx_host.get()
+        place, role = _locate(sys._getframe(1))
+        assert [place] > host.op_hash_order[-1:], f"the lines do not show the place of the operation {name!r}"
+        host.op_hash_order.append(place)
+        self._operations[host][place] = _Operation(name, role, commands)
+        if self._state.check_for_changes:
+            next(commands(), None)  # pyinfra stops at the first command
 
-    def _execute(self, steps: Mapping[Machine, Procedure | str], failures: list[str]) -> None:
-        deployment, step = self._deployment, next(iter(steps.values()), None)
-        if isinstance(step, Procedure):
-            changes = {machine.name: list(step.plan(machine)) for machine in steps}
-            for name, found in changes.items():
-                deployment.report.changes[name] += found
-            if step.run and deployment.is_executing and (any(changes.values()) or not step.needs_changes):
-                deployment.has_changed |= any(changes.values())
-                self.done.append(step.title)
-                step.run(deployment)
-        elif step and deployment.is_executing:
-            self.done.append(step)
-            for machine in steps:
+    def _execute_all(self) -> None:
+        deployment = self._deployment
+        deployment.is_executing = True
+        failures: list[ProvisioningError] = []
+        for place in sorted({place for host in self._hosts for place in self._operations[host]}):
+            for host in self._hosts:
+                if place not in self._operations[host] or not host.machine.is_active:
+                    continue
                 try:
-                    self._roles[machine].run(step)
+                    self._execute(host, place)
                 except ProvisioningError as error:
-                    failures.append(str(error))
-                    vars(machine.remote)["_presence"] = Presence.FAILED
+                    if self._state.config.FAIL_PERCENT == 0:
+                        raise
+                    failures.append(error)
+                    vars(host.machine.remote)["_presence"] = Presence.FAILED
+        if failures:
+            raise failures[0] if len(failures) == 1 else StepFailed("\n".join(map(str, failures)))
+        waiting = [machine.name for machine in deployment.active if machine.pending.has_work]
+        assert not waiting, f"services on {waiting} have not restarted with their changes"
+
+    def _execute(self, host: _Host, place: Place) -> None:
+        operation = self._operations[host][place]
+        if self.done[-1:] != [step := operation.role or operation.name]:
+            self.done.append(step)
+        ctx_host.set(host)
+        host.current_op_hash = place
+        for command in operation.list_commands():
+            self._deployment.has_changed = True
+            host.execute(operation.role, command)
 
 
-def _find_lines() -> tuple[int, ...]:
-    """Returns the lines of tasks.py and deploy.py that have led to this call, from the outermost one."""
-    lines, frame = list[int](), inspect.currentframe()
-    start, of_deploy, of_tasks = Executor.run.__code__, vars(deploy), vars(tasks)
-    while frame is not None and frame.f_code is not start:
-        if frame.f_globals is of_deploy or frame.f_globals is of_tasks:
-            lines.insert(0, frame.f_lineno)
+def _locate(frame: FrameType | None) -> tuple[Place, str]:
+    """Returns the place of the operation that the frame declares, and the name of its role."""
+    lines = []
+    role = ""
+    while frame is not None and frame.f_code is not Executor.run.__code__:
+        lines.append(frame.f_lineno)
+        if ".roles." in frame.f_globals["__name__"]:
+            role = frame.f_code.co_name
         frame = frame.f_back
-    return tuple(lines)
+    return tuple(reversed(lines)), role

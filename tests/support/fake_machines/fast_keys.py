@@ -1,7 +1,7 @@
 """Lets thousands of runs use the real code for the control host's keys, which takes most of the time of a run.
 
 The same files and the same specification get the same certificates again, and nothing waits for the disk. JSON is not
-indented, which only Python's slow encoder can do. Each test parses and verifies a certificate only once.
+indented, which only Python's slow encoder can do. A certificate is parsed and verified only once.
 """
 
 import json
@@ -37,11 +37,15 @@ def read_tree(directory: Path | str, prefix: str = "") -> dict[str, bytes]:
             if entry.is_dir():
                 found |= read_tree(entry.path, f"{prefix}{entry.name}/")
             else:
-                handle = os.open(entry.path, os.O_RDONLY)
-                content = os.read(handle, READ_BYTES)
-                os.close(handle)
-                found[prefix + entry.name] = content if len(content) < READ_BYTES else Path(entry).read_bytes()
+                found[prefix + entry.name] = _read_file(entry.path)
     return found
+
+
+def _read_file(path: str) -> bytes:
+    handle = os.open(path, os.O_RDONLY)
+    content = os.read(handle, READ_BYTES)
+    os.close(handle)
+    return content if len(content) < READ_BYTES else Path(path).read_bytes()
 
 
 def write_tree(directory: Path, wanted: Mapping[str, bytes], present: Mapping[str, bytes]) -> None:
@@ -51,8 +55,12 @@ def write_tree(directory: Path, wanted: Mapping[str, bytes], present: Mapping[st
         path = f"{directory}/{name}"
         if not os.path.isdir(folder := os.path.dirname(path)):
             os.makedirs(folder)
-        with open(path, "wb", buffering=0) as file:
-            file.write(content)
+        handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        os.write(handle, content)
+        os.close(handle)
+
+
+_is_stored = cache(key_sets.is_stored)
 
 
 class FastKeys:
@@ -60,19 +68,27 @@ class FastKeys:
         self._issued: dict[object, tuple[dict[str, bytes], list[Change]]] = {}
         self._successors: dict[tuple[int, str], dict[str, str]] = {}
         self._parse_key = cache(pki.parse_key)
+        self._find_certificate = cache(find_certificate)
+        self._list_public_keys = cache(fingerprints._list_public_keys)
+        self._issuer_problem = cache(pki._issuer_problem)
 
     @contextmanager
     def use(self) -> Iterator[None]:
         fast_json = SimpleNamespace(dumps=_dump_unindented, loads=json.loads)
         with (
             patch.multiple(
-                keys, ensure=self._ensure, _read_files=_read_files, find_certificate=cache(find_certificate)
+                keys,
+                ensure=self._ensure,
+                _read_files=_read_files,
+                find_certificate=self._find_certificate,
+                is_stored=_is_stored,
             ),
-            patch.object(fingerprints, "_list_public_keys", cache(fingerprints._list_public_keys)),
-            patch.object(pki, "_issuer_problem", cache(pki._issuer_problem)),
+            patch.object(fingerprints, "_list_public_keys", self._list_public_keys),
+            patch.object(pki, "_issuer_problem", self._issuer_problem),
             patch.object(rotation, "create_successors", self._create_successors),
             patch.object(pki, "parse_key", lambda data, path: self._parse_key(data, os.path.basename(path))),
-            patch.object(certificates, "json", fast_json),
+            patch.object(certificates, "json", _INDENTED_ONCE),
+            patch.object(certificates.Pki, "_read", _read_certificate_file),
             patch.object(key_sets, "json", fast_json),
             patch.object(os, "fsync", lambda _handle: None),
         ):
@@ -98,6 +114,21 @@ class FastKeys:
 
 def _dump_unindented(value: object, indent: int = 0, **options: Any) -> str:
     return json.dumps(value, **options)
+
+
+@cache
+def _indent(text: str, indent: int) -> str:
+    return json.dumps(json.loads(text), indent=indent)
+
+
+_INDENTED_ONCE = SimpleNamespace(dumps=lambda value, indent: _indent(json.dumps(value), indent))
+
+
+def _read_certificate_file(owner: certificates.Pki, name: str) -> str:
+    """The set of keys has all files but the certificates that can be issued again."""
+    if name in owner.keys.files:
+        return owner.keys.files[name]
+    return _read_file(f"{owner._store.place}/{name}").decode()
 
 
 def _read_keys(directory: Path) -> dict[str, bytes]:

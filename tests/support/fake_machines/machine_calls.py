@@ -1,11 +1,10 @@
 """The calls of `Remote` that concern one machine: its state, files, services and releases."""
 
-import hashlib
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
-from functools import lru_cache, wraps
+from functools import wraps
 from typing import IO, Any, TypeVar, cast
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
@@ -15,21 +14,24 @@ from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys import fingerprints
-from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
+from k8sfromscratch.provisioning.files import File
+from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData, Member, Node
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
-from tests.support.fake_machines.host import Host, Unit
+from tests.support.fake_machines.host import Host
+from tests.support.fake_machines.installation import read_files
 from tests.support.fake_machines.network import Network
 from tests.support.fake_machines.store import Store
-from tests.support.fake_machines.world import BALANCER
+from tests.support.fake_machines.system import SYSTEMD
 
 F = TypeVar("F", bound=Callable[..., Any])
 PORTS = {2379: ETCD, 2380: ETCD, 6443: APISERVER, 10250: KUBELET}
 MASTERS_FILES = (
-    *(layout.KEYS, layout.ENCRYPTION, layout.EXTERNAL_ETCD),
-    *(f"{layout.PKI}/{name}" for name in ("etcd/", "front-proxy-", "sa.", "signer-ca.")),
+    *(layout.KEYS, layout.ENCRYPTION, layout.EXTERNAL_ETCD, layout.MANIFESTS),
+    *(layout.ADMINISTRATOR, layout.SUPER_ADMINISTRATOR),
+    *(f"{layout.KUBERNETES}/{name}" for name in ("audit-policy", "scheduler.", "controller-manager.", "backup/")),
+    *(f"{layout.PKI}/{name}" for name in ("etcd/", "apiserver", "front-proxy-", "sa.", "signer-ca.", "trusted-ca.")),
 )
-ALWAYS_HEALTHY = ("containerd", "flanneld", "kube-proxy", "kube-controller-manager", "kube-scheduler", "api-address")
+"""The beginnings of their paths."""
 DAMAGE = ("is_on", "hangs", "is_root", "facts", "free_bytes", "blocked_ports", "crashes", "lock")
 """The fields of a machine that a reset keeps."""
 
@@ -49,9 +51,6 @@ def reading(method: F) -> F:
 
 def changing(method: F) -> F:
     return _recorded(method, changes=True)
-
-
-_fingerprint_certificates = lru_cache(maxsize=256)(fingerprints.fingerprint_certificates)
 
 
 class MachineCalls(Remote):
@@ -133,43 +132,24 @@ class MachineCalls(Remote):
     @reading
     def read_installation(self, *, with_nodes: bool = True, with_release: bool = True) -> Installation:
         host = self._host
-        kubelet, apiserver, balancer = (host.find_unit(name) or Unit() for name in (KUBELET, APISERVER, BALANCER))
-        urls = (each if "://" in each else f"https://{each}:2379" for each in apiserver.servers)
-        shown = (ETCD, APISERVER, KUBELET, BALANCER, "kube-proxy.service", "flanneld.service")
-        return Installation(
+        installed = read_files(host.files)
+        return replace(
+            installed,
             addresses=host.addresses,
-            keys=self._read_fingerprints(),
-            settings={**kubelet.settings, **apiserver.settings},
-            node_name=kubelet.node,
-            node_ips=frozenset(filter(None, [kubelet.address])),
-            has_joined=host.has_joined and KUBELET in host.config,
+            has_joined=host.has_joined and "kubelet" in installed.units,
             has_etcd_data=host.data is not None,
             etcd_data=host.data if host.data and host.code else EtcdData(0, 0),
             is_etcd_started=ETCD in host.running,
-            etcd_quota_bytes=int((host.find_unit(ETCD) or Unit()).settings.get("quota_bytes", QUOTA_BYTES)),
             etcd=self._describe_members(),
-            units=frozenset(name.removesuffix(".service") for name in shown if name in host.config),
             api=self._describe_api() if with_nodes else None,
             release=host.describe_release() if with_release else Installed(),
             has_python=host.code is not None,
             has_pods=host.has_joined,
             is_remembered=host.is_remembered,
-            is_serving=APISERVER in host.running or (APISERVER in host.config and APISERVER not in host.disabled),
+            is_serving=APISERVER in host.running or APISERVER in host.enabled,
             is_restore_unfinished=host.is_restore_unfinished,
-            has_external_etcd=layout.EXTERNAL_ETCD in host.files,
-            etcd_servers=frozenset(urls),
-            balanced_addresses=frozenset(balancer.servers),
+            has_external_etcd=any(path.startswith(layout.EXTERNAL_ETCD) for path in host.files),
         )
-
-    def _read_fingerprints(self) -> dict[str, str]:
-        files = {path.removeprefix(f"{layout.PKI}/"): text for path, text in self._host.files.items()}
-        secrets = {name: files[name] for name in fingerprints.SHIPPED_KEYS if name in files}
-        if layout.ENCRYPTION in files:
-            secrets[fingerprints.ENCRYPTION_KEY] = "".join(re.findall(r"secret: (\S+)", files[layout.ENCRYPTION]))
-        found = {name: _fingerprint_certificates(files[name]) for name in fingerprints.CERTIFICATES if name in files}
-        return found | {
-            name: hashlib.sha256("".join(each.split()).encode()).hexdigest() for name, each in secrets.items()
-        }
 
     def _describe_members(self) -> Etcd | None:
         if (store := self._world.find_local_store(self._host)) is None:
@@ -212,9 +192,12 @@ class MachineCalls(Remote):
     @changing
     def reset(self, *, keeps_volumes: bool = False) -> list[str]:
         host = self._host
-        fresh = Host(host.name, host.addresses, has_volumes=host.has_volumes and keeps_volumes)
+        fresh = Host(host.name, host.addresses)
+        if keeps_volumes:
+            fresh.volumes = host.volumes
+            fresh.volumes_aside = host.volumes_aside
         vars(host).update({name: value for name, value in vars(fresh).items() if name not in DAMAGE})
-        return [f"{layout.STATE}/volumes, because it has files of volumes"] if host.has_volumes else []
+        return [f"{layout.VOLUMES}, because it has files of volumes"] if host.volumes or host.volumes_aside else []
 
     @reading
     def read_diagnostics(self) -> dict[str, str]:
@@ -241,7 +224,7 @@ class MachineCalls(Remote):
 
     @changing
     def write_keys(self, keys: KeySet) -> None:
-        self._host.files[layout.KEYS] = format_key_set(keys)
+        self._host.write(File(layout.KEYS, format_key_set(keys)))
 
     @reading
     def list_files(self, directory: str) -> dict[str, int]:
@@ -262,14 +245,13 @@ class MachineCalls(Remote):
             self._host.stop(f"{name}.service")
 
     def _require_unit(self, name: str) -> str:
-        if f"{name}.service" not in self._host.config:
+        if f"{SYSTEMD}{name}.service" not in self._host.files:
             raise self._fail(f"Unit {name}.service not found.")
         return f"{name}.service"
 
     @changing
     def disable_service(self, name: str) -> None:
-        self._host.stop(unit := self._require_unit(name))
-        self._host.disabled = tuple(sorted({*self._host.disabled, unit}))
+        self._host.disable(self._require_unit(name))
 
     @changing
     def restart_service(self, name: str) -> None:
@@ -299,14 +281,9 @@ class MachineCalls(Remote):
             return f"{name}.service" in self._host.crashes
         return False
 
-    def _is_simulated(self, unit: str) -> bool:
-        return unit.removesuffix(".service") not in ALWAYS_HEALTHY
-
     def _passes(self, check: Check) -> bool:
         """`machine_tool.probe` has the kinds of checks. Only the client port of etcd belongs to another machine."""
         world, (kind, subject, *_) = self._world, check.words.split()
-        if not self._is_simulated(check.unit):
-            return True
         if kind == "node":
             store = world.find_nodes_api(self._host)
             return store is not None and world.is_ready(store, subject)
@@ -352,10 +329,10 @@ class MachineCalls(Remote):
     ) -> None:
         if is_drained and units:
             self._stop_containers()
-        self._host.switch(units, checks, has_code=has_code, is_drained=is_drained)
+        self._host.switch(units, drop_ins, checks, has_code=has_code, is_drained=is_drained)
 
     def _stop_containers(self) -> None:
-        name = (self._host.find_unit(KUBELET) or Unit()).node
+        name = self._host.running[KUBELET].node_name if KUBELET in self._host.running else ""
         for store in filter(self._world.has_quorum, self._world.stores.values()):
             if name in store.nodes and store.nodes[name].pods and self._world.is_ready(store, name):
                 self._network.violations.append(f"{name}: pods were killed without a drain")

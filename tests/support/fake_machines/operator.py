@@ -16,8 +16,10 @@ from k8sfromscratch.components.backup import archive
 from k8sfromscratch.provisioning.backups import restore
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.keys.directory import read_key_set
+from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET
+from tests.support.fake_machines.artifacts import build_release
 from tests.support.fake_machines.host import Host
-from tests.support.fake_machines.site import Site, build_release
+from tests.support.fake_machines.site import Site
 
 IDENTITY, RECIPIENT = archive.create_identity()
 RELEASES = {each.version: each for each in map(build_release, range(3))}
@@ -51,7 +53,8 @@ class Operator:
         self.apply(is_dry=True)
 
     def change_a_flag(self) -> None:
-        self.site.flags = dict.fromkeys(("etcd.service", "kubelet.service"), (f"--v={len(self.log)}",))
+        number = 200 + len(self.log)
+        self.site.flags = {ETCD: (f"--snapshot-count={number}",), KUBELET: (f"--max-pods={number}",)}
         self.apply(skip_unreachable=True)
 
     def upgrade(self) -> None:

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -11,15 +12,17 @@ from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.core.lifecycle.rotation import find_unlisted_nodes
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
-from k8sfromscratch.machine_tool.objects import ANNOTATION
+from k8sfromscratch.machine_tool.objects import ANNOTATION, MASTER_ROLE
 from k8sfromscratch.provisioning.connections.remote import StoreMember
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
-from tests.support.fake_machines.host import ADDONS, parse_unit
+from tests.support.fake_machines.artifacts import ADDONS_IMAGE
 from tests.support.fake_machines.machine_calls import changing, reading
+from tests.support.fake_machines.processes import Process, parse_unit
 from tests.support.fake_machines.repair_calls import RepairCalls
 from tests.support.fake_machines.store import FakeMember, FakeNode, Store, read_database
+from tests.support.fake_machines.system import SYSTEMD
 
 
 class FakeRemote(RepairCalls):
@@ -62,25 +65,28 @@ class FakeRemote(RepairCalls):
     @changing
     def start_member(self, files: Sequence[File], variables: Mapping[str, str]) -> None:
         host, world = self._host, self._world
-        host.config[ETCD] = next(each.content for each in files if each.path == f"{layout.UNITS}/{ETCD}")
-        unit, peers = parse_unit(host.config[ETCD]), variables.get("ETCD_INITIAL_CLUSTER", "")
+        for file in files:
+            host.write(file)
+        host.reload()
+        member = Process(host.loaded[ETCD], host.code, {})
+        peers = variables.get("ETCD_INITIAL_CLUSTER", "")
         if host.data is None and variables.get("ETCD_INITIAL_CLUSTER_STATE") == "new":
-            store = Store(world.create_id(), {world.create_id(): FakeMember("", unit.address)})
+            store = Store(world.create_id(), {world.create_id(): FakeMember("", member.peer_address)})
             world.stores[store.id] = store
-            self._join(store)
+            self._join(store, member)
         elif host.data is None:
             for peer in world.hosts.values():
                 found = world.find_local_store(peer)
                 if found and any(layout.build_peer_url(each) in peers for each in peer.addresses):
-                    self._join(found)
+                    self._join(found, member)
         host.start(ETCD)
 
-    def _join(self, store: Store) -> None:
+    def _join(self, store: Store, process: Process) -> None:
         """A member that has started before cannot start again with an empty disk."""
-        unit = parse_unit(self._host.config[ETCD])
         for number, member in store.members.items():
-            if member.address == unit.address and not member.name:
-                member.name, self._host.data = unit.node, EtcdData(store.id, number)
+            if member.address == process.peer_address and not member.name:
+                member.name = process.unit.flags["name"]
+                self._host.data = EtcdData(store.id, number)
 
     @reading
     def wait_for_member(self) -> None:
@@ -98,11 +104,12 @@ class FakeRemote(RepairCalls):
     def _select_store(self) -> tuple[str, Store, bool]:
         """Returns the best endpoint in the apiserver's unit, its store, and whether that has a quorum."""
         host, world = self._host, self._world
-        servers = unit.servers if (unit := host.find_unit(APISERVER)) else ()
-        for server in servers:
-            if store := world.find_store(host, server):
-                return server if "://" in server else f"https://{server}:2379", store, True
-        if servers and host.data and host.find_working(ETCD):
+        unit = host.files.get(SYSTEMD + APISERVER)
+        urls = parse_unit(unit).flags["etcd-servers"].split(",") if unit else []
+        for url in urls:
+            if store := world.find_store(host, url):
+                return url, store, True
+        if urls and host.data and host.find_working(ETCD):
             return "https://127.0.0.1:2379", world.stores[host.data.cluster_id], False
         raise self._fail("no member of etcd responds")
 
@@ -158,7 +165,7 @@ class FakeRemote(RepairCalls):
     def set_keys_aside(self, folder: str, *, with_certificates: bool) -> None:
         paths = (layout.KEYS, layout.EXTERNAL_ETCD, *([layout.PKI, layout.ENCRYPTION] if with_certificates else []))
         for path, text in self._host.delete_files(paths).items():
-            self._host.files[path.replace(layout.KUBERNETES, f"{layout.KUBERNETES}/{folder}")] = text
+            self._host.write(File(path.replace(layout.KUBERNETES, f"{layout.KUBERNETES}/{folder}"), text))
 
     # The API of this master
 
@@ -172,7 +179,7 @@ class FakeRemote(RepairCalls):
             store = self._get_api()
             obstacles = [*find_unlisted_nodes(expected.machines, store.nodes), *self._world.rotation_obstacles]
             if "secrets" in expected.conditions and not obstacles:
-                store.secret_key = self._host.running[APISERVER].unit.inputs["secret_keys"][0]
+                store.secret_key = self._host.running[APISERVER].secret_keys[0]
         self._network.clock.sleep(expected.within_s if obstacles else 0)
         return obstacles
 
@@ -249,21 +256,27 @@ class FakeRemote(RepairCalls):
             self._network.violations.append(f"{name}: pods were deleted without a drain")
         store.nodes.pop(name, None)
 
-    @changing
     def apply_objects(self, manifests: Sequence[Object], absent: Sequence[str], *, is_dry: bool) -> list[str]:
-        """Knows the kinds Node, with `is_master`, and DaemonSet, with the `version` of the add-ons."""
-        store = self._get_api(writes=not is_dry)
-        for each in () if is_dry else manifests:
-            if each["kind"] == "DaemonSet":
-                store.addons = each["version"]
-            elif each["name"] not in absent:
-                store.nodes.setdefault(each["name"], FakeNode()).is_master |= each["is_master"]
-        return []
+        """Stores the roles of the nodes, and the tag of the add-ons' image as their version."""
+        with self._call("apply_objects", (absent,), changes=not is_dry):
+            store = self._get_api(writes=not is_dry)
+            workloads = [
+                manifest["spec"] for manifest in manifests if manifest["kind"] == "Deployment" and "spec" in manifest
+            ]
+            version = _find_version(" ".join(spec["template"]["spec"]["containers"][0]["image"] for spec in workloads))
+            changes = ["update Deployment/addons"] if store.addons != version else []
+            if is_dry:
+                return changes
+            store.addons = version
+            for node in (manifest["metadata"] for manifest in manifests if manifest["kind"] == "Node"):
+                if node["name"] not in absent:
+                    store.nodes.setdefault(node["name"], FakeNode()).is_master |= MASTER_ROLE in node["labels"]
+            return changes
 
     @changing
     def restore_objects(self) -> None:
         store = self._get_api()
-        store.addons = self._host.config.get(ADDONS, store.addons)
+        store.addons = _find_version(self._host.files.get(f"{layout.MANIFESTS}/dns.yaml", "")) or store.addons
 
     @reading
     def has_object(self, path: str) -> bool:
@@ -279,3 +292,7 @@ class FakeRemote(RepairCalls):
         nodes = [{"metadata": {"name": name}} for name in store.nodes]
         secrets = [base64.b64encode(value.encode()).decode() for value in values]
         return {"objects": {"nodes": nodes}, "secrets": secrets, "problems": []}
+
+
+def _find_version(text: str) -> str:
+    return "".join(re.findall(rf"{ADDONS_IMAGE}:(\S+)", text)[:1])

@@ -13,9 +13,10 @@ from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.check.decisions.observations import Disk, Examination, Service
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
-from tests.support.fake_machines.host import ADDONS
 from tests.support.fake_machines.machine_calls import PORTS, MachineCalls, changing, reading
+from tests.support.fake_machines.releases import list_differences
 from tests.support.fake_machines.store import build_volume_object
+from tests.support.fake_machines.system import SYSTEMD, name_timer
 
 YEAR_S = 365 * 86400
 
@@ -30,19 +31,19 @@ class RepairCalls(MachineCalls):
         host, now_s = self._host, self._network.clock.now().timestamp()
         if host.code is None:
             return None
-        units = {*host.config, *(unit for unit, _ in checks.values() if self._is_simulated(unit))}
+        units = {*host.units, *(unit for unit, _ in checks.values())}
         keys = parse_key_set(host.files[layout.KEYS]) if layout.KEYS in host.files else None
         records = {name: text for name, text in keys.files.items() if name in (MACHINES, DUE)} if keys else {}
-        end_s, good = now_s - 1 if host.has_expired_certificates else now_s + YEAR_S, host.good or host.config
+        end_s = now_s - 1 if host.expired else now_s + YEAR_S
         return Examination(
             [now_s + host.clock_offset_s] * 2,
-            {unit: self._describe_service(unit) for unit in sorted(units - {ADDONS})},
+            {unit: self._describe_service(unit) for unit in sorted(units)},
             {name: (each[0], "refused") for name, each in checks.items() if not self._passes(Check(*each))},
             [Disk("/var/lib", host.free_bytes)],
             {layout.KUBELET_KUBECONFIG: (end_s - YEAR_S, end_s)},
             closed_ports=[(*each, state) for each in ports if (state := self._probe(*each)) != "open"],
             listening_ports=[port for port, unit in PORTS.items() if unit in host.running],
-            changed_files=[name for name in sorted({*good, *host.config}) if good.get(name) != host.config.get(name)],
+            changed_files=[*list_differences(host.good.settings, host.list_settings())] if host.good else [],
             release=host.code,
             unfinished="restore" if host.is_restore_unfinished else host.describe_release().interrupted_command,
             has_etcd_data=host.data is not None,
@@ -52,11 +53,12 @@ class RepairCalls(MachineCalls):
 
     def _describe_service(self, unit: str) -> Service:
         host = self._host
-        if unit not in host.config:
+        if SYSTEMD + unit not in host.files:
             return Service("missing", is_enabled=False)
         if host.is_crashing(unit):
             return Service("crashing", log="Traceback")
-        return Service("running" if unit in (*host.running, *host.timers) else "stopped", unit not in host.disabled)
+        started = name_timer(unit) if SYSTEMD + name_timer(unit) in host.files else unit
+        return Service("running" if started in (*host.running, *host.timers) else "stopped", started in host.enabled)
 
     @reading
     def read_cluster_objects(self, namespaces: Sequence[str]) -> dict[str, Any]:

@@ -9,41 +9,40 @@ site.require_health()
 """
 
 import pickle
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Hashable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch import DATA_FORMAT, __version__, deploy
+from k8sfromscratch import deploy
 from k8sfromscratch.core.lifecycle.keys import list_encryption_keys, parse_key_set
+from k8sfromscratch.core.lifecycle.renewal import hash_without_dates
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.artifacts.build import Artifacts
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
 from k8sfromscratch.provisioning.cluster.host_data import HostData
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.load import load_settings
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.keys.directory import read_key_set
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET, Release
+from tests.support.fake_machines import invariants
+from tests.support.fake_machines.artifacts import build_release, select_artifacts
+from tests.support.fake_machines.caches import freeze
 from tests.support.fake_machines.executor import Executor
 from tests.support.fake_machines.fast_keys import read_tree, write_tree
 from tests.support.fake_machines.host import Host
+from tests.support.fake_machines.machine_calls import MASTERS_FILES
 from tests.support.fake_machines.network import Network
 from tests.support.fake_machines.remote import FakeRemote
-from tests.support.fake_machines.roles import Roles
 from tests.support.fake_machines.store import Store
 from tests.support.fake_machines.world import VirtualClock, World
 
 PAUSE_S = 60
 """The time between two commands."""
-
-
-def build_release(minors_later: int = 0, data_format: int = DATA_FORMAT) -> Release:
-    major, minor, *_ = __version__.split(".")
-    version = f"{major}.{int(minor) + minors_later}.0" if minors_later else __version__
-    return Release(version, data_format, f"code of {version} in format {data_format}")
-
-
+FLAG_SETTINGS = {ETCD: "etcd_flags", APISERVER: "apiserver_flags", KUBELET: "kubelet_flags"}
 RELEASE, NEXT_RELEASE = build_release(), build_release(1)
 
 
@@ -59,8 +58,8 @@ class Listed:
 class Saved:
     """All state of a site. Equal states behave equally."""
 
-    description: str
-    fields: bytes = field(compare=False)
+    frozen: Hashable = field(repr=False)
+    fields: bytes = field(compare=False, repr=False)
     files: tuple[tuple[str, bytes], ...]
     elapsed_s: float = field(compare=False)
 
@@ -69,7 +68,12 @@ class _Machine(Machine):
     release: Release
 
     @property
+    def artifacts(self) -> Artifacts:  # type: ignore[override]
+        return select_artifacts(self.release)
+
+    @property
     def wanted_release(self) -> Release:
+        """Tests also need other formats of the data than that of this code."""
         return self.release
 
 
@@ -132,22 +136,34 @@ class Site:
             is_dry=is_dry,
             is_limited=bool(without),
         )
-        self.deployment.machines = [self._build_machine(name, name in without, data) for name in self.listed]
-        hosts = {machine: self.world.find_host(machine.address) for machine in self.deployment.machines}
-        roles = {machine: Roles(machine, host, network, self.flags) for machine, host in hosts.items() if host}
-        self.executor = Executor(self.deployment, roles)
+        first_master = next(listed.address for listed in self.listed.values() if listed.is_master)
+        settings, usual = _load(pickle.dumps(self._list_settings()), self.name, first_master, self.directory)
+        self.deployment.machines = [
+            self._build_machine(name, name in without, settings, usual | data) for name in self.listed
+        ]
+        self.executor = Executor(self.deployment, network)
+        addons = {store.id: store.addons for store in self.world.stores.values()}
+        keys = read_tree(self.directory)
         try:
             self.executor.run(task)
         finally:
             self.elapsed_s = clock.elapsed_s
             self.release_locks()
+            addresses = [listed.address for listed in self.listed.values()]
+            network.violations += invariants.check_run(self.world, addresses, addons, keys, self.directory)
+            if is_dry and (self.list_calls() or read_tree(self.directory) != keys):
+                network.violations.append("a dry run has changed something")
             assert not network.violations, "\n".join((*network.violations, *map(str, network.calls)))
 
-    def _build_machine(self, name: str, is_excluded: bool, options: Mapping[str, Any]) -> Machine:
-        listed, settings = self.listed[name], load_settings(self.settings)
-        first = next(each.address for each in self.listed.values() if each.is_master)
-        data = _build_data(pickle.dumps(self.settings), self.name, first, self.directory)
-        data = data | {"node_name": name, "node_address": listed.address, **options}
+    def _list_settings(self) -> dict[str, Any]:
+        settings = dict(self.settings)
+        for unit, flags in self.flags.items():
+            settings[FLAG_SETTINGS[unit]] = " ".join((settings.get(FLAG_SETTINGS[unit], ""), *flags))
+        return settings
+
+    def _build_machine(self, name: str, is_excluded: bool, settings: ClusterSettings, data: dict[str, Any]) -> Machine:
+        listed = self.listed[name]
+        data = data | {"node_name": name, "node_address": listed.address}
         host = self.world.find_host(listed.address)
         presence = (
             Presence.EXCLUDED if is_excluded else Presence.ACTIVE if host and host.is_on else Presence.UNREACHABLE
@@ -204,23 +220,32 @@ class Site:
             assert host is not None and world.is_ready(store, name), name
             assert (node.addresses, node.is_master) == ((listed.address,), listed.is_master), name
             assert node.cordoned_by != "deployment" and host.journal is None and not host.is_restore_unfinished, name
-            assert (APISERVER in host.config, layout.KEYS in host.files) == (listed.is_master,) * 2, name
+            assert (APISERVER in host.units, layout.KEYS in host.files) == (listed.is_master,) * 2, name
+            assert listed.is_master or not [path for path in host.files if path.startswith(MASTERS_FILES)], name
             assert {KUBELET, *([APISERVER] * listed.is_master), *([ETCD] * bool(host.data))} <= host.running.keys(), (
                 name
             )
-            for unit, process in host.running.items():
-                assert world.is_healthy(host, unit), (name, unit)
-                assert process == (host.config[unit], release or self.release), (name, unit)
+            self._require_current_services(host, release or self.release)
             if listed.is_master:  # in a rotation, only the next run copies the keys of new certificates
                 copy = parse_key_set(host.files[layout.KEYS])
                 assert copy.step == keys.step if keys.rotation else copy == keys, name
+
+    def _require_current_services(self, host: Host, release: Release) -> None:
+        """Checks that the services work, start again after a reboot, and have missed no restart."""
+        assert host.enabled == {*host.running, *host.timers}, host.name
+        for unit, process in host.running.items():
+            assert self.world.is_healthy(host, unit), (host.name, unit)
+            assert process.text == host.units[unit] and process.code in (None, release), (host.name, unit)
+            for path, text in process.files.items():
+                present = host.files[path]
+                assert text == present or hash_without_dates(text) == hash_without_dates(present), (unit, path)
 
     # Copies
 
     def save(self) -> Saved:
         fields = {name: getattr(self, name) for name in ("world", "release", "name", "listed", "settings", "flags")}
         return Saved(
-            repr(fields), pickle.dumps(fields), tuple(sorted(read_tree(self.directory).items())), self.elapsed_s
+            freeze(fields), pickle.dumps(fields), tuple(sorted(read_tree(self.directory).items())), self.elapsed_s
         )
 
     def load(self, saved: Saved) -> None:
@@ -231,5 +256,7 @@ class Site:
 
 
 @lru_cache(maxsize=16)
-def _build_data(settings: bytes, name: str, first_master: str, directory: Path) -> dict[str, Any]:
-    return load_settings(pickle.loads(settings)).build_host_data(name, first_master, directory)
+def _load(values: bytes, name: str, first_master: str, directory: Path) -> tuple[ClusterSettings, dict[str, Any]]:
+    """Returns the settings, and the data of each host."""
+    settings = load_settings(pickle.loads(values))
+    return settings, settings.build_host_data(name, first_master, directory)

@@ -14,6 +14,7 @@ from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.store import FakeNode, Store
 
 BALANCER = "apiserver-balancer.service"
+LOOPBACK = "127.0.0.1"
 
 
 @dataclass
@@ -43,8 +44,8 @@ class World:
         for host in self.hosts.values():
             if host.data and host.data.member_id == number and host.data.cluster_id == store.id:
                 is_starting = may_be_starting and ETCD in host.starting and host.responds
-                unit = host.running[ETCD].unit if is_starting else host.find_working(ETCD)
-                if unit and ((unit.address == address and address in host.addresses) or store.voters == [number]):
+                process = host.running[ETCD] if is_starting else host.find_working(ETCD)
+                if process and (process.peer_address == address in host.addresses or store.voters == [number]):
                     return host
         return None
 
@@ -61,39 +62,43 @@ class World:
         is_running = number in store.members and self.find_member_host(store, number) is host
         return store if is_running and self.has_quorum(store) else None
 
-    def find_store(self, host: Host, server: str) -> Store | None:
-        """Returns what an apiserver of this machine reaches at one of its `servers`."""
-        if "://" in server:
-            return self.stores.get(self.external.get(server, 0))
-        return self.find_local_store(host if server == "127.0.0.1" else self.find_host(server))
+    def find_store(self, host: Host, url: str) -> Store | None:
+        """Returns what an apiserver of this machine reaches at one of the URLs of etcd."""
+        if url in self.external:
+            return self.stores.get(self.external[url])
+        address = url.removeprefix("https://").partition(":")[0]
+        return self.find_local_store(host if address == LOOPBACK else self.find_host(address))
 
     # The API
 
     def find_api(self, host: Host | None) -> Store | None:
         """Returns the objects that the machine's apiserver serves, if it is ready."""
-        if host is None or (unit := host.find_working(APISERVER)) is None:
+        if host is None or (process := host.find_working(APISERVER)) is None:
             return None
-        store = next(filter(None, (self.find_store(host, server) for server in unit.servers)), None)
-        return store if store and store.secret_key in ("", *unit.inputs["secret_keys"]) else None
+        urls = process.unit.flags["etcd-servers"].split(",")
+        store = next(filter(None, (self.find_store(host, url) for url in urls)), None)
+        return store if store and store.secret_key in ("", *process.secret_keys) else None
 
     def find_nodes_api(self, host: Host, service: str = KUBELET) -> Store | None:
         """Returns the objects that the machine's kubelet or balancer reaches."""
-        if (unit := host.find_working(service)) is None:
+        if (process := host.find_working(service)) is None:
             return None
-        if unit.servers:
-            return next(filter(None, (self.find_api(self.find_host(each)) for each in unit.servers)), None)
-        return self.find_nodes_api(host, BALANCER)
+        if process.apiservers == (LOOPBACK,):
+            return self.find_nodes_api(host, BALANCER)
+        return next(filter(None, (self.find_api(self.find_host(address)) for address in process.apiservers)), None)
 
     def is_accepted(self, host: Host, store: Store) -> bool:
-        unit = host.running[KUBELET].unit
-        entry, (issued, fingerprint) = store.revoked.get(unit.node), unit.inputs["certificate"]
-        return not (entry and is_covered(entry, datetime.fromisoformat(issued), fingerprint))
+        kubelet = host.running[KUBELET]
+        entry = store.revoked.get(kubelet.node_name)
+        return not (entry and is_covered(entry, *kubelet.certificate))
 
     def is_ready(self, store: Store, name: str) -> bool:
         return name in store.nodes and any(
-            host.running[KUBELET].unit.node == name and self.find_nodes_api(host) is store
+            host.running[KUBELET].node_name == name
+            and self.find_nodes_api(host) is store
+            and self.is_accepted(host, store)
             for host in self.hosts.values()
-            if KUBELET in host.running and self.is_accepted(host, store)
+            if KUBELET in host.running
         )
 
     def is_healthy(self, host: Host, service: str) -> bool:
@@ -111,33 +116,33 @@ class World:
             if running and store.leader not in running:
                 store.leader = running[0]
             for member in filter(None, (self.find_member_host(store, each) for each in running)):
-                store.has_alarm |= store.used_bytes > int(member.running[ETCD].unit.settings["quota_bytes"])
+                store.has_alarm |= store.used_bytes > member.running[ETCD].quota_bytes
         is_new = not all(store.secret_key for store in self.stores.values())
         for host in self.hosts.values():
             if is_new and (served := self.find_api(host)) and not served.secret_key:
-                inputs = host.running[APISERVER].unit.inputs
-                served.secret_key, served.authority = inputs["secret_keys"][0], inputs["authority"]
+                served.secret_key = host.running[APISERVER].secret_keys[0]
+                served.authority = host.running[APISERVER].authority
         for host in self.hosts.values():
             if (
                 self._is_unregistered(host)
                 and (reached := self.find_nodes_api(host))
                 and self.is_accepted(host, reached)
             ):
-                unit = host.running[KUBELET].unit
-                reached.nodes.setdefault(unit.node, FakeNode()).addresses = (unit.address,)
+                kubelet = host.running[KUBELET]
+                reached.nodes.setdefault(kubelet.node_name, FakeNode()).addresses = (kubelet.node_address,)
                 host.has_joined = True
 
     def _is_unregistered(self, host: Host) -> bool:
         if KUBELET not in host.running:
             return False
-        unit, stores = host.running[KUBELET].unit, self.stores.values()
-        nodes = [store.nodes.get(unit.node) for store in stores]
-        return not (host.has_joined and all(node and node.addresses == (unit.address,) for node in nodes))
+        kubelet = host.running[KUBELET]
+        nodes = [store.nodes.get(kubelet.node_name) for store in self.stores.values()]
+        return not (host.has_joined and all(node and node.addresses == (kubelet.node_address,) for node in nodes))
 
     def finish_starts(self) -> None:
         if any(host.starting for host in self.hosts.values()):
             for host in self.hosts.values():
-                host.starting = ()
+                host.starting.clear()
             self.settle()
 
 

@@ -49,9 +49,9 @@ def install_master(root: Path) -> Master:
     (machine,) = build_hosts(cluster_data(root), workers=0)
     run_role(pki.pki, machine)
     run_role(control_plane.control_plane, machine)
-    for path, content in machine.contents.items():
+    for path, content in machine.files.items():
         file = root / path.lstrip("/")
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(content)
+        file.write_text(content)
     (root / "var/log/kube-apiserver").mkdir(parents=True, exist_ok=True)
     return Master(root)

@@ -62,9 +62,9 @@ def machines(tmp_path_factory: pytest.TempPathFactory) -> tuple[SimulatedHost, S
 
 def list_certificates(machine: SimulatedHost, usage: x509.ObjectIdentifier) -> Iterator[x509.Certificate]:
     """Yields the certificates with this usage whose key is on the machine."""
-    for path, content in machine.contents.items():
-        if b"PRIVATE KEY" in content or b"client-key-data" in content:
-            certificate = find_certificate(machine.contents[re.sub(r"\.key$", ".crt", path)].decode())
+    for path, content in machine.files.items():
+        if "PRIVATE KEY" in content or "client-key-data" in content:
+            certificate = find_certificate(machine.files[re.sub(r"\.key$", ".crt", path)])
             assert certificate is not None, path
             if usage in certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value:
                 yield certificate
@@ -214,11 +214,7 @@ def describe(requests: list[Attributes]) -> str:
 
 def test_a_worker_has_only_the_rights_of_the_list(machines: tuple[SimulatedHost, SimulatedHost]) -> None:
     master, worker = machines
-    texts = [
-        text.decode()
-        for path, text in master.contents.items()
-        if path.startswith(MANIFESTS) and "gateway-api" not in path
-    ]
+    texts = [text for path, text in master.files.items() if path.startswith(MANIFESTS) and "gateway-api" not in path]
     texts.append(render("manifests/monitoring.yaml.j2", image="i", configuration="", configuration_hash="", disk_gb=0))
     texts.append(render("manifests/metrics-server.yaml.j2", image="i"))  # it sends its token to each kubelet
     manifests = [manifest for text in texts for manifest in read_manifests(text) if not is_removed(manifest)]

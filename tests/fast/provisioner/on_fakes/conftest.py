@@ -11,7 +11,7 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from tests.support.fake_machines.fast_keys import FastKeys
+from tests.support.fake_machines.caches import use_caches
 from tests.support.fake_machines.site import Saved, Site
 from tests.support.fake_machines.store import Store
 
@@ -20,13 +20,12 @@ OBJECTS = {"configmaps/orders": "17 orders"}
 IDENTITY, RECIPIENT = archive.create_identity()
 both_shapes = pytest.mark.parametrize("names", [ONE, THREE], ids=["one master", "three masters"])
 
-_KEYS = FastKeys()
 _INSTALLED: dict[tuple[str, ...], Saved] = {}
 
 
 @pytest.fixture(autouse=True)
-def _fast_keys() -> Iterator[None]:
-    with _KEYS.use():
+def _caches() -> Iterator[None]:
+    with use_caches():
         yield
 
 

@@ -1,5 +1,6 @@
 """Backups, restores with all their refusals, and what a restore leaves if it is interrupted."""
 
+import re
 import shutil
 from functools import partial
 
@@ -89,7 +90,7 @@ def test_a_backup_uses_this_hosts_keys_only_if_they_fit(site: Site) -> None:
 
 
 def test_a_backup_needs_the_masters_version(site: Site) -> None:
-    site["master-1"].code = None
+    site["master-1"].delete_files([layout.VENV])
     refuse(site, naming(Code.INSTALLATION_INCOMPLETE, "master-1"), lambda: back_up(site))
 
 
@@ -102,7 +103,7 @@ def test_a_backup_uses_the_recipients_of_the_scheduled_ones(site: Site, tmp_path
 
 def test_a_backup_passes_over_a_master_without_a_quorum(three: Site) -> None:
     master = three["master-1"]
-    master.config[APISERVER] = master.find_unit(APISERVER)._replace(servers=["127.0.0.1"]).text
+    master.install_unit(APISERVER, re.sub(r",https://\S+:2379", "", master.units[APISERVER]))
     master.addresses = ("192.0.2.50",)  # the other members no longer reach it
     three.change("master-1", address="192.0.2.50")
     back_up(three)
@@ -132,7 +133,9 @@ def test_a_restore_brings_the_objects_back_and_keeps_the_later_data(site: Site, 
     site.store.objects = {"configmaps/orders": "lost"}
     site["worker-1"].files["/var/lib/kubelet/pki/kubelet-client-current.pem"] = "requested later"
     build_restore(site, file)()
-    assert not any(site[name].running or layout.KEYS in site[name].files for name in names)
+    assert not any(
+        site[name].running.keys() - {"containerd.service"} or layout.KEYS in site[name].files for name in names
+    )
     assert "requested later" not in site["worker-1"].files.values()
     assert site["master-1"].data_aside == (earlier,) and site["master-1"].data.cluster_id != earlier.cluster_id
     assert site.notes.startswith("Restored the state of") and len(site.notes.splitlines()) == 1
@@ -227,7 +230,7 @@ def test_a_restore_keeps_the_ranges_of_the_backup(site: Site) -> None:
 
 
 def test_a_backup_of_a_later_release_is_refused(site: Site) -> None:
-    site["master-1"].code = NEXT_RELEASE
+    site["master-1"].install_code(NEXT_RELEASE)
     refuse(
         site,
         naming(Code.VERSION_UNSUPPORTED, NEXT_RELEASE.version),

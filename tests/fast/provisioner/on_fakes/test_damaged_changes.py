@@ -15,15 +15,15 @@ from tests.support.fake_machines.site import PAUSE_S, Site
 
 
 def test_an_earlier_failure_takes_no_change_back(three: Site) -> None:
-    three["worker-1"].crashes[KUBELET], three.flags = "", {APISERVER: ("--new",), KUBELET: ("--new",)}
+    three["worker-1"].crashes[KUBELET], three.flags = "", {APISERVER: ("--event-ttl=2h",), KUBELET: ("--max-pods=30",)}
     with pytest.raises(StepFailed, match=naming(Code.EARLIER_FAILURES, "Cause: kubelet.service on worker-1")):
         three.apply()
     assert three.list_calls("undo") == [] and len(three.list_calls("commit")) == len(THREE)
 
 
 def test_a_new_failure_beside_an_earlier_one_does(three: Site) -> None:
-    three["master-1"].crashes[KUBELET], three["worker-1"].crashes[KUBELET] = "", "--new"
-    three.flags = {KUBELET: ("--new",)}
+    three["master-1"].crashes[KUBELET], three["worker-1"].crashes[KUBELET] = "", "--max-pods=30"
+    three.flags = {KUBELET: ("--max-pods=30",)}
     with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, "master-1, master-2, master-3, worker-1")):
         three.apply()
 
@@ -41,13 +41,14 @@ def test_machines_join_and_leave_while_the_first_master_is_off(three: Site) -> N
 
 
 def test_a_machine_that_hangs_adds_at_most_15_s(site: Site) -> None:
-    def measure_s() -> float:
-        before_s = site.elapsed_s
+    def measure_s(**damage: bool) -> float:
+        site.load(start)
+        vars(site["worker-1"]).update(damage)
         site.apply(skip_unreachable=True)
-        return site.elapsed_s - before_s
+        return site.elapsed_s
 
-    usual_s, site["worker-1"].hangs = measure_s(), True
-    assert measure_s() <= usual_s + 15
+    start = site.save()
+    assert measure_s(hangs=True) <= measure_s(is_on=False) + 15
 
 
 def test_masters_that_die_during_a_run_end_its_wait(three: Site) -> None:
@@ -55,6 +56,7 @@ def test_masters_that_die_during_a_run_end_its_wait(three: Site) -> None:
         three["master-2"].is_on = three["master-3"].is_on = False
 
     before_s = three.elapsed_s
+    three.store.addons = ""  # a run without changes would use its first test of the health
     with pytest.raises(StepFailed, match=naming(Code.SERVICE_UNHEALTHY, "Cause: master-2")) as raised:
         three.apply(without=THREE[1:], after={"master-1 apply_objects": lose_quorum})
     assert "end of its log" not in str(raised.value) and three.elapsed_s - before_s < PAUSE_S + 30

@@ -9,6 +9,7 @@ from k8sfromscratch import tasks
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.manifests.synchronize import apply_manifests
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, KUBELET, Release
 from tests.fast.provisioner.on_fakes.conftest import (
     ONE,
@@ -22,9 +23,11 @@ from tests.fast.provisioner.on_fakes.conftest import (
     rotate,
 )
 from tests.support.checks.error_codes import naming
-from tests.support.fake_machines.roles import BACKUP, RENEWAL
-from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site, build_release
+from tests.support.fake_machines.artifacts import build_release
+from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
 
+RENEWAL = "renew-certificates.timer"
+BACKUP = "kfs-backup.timer"
 OTHER_LOCK = ("4711", "anna@laptop")
 
 
@@ -35,7 +38,7 @@ def test_a_new_cluster_works_and_a_second_run_changes_nothing(empty: Site, names
     empty.apply()
     empty.require_health()
     assert len(empty.world.stores) == 1 and all(empty[name].is_remembered for name in names)
-    assert [empty[name].timers for name in names] == [*[(RENEWAL, BACKUP)] * (len(names) - 1), (RENEWAL,)]
+    assert [empty[name].timers for name in names] == [*[{RENEWAL, BACKUP}] * (len(names) - 1), {RENEWAL}]
     before = empty.save()
     empty.apply()
     assert empty.save() == before and empty.list_calls() == ["master-1 apply_objects"]
@@ -45,16 +48,18 @@ def test_a_new_cluster_works_and_a_second_run_changes_nothing(empty: Site, names
 def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
     start = ["Base | Remember the original state", "base", "pki", "etcd", "etcd | Members", "etcd | Room for writes"]
     start += ["control_plane", "api_address", "Members | Replaced nodes"]
-    nodes = ["registry", "runtime", "node", "log_collector"]
+    nodes = ["registry", "runtime", "node", "log_collector", "Rollout | Restart one machine at a time"]
     end = ["renewal", "backup", "node_ready", "Checks | The add-ons' pods are available", "checks"]
-    end += ["Rollout | The cluster is healthy", *["Members | Machines that leave"] * 2, "Checks | Earlier failures"]
+    end += ["Rollout | The cluster is healthy", "Resize | One machine at a time"]
+    end += ["Members | Volumes of machines that leave", "Members | Machines that leave", apply_manifests.title]
+    end += ["Members | Machines that leave", "Checks | Earlier failures"]
     empty.list_machines(*ONE)
     empty.apply()
     assert empty.executor.done == [*start, "addons", *nodes, *end]
     assert "master-1 has_object" in empty.list_calls("has_object"), "it looks for the user's manifests"
     empty.release = NEXT_RELEASE
     empty.apply()
-    assert empty.executor.done == [*start, *nodes, "Rollout | Restart one machine at a time", "addons", *end]
+    assert empty.executor.done == [*start, *nodes, "addons", *end]
 
 
 def test_waiting_for_a_cluster_fails_with_a_stopped_kubelet_or_a_broken_addon(site: Site) -> None:
@@ -159,12 +164,13 @@ def test_the_pods_range_may_overlap_routes_only_of_the_users_running_plugin(empt
     [
         (RELEASE, build_release(2), naming(Code.VERSION_UNSUPPORTED)),
         (build_release(1, RELEASE.data_format + 1), RELEASE, naming(Code.DATA_FORMAT_NEWER)),
-        (Release(RELEASE.version, 0, "old"), RELEASE, "runs code from before commit"),
+        (build_release(0, 0), RELEASE, "runs code from before commit"),
     ],
 )
 @pytest.mark.parametrize("name", ONE)
 def test_an_unsafe_version_is_refused(site: Site, name: str, installed: Release, wanted: Release, problem: str) -> None:
-    site[name].code, site.release = installed, wanted
+    site[name].install_code(installed)
+    site.release = wanted
     assert name in refuse(site, problem)
 
 

@@ -84,7 +84,7 @@ def test_a_repair_needs_a_working_member_in_the_run(three: Site) -> None:
 
 def test_a_deployment_that_goes_back_reports_that_the_repair_remains(site: Site) -> None:
     fill(site, needs_larger_quota=True)
-    site.flags[KUBELET], site["worker-1"].crashes[KUBELET] = ("--wrong",), "--wrong"
+    site.flags[KUBELET], site["worker-1"].crashes[KUBELET] = ("--max-pods=70",), "--max-pods=70"
     with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, f"master-1: restart {ETCD}; compact etcd")):
         site.apply()
     assert site.list_calls("start_member") == ["master-1 start_member"] and not site.store.has_alarm

@@ -29,11 +29,11 @@ def test_a_new_cluster_uses_only_an_empty_store(empty: Site) -> None:
     use_external_etcd(empty, authority="the CA of another cluster")
     with pytest.raises(StepFailed, match=naming(Code.OTHER_CLUSTER)):
         empty.apply()
-    assert APISERVER not in empty["master-1"].config
+    assert APISERVER not in empty["master-1"].units
     use_external_etcd(empty, authority="")
     empty.apply()
     empty.require_health()
-    assert ETCD not in empty["master-1"].config
+    assert ETCD not in empty["master-1"].units
     empty.apply()
     assert empty.list_calls() == ["master-1 apply_objects"]
 
@@ -43,7 +43,7 @@ def test_the_data_move_to_an_external_etcd_and_back(site: Site) -> None:
     file, data = back_up(site, final=True), site["master-1"].data
     use_external_etcd(site)
     site.apply()
-    assert site["master-1"].data_aside == (data,) and ETCD not in site["master-1"].config and not site.store.members
+    assert site["master-1"].data_aside == (data,) and ETCD not in site["master-1"].units and not site.store.members
     require_data(site)
     del site.settings["external_etcd"]
     refuse(site, naming(Code.DATA_AT_RISK, "`external_etcd`"))
@@ -129,8 +129,7 @@ def test_other_endpoints_of_the_same_store_need_neither_all_masters_nor_a_stop(e
 
 def test_a_master_joins_while_another_one_is_excluded(empty: Site) -> None:
     install_external(empty, ("master-1", "master-2"))
-    empty["master-1"].stop(APISERVER)
-    empty["master-1"].disabled = (APISERVER,)
+    empty["master-1"].disable(APISERVER)
     empty.list_machines("master-1", "master-2", "master-3")
     empty.apply(without=["master-2"])
     assert empty.list_calls("remove_services") == [] and APISERVER in empty["master-3"].running
@@ -142,7 +141,7 @@ def test_no_apiserver_returns_to_the_previous_store_after_a_move(empty: Site) ->
     use_external_etcd(empty)
     with pytest.raises(StepFailed, match="role control_plane has failed"):
         empty.apply(failing=("master-1 role control_plane",))
-    assert APISERVER not in empty["master-1"].config
+    assert APISERVER not in empty["master-1"].units
     empty.apply()
     assert empty.store.id == max(empty.world.stores)
 

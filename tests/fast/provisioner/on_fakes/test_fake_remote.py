@@ -4,6 +4,8 @@ import inspect
 
 import pytest
 
+from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.machine_tool.layout import KEYS, NEXT_VENV
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import Unreachable
@@ -49,10 +51,8 @@ def restart_two_members(site: Site) -> None:
 
 
 def upgrade_the_worker(site: Site) -> None:
-    site["worker-1"].next_code = NEXT_RELEASE
-    site.connect("worker-1").switch(
-        {KUBELET: site["worker-1"].config[KUBELET]}, [], [], has_code=True, is_drained=False
-    )
+    site["worker-1"].install_code(NEXT_RELEASE, NEXT_VENV)
+    site.connect("worker-1").switch({KUBELET: site["worker-1"].units[KUBELET]}, [], [], has_code=True, is_drained=False)
 
 
 def delete_all_data(site: Site) -> None:
@@ -70,6 +70,27 @@ def change_without_lock(site: Site) -> None:
     site.connect("worker-1").commit()
 
 
+def restart_in_a_role(site: Site) -> None:
+    with site.network.call("worker-1", site["worker-1"], "role node", changes=True):
+        site["worker-1"].start(KUBELET)
+
+
+def change_the_cgroup_driver(site: Site) -> None:
+    text = site["worker-1"].units[KUBELET].replace("--kubeconfig=", "--cgroup-driver=systemd --kubeconfig=")
+    site.connect("worker-1").switch({KUBELET: text}, [], [], has_code=False, is_drained=False)
+
+
+def publish_the_keys(site: Site) -> None:
+    site["master-1"].modes[KEYS] = ("640", "root", "root")
+    site.connect("master-1").commit()
+
+
+def reset_with_a_volume(site: Site) -> None:
+    site["worker-1"].volumes_aside = (b"rows",)
+    site["worker-1"].lock = None
+    site.connect("worker-1").reset()
+
+
 @pytest.mark.parametrize(
     ("damage", "violation"),
     [
@@ -79,6 +100,10 @@ def change_without_lock(site: Site) -> None:
         (lose_the_key, "the key of the Secrets is lost"),
         (lose_the_key, "cannot decrypt the Secrets"),
         (change_without_lock, "without the lock"),
+        (restart_in_a_role, "a role has restarted kubelet.service"),
+        (change_the_cgroup_driver, "the node was not drained"),
+        (publish_the_keys, f"other users can read {KEYS}"),
+        (reset_with_a_volume, "the files of a volume were deleted"),
         (lambda site: site.connect("master-1").set_data_aside("old"), "replaced under a running etcd"),
         (lambda site: site.connect("master-1").delete_node("worker-1"), "deleted without a drain"),
     ],
@@ -88,3 +113,17 @@ def test_each_invariant_notices_its_violation(three: Site, damage, violation: st
         three.connect(name).lock("a test")
     damage(three)
     assert violation in "\n".join(three.network.violations)
+
+
+@pytest.mark.parametrize(
+    ("task", "violation"),
+    [
+        (lambda site: setattr(site.store, "addons", NEXT_RELEASE.version), "an image that worker-1 lacks"),
+        (lambda site: (site.pki_directory / "sa.key").unlink(missing_ok=True), "has lost its key pki/sa.key"),
+        (lambda site: pki.write(site.directory / "copy", b"PRIVATE KEY", 0o644), "can read copy"),
+        (lambda site: (site.directory / "note").touch(), "a dry run has changed something"),
+    ],
+)
+def test_each_invariant_of_a_run_notices_its_violation(site: Site, task, violation: str) -> None:
+    with pytest.raises(AssertionError, match=violation):
+        site.run(lambda: task(site), is_dry=True)

@@ -85,7 +85,7 @@ def test_a_pod_that_keeps_its_old_token_stops_the_rotation(site: Site) -> None:
 def test_a_rotation_needs_all_machines_and_nodes(site: Site) -> None:
     refuse(site, naming(Code.ROTATION_BLOCKED, "worker-1"), partial(rotate, site), without=["worker-1"])
     with pytest.raises(StepFailed, match=naming(Code.ROTATION_BLOCKED, "worker-1")):
-        rotate(site, failing=("worker-1 wait_until_healthy",))
+        rotate(site, failing=("worker-1 test_health", "worker-1 wait_until_healthy"))
     site.store.nodes["by-hand"] = FakeNode()
     with pytest.raises(StepFailed, match=naming(Code.ROTATION_BLOCKED, "by-hand")):
         rotate(site)

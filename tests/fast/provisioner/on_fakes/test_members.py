@@ -9,7 +9,7 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import record_changes
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
 from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.host import Host
@@ -80,7 +80,7 @@ def test_the_leader_leaves_after_its_pods_and_its_leadership(three: Site) -> Non
 def test_three_masters_become_one(three: Site) -> None:
     three.list_machines(*ONE)
     three.apply(prune=True)
-    assert BALANCER not in three["worker-1"].config and sorted(list_known(three)) == [*ONE]
+    assert BALANCER not in three["worker-1"].units and sorted(list_known(three)) == [*ONE]
     require_data(three)
 
 
@@ -182,14 +182,14 @@ def test_a_master_gets_another_address(site: Site) -> None:
 
 
 def test_a_worker_leaves_drained_revoked_and_without_its_keys(site: Site) -> None:
-    site["worker-1"].has_volumes = True
+    site["worker-1"].volumes["released"] = b"rows"
     site.list_machines("master-1")
     site.apply(prune=True)
     assert site.list_calls(*LEAVING_STEPS) == [
         *("master-1 drain", "master-1 revoke_node", "master-1 delete_node", "worker-1 reset")
     ]
     assert len(site.store.nodes["master-1"].pods) == 2 and read_revocations(site) == site.store.revoked
-    assert site["worker-1"].has_volumes and "worker-1 keeps" in site.notes and "rotate" not in site.notes
+    assert site["worker-1"].volumes and "worker-1 keeps" in site.notes and "rotate" not in site.notes
     keys = record_changes(site.pki_directory)
     assert "kubelet-worker-1.key" not in keys.files and site["master-1"].files[layout.KEYS] == format_key_set(keys)
     require_data(site)
@@ -261,7 +261,8 @@ def test_another_machine_at_a_former_address_is_not_reset(site: Site, difference
     if difference == "authority":
         stranger.files[f"{layout.PKI}/ca.crt"] = (site.pki_directory / "etcd/ca.crt").read_text()
     else:
-        stranger.config[KUBELET] = stranger.config[KUBELET].replace("worker-1", "stranger")
+        for unit, text in stranger.units.items():
+            stranger.install_unit(unit, text.replace("worker-1", "stranger"))
     site.list_machines("master-1")
     site.apply(prune=True)
     assert site.list_calls("reset") == [] and "was not cleaned" in site.notes

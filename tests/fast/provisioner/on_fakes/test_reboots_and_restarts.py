@@ -8,11 +8,10 @@ from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
-from tests.fast.provisioner.on_fakes.conftest import ONE, RECIPIENT, refuse
+from tests.fast.provisioner.on_fakes.conftest import ONE, refuse
 from tests.fast.provisioner.on_fakes.test_rollout import interrupt_upgrade, upgrade
 from tests.fast.provisioner.on_fakes.test_unusual_runs import list_planned
 from tests.support.checks.error_codes import naming
-from tests.support.fake_machines.roles import BACKUP, RENEWAL
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
 
 # Reboots
@@ -41,7 +40,7 @@ def test_a_reboot_needs_the_api(site: Site) -> None:
 
 
 def test_a_machine_that_could_not_start_again_does_not_reboot(site: Site) -> None:
-    site["worker-1"].has_expired_certificates = True
+    site["worker-1"].expire_certificates()
     refuse(site, naming(Code.CLUSTER_UNHEALTHY), partial(site.run, tasks.reboot))
 
 
@@ -84,12 +83,10 @@ def test_a_resize_leaves_the_other_machine_running(site: Site, is_excluded: bool
 # Deployments
 
 
-def test_a_new_machine_gets_all_roles_and_a_record_for_the_reset(empty: Site) -> None:
+def test_a_new_machine_gets_a_record_for_the_reset_before_any_change(empty: Site) -> None:
     empty.list_machines("master-1")
-    empty.settings["backups"] = {"recipients": [RECIPIENT]}
     empty.apply()
-    assert empty.list_calls()[0] == "master-1 remember_state" and {*empty["master-1"].timers} == {RENEWAL, BACKUP}
-    assert {"api_address", "registry", "runtime", "log_collector", "checks"} <= {*empty.executor.done}
+    assert empty.list_calls()[0] == "master-1 remember_state"
 
 
 def test_a_first_deployment_fails_if_the_addons_do_not_start(empty: Site) -> None:
@@ -100,15 +97,15 @@ def test_a_first_deployment_fails_if_the_addons_do_not_start(empty: Site) -> Non
 
 
 def test_a_plan_names_restarts_and_deleted_drop_ins(site: Site) -> None:
-    site.flags[KUBELET] = ("--v=2",)
-    site.apply(after={"master-1 lock": lambda: site.deployment.machines[1].pending.drop_ins.append("own.conf")})
+    site["worker-1"].drop_ins[KUBELET] = (("own.conf", False),)
+    site.apply()
     assert {*list_planned(site, "worker-1")} == {("restart", KUBELET), ("delete", "own.conf")}
 
 
 def test_a_repaired_service_gets_time_to_start_before_the_next_machine_restarts(site: Site) -> None:
-    site.flags[KUBELET] = ("--wrong",)
+    site.flags[KUBELET] = ("--max-pods=70",)
     site.apply()
-    site["master-1"].crashes[KUBELET], site.flags = "--wrong", {}
+    site["master-1"].crashes[KUBELET], site.flags = "--max-pods=70", {}
     was_ready: list[bool] = []
     site.apply(after={"worker-1 switch": lambda: was_ready.append(site.world.is_healthy(site["master-1"], KUBELET))})
     assert was_ready == [True]
@@ -140,7 +137,7 @@ def test_a_failure_of_the_first_restart_has_changed_no_machine(site: Site) -> No
 
 @pytest.mark.parametrize("is_upgrade", [True, False])
 def test_a_rollback_names_the_version_to_which_it_returns(site: Site, is_upgrade: bool) -> None:
-    site.flags[KUBELET], site.release = ("--v=2",), NEXT_RELEASE if is_upgrade else RELEASE
+    site.flags[KUBELET], site.release = ("--max-pods=20",), NEXT_RELEASE if is_upgrade else RELEASE
     with pytest.raises(StepFailed, match=naming(Code.ROLLBACK_FAILED)):
         site.apply(failing=("worker-1 switch", "master-1 undo"))
     site.run(tasks.rollback)
@@ -150,7 +147,7 @@ def test_a_rollback_names_the_version_to_which_it_returns(site: Site, is_upgrade
 
 def test_a_rollback_is_refused_if_services_could_not_start(site: Site) -> None:
     upgrade(site)
-    site["worker-1"].has_expired_certificates = True
+    site["worker-1"].expire_certificates()
     refuse(site, naming(Code.CLUSTER_UNHEALTHY), partial(site.run, tasks.rollback))
 
 

@@ -1,22 +1,18 @@
 """Upgrades and changed settings: one machine at a time, with the quorum check and drains, and back after a failure."""
 
-import shlex
 from functools import partial
-from types import SimpleNamespace
 
 import pytest
 
 from k8sfromscratch import tasks
-from k8sfromscratch.machine_tool.layout import PKI
+from k8sfromscratch.machine_tool.layout import KUBERNETES, PKI, UNITS
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
-from k8sfromscratch.roles import addons
 from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
 from tests.support.checks.error_codes import naming
-from tests.support.fake_machines.host import ADDONS
-from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site, build_release
+from tests.support.fake_machines.artifacts import build_release
+from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
 
 WAITS = ("switch", "undo", "wait_until_healthy", "drain", "uncordon")
 
@@ -41,12 +37,13 @@ def test_each_machine_is_healthy_before_the_next_one_restarts(site: Site, names:
 
 
 def test_a_changed_flag_restarts_only_its_service(three: Site) -> None:
-    three.flags[APISERVER] = ("--v=2",)
+    three.flags[APISERVER] = ("--event-ttl=2h",)
     three.apply()
     assert [(call.machine, [*call.arguments[0]]) for call in three.network.calls if call.method == "switch"] == [
         (name, [APISERVER]) for name in THREE[:3]
     ]
-    (change,) = three.deployment.report.changes["master-2"]
+    unit_file, change = three.deployment.report.changes["master-2"]
+    assert unit_file.subject == f"{UNITS}/{APISERVER}"
     assert (change.action, change.subject) == ("restart", APISERVER) and "other masters serve" in change.detail
     require_data(three)
 
@@ -63,7 +60,7 @@ def test_no_member_restarts_while_another_one_is_down(three: Site, damage: dict)
 
 
 def test_other_services_restart_while_a_member_is_down(three: Site) -> None:
-    three["master-3"].is_on, three.flags[APISERVER] = False, ("--v=2",)
+    three["master-3"].is_on, three.flags[APISERVER] = False, ("--event-ttl=2h",)
     three.apply(without=["master-3"])
     assert three.list_calls("switch") == ["master-1 switch", "master-2 switch"]
 
@@ -105,7 +102,7 @@ def test_a_dead_learner_that_has_left_the_file_does_not_count_for_the_quorum(thr
 
 
 def test_changed_flags_reach_the_others_if_a_machine_has_failed(site: Site) -> None:
-    site.flags[KUBELET] = ("--v=2",)
+    site.flags[KUBELET] = ("--max-pods=20",)
     del site["worker-1"].files[f"{PKI}/ca.crt"]
     with pytest.raises(StepFailed, match="worker-1: role pki has failed"):
         site.apply(failing=("worker-1 role pki",))
@@ -128,20 +125,14 @@ def test_an_upgrade_continues_without_an_excluded_machine(site: Site) -> None:
     require_data(site, RELEASE)
 
 
-@pytest.mark.parametrize(
-    ("code", "image", "is_partial"),
-    [(RELEASE, "addons:1", True), (NEXT_RELEASE, "addons:0", True), (NEXT_RELEASE, "addons:1", False)],
-)
-def test_the_addons_wait_for_all_machines(site: Site, monkeypatch, code, image: str, is_partial: bool) -> None:
-    """This is the real role's decision. The master has the `code`, and manifests with the `image`."""
-    manifest = render("manifests/agent.yaml.j2", image=image, python="python")
-    monkeypatch.setattr(addons, "host", SimpleNamespace(get_fact=lambda _, check: shlex.split(check)[-2] in manifest))
-    site.release, site["master-1"].code = NEXT_RELEASE, code
-    for without, expected in (([], False), (["worker-1"], is_partial)):
-        site.apply(is_dry=True, without=without)
-        master = site.deployment.masters[0]
-        master.artifacts = SimpleNamespace(image=lambda name: SimpleNamespace(reference="addons:1"))
-        assert addons._is_partial_upgrade(master) == expected
+def test_the_addons_wait_for_all_machines(site: Site) -> None:
+    for _ in range(2):  # in the second run, the master has the new code already
+        upgrade(site, without=["worker-1"])
+        assert site.store.addons == RELEASE.version and "the add-ons keep their version" in site.notes
+    site.apply()
+    site.store.addons = ""
+    site.apply(without=["worker-1"])
+    assert site.store.addons == NEXT_RELEASE.version
 
 
 def test_a_limited_upgrade_does_not_go_back_for_its_last_check(site: Site) -> None:
@@ -178,7 +169,9 @@ def test_pods_that_may_not_end_stop_the_rollout(site: Site, pods: str, problem: 
 
 def test_a_drain_needs_a_master(site: Site) -> None:
     site.settings["cgroup_driver"] = "systemd"
-    refuse(site, naming(Code.MACHINES_MISSING, "worker-1", "--limit"), without=["master-1"])
+    with pytest.raises(StepFailed, match=naming(Code.MACHINES_MISSING, "worker-1", "--limit")):
+        site.apply(without=["master-1"])
+    assert site.list_calls("switch") == []
 
 
 def test_going_back_drains_all_nodes_but_the_broken_one(site: Site) -> None:
@@ -255,7 +248,7 @@ def test_data_in_a_new_format_prevent_going_back(site: Site) -> None:
 
 def test_going_back_names_the_steps_that_remain(site: Site) -> None:
     site.list_machines(*THREE)
-    site.flags[KUBELET], site["worker-1"].crashes = ("--v=2",), {KUBELET: "--v=2"}
+    site.flags[KUBELET], site["worker-1"].crashes = ("--max-pods=20",), {KUBELET: "--max-pods=20"}
     with pytest.raises(
         StepFailed, match=naming(Code.ROLLED_BACK, "master-2: add etcd member; master-2: promote")
     ) as raised:
@@ -264,7 +257,7 @@ def test_going_back_names_the_steps_that_remain(site: Site) -> None:
 
 
 def test_only_the_first_master_restores_the_addons(three: Site) -> None:
-    three.flags[KUBELET], three["worker-1"].crashes = ("--v=2",), {KUBELET: "--v=2"}
+    three.flags[KUBELET], three["worker-1"].crashes = ("--max-pods=20",), {KUBELET: "--max-pods=20"}
     for without, calls in (([], ["master-1 restore_objects"]), (["master-1"], [])):
         with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK)):
             three.apply(without=without)
@@ -320,10 +313,11 @@ def test_a_rollback_begins_with_the_workers_and_works_once(site: Site, names: tu
 
 def test_a_rollback_takes_back_the_files_of_machines_that_have_not_restarted(three: Site) -> None:
     interrupt_upgrade(three, "master-1 switch")
-    three["master-2"].config[ADDONS] = NEXT_RELEASE.version
+    policy = f"{KUBERNETES}/audit-policy.yaml"
+    three["master-2"].files[policy] += "# of the next release"
     three.run(tasks.rollback)
     assert three.list_calls("undo", "commit") == [f"{name} {step}" for step in ("undo", "commit") for name in THREE]
-    assert three["master-2"].config[ADDONS] == RELEASE.version
+    assert "next release" not in three["master-2"].files[policy]
     require_data(three, RELEASE)
 
 
@@ -336,7 +330,7 @@ def test_a_rollback_needs_all_machines(site: Site) -> None:
 
 def test_a_rollback_loses_no_later_change(site: Site) -> None:
     upgrade(site)
-    site.flags[KUBELET] = ("--v=2",)
+    site.flags[KUBELET] = ("--max-pods=20",)
     site.apply()
     refuse(site, naming(Code.CHANGED_SINCE_UPGRADE), partial(site.run, tasks.rollback))
 

@@ -82,10 +82,10 @@ def test_a_check_with_a_file_stores_the_failures_and_succeeds(site: Site) -> Non
 
 
 def test_addons_that_were_broken_before_fail_a_run_but_keep_its_changes(site: Site) -> None:
-    site.world.broken_addons, site.flags[KUBELET] = RELEASE.version, ("--v=2",)
+    site.world.broken_addons, site.flags[KUBELET] = RELEASE.version, ("--max-pods=20",)
     with pytest.raises(StepFailed, match=naming(Code.EARLIER_FAILURES, "DaemonSet/addons")):
         site.apply()
-    assert "--v=2" in site["worker-1"].running[KUBELET].unit.flags
+    assert "--max-pods=20" in site["worker-1"].running[KUBELET].unit.command
 
 
 def test_a_deployment_records_its_home(site: Site) -> None:
@@ -117,10 +117,10 @@ def test_a_master_moves_in_the_run_that_starts_etcd(site: Site) -> None:
 
 
 def test_the_rollout_repairs_an_etcd_that_crashes_while_a_former_master_is_kept(three: Site) -> None:
-    three.flags[ETCD] = ("--wrong",)
+    three.flags[ETCD] = ("--snapshot-count=7000",)
     three.apply()
     for name in THREE[:2]:
-        three[name].crashes[ETCD] = "--wrong"
+        three[name].crashes[ETCD] = "--snapshot-count=7000"
     three.flags.clear()
     three.list_machines("master-1", "master-2", "worker-1")
     three.apply()
@@ -149,12 +149,13 @@ def test_a_master_with_an_empty_disk_reports_the_keys_on_its_old_one(three: Site
 
 def test_a_deployment_that_goes_back_reports_the_deleted_node(site: Site) -> None:
     rename(site)
-    site.flags[APISERVER], site["master-1"].crashes[APISERVER] = ("--wrong",), "--wrong"
+    site.flags[APISERVER], site["master-1"].crashes[APISERVER] = ("--event-ttl=7h",), "--event-ttl=7h"
     with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK, "worker-1: delete")):
         site.apply()
 
 
 def test_a_member_that_moves_still_loses_its_drop_ins_with_a_restart(site: Site) -> None:
     move(site, "master-1", "192.0.2.50")
-    site.apply(after={"master-1 start_member": lambda: site.deployment.masters[0].pending.drop_ins.append("own.conf")})
+    site["master-1"].drop_ins[ETCD] = (("own.conf", False),)
+    site.apply()
     assert ("restart", ETCD) in list_planned(site, "master-1")

@@ -1,6 +1,5 @@
 """No backup, restore or move omits the files of a volume without a report, or copies files that may still change."""
 
-from collections.abc import Iterator
 from functools import partial
 
 import pytest
@@ -14,7 +13,6 @@ from tests.fast.provisioner.on_fakes.conftest import RECIPIENT, build_restore, i
 from tests.fast.provisioner.on_fakes.test_volumes import ROWS, back_up
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines import repair_calls
-from tests.support.fake_machines.interruptions import interrupt
 from tests.support.fake_machines.site import Site
 from tests.support.fake_machines.store import Store, build_volume_object
 
@@ -126,65 +124,6 @@ def test_no_pod_can_start_during_a_move_and_the_source_keeps_a_hidden_copy(site:
     assert states == [(False, ()), (False, (ROWS,))] and "has moved from worker-1 to worker-2" in site.notes
 
 
-def interrupt_before_the_copy_is_used(site: Site) -> Iterator[str]:
-    """Yields in each state in which worker-2 has a copy, and pods can still use the volume on worker-1."""
-    site.list_machines("master-1", "worker-2")
-    count = 0
-    for cause in interrupt(site, partial(site.apply, prune=True)):
-        if site.store.moves and site.store.volumes["db"] == "worker-1":
-            count += 1
-            yield cause
-    assert count
-
-
-@pytest.mark.parametrize(
-    ("workers", "prune", "is_from_0_37_1"),
-    [
-        (["worker-2"], True, False),
-        (["worker-2"], True, True),
-        (["worker-2"], False, False),
-        (["worker-1", "worker-2"], False, False),
-    ],
-)
-def test_rows_that_follow_an_interrupted_move_survive(
-    site: Site, workers: list[str], prune: bool, is_from_0_37_1: bool
-) -> None:
-    for _ in interrupt_before_the_copy_is_used(site):
-        if is_from_0_37_1:
-            site.store.moves["db"] = build_volume_object("db", "worker-2")
-        site.list_machines("master-1", "worker-1")
-        site.connect("worker-1").restart_service("kubelet")
-        site.store.nodes["worker-1"].cordoned_by = ""
-        site["worker-1"].volumes["db"] = b"18 rows"
-        site.list_machines("master-1", *workers)
-        site.apply(prune=prune)
-        assert (site.store.volumes, site.store.moves) == ({"db": "worker-2"}, {})
-        assert site["worker-2"].volumes == {"db": b"18 rows"}
-        if not prune:
-            assert KUBELET in site["worker-1"].running and not site.store.nodes["worker-1"].cordoned_by
-
-
-def test_a_pod_may_write_after_each_step_of_a_move(site: Site) -> None:
-    site.list_machines("master-1", "worker-2")
-    for _ in interrupt(site, partial(site.apply, prune=True)):
-        usable = site[site.store.volumes["db"]].volumes
-        if "db" in usable:
-            usable["db"] = b"18 rows"
-        expected = usable.get("db", ROWS)
-        site.apply(prune=True)
-        assert site["worker-2"].volumes == {"db": expected}
-
-
-def test_a_copy_that_cannot_be_compared_needs_the_consent_of_the_user(site: Site) -> None:
-    for _ in interrupt_before_the_copy_is_used(site):
-        site["worker-1"].is_on = False
-        with pytest.raises(StepFailed, match=naming(Code.VOLUME_AT_RISK, "worker-1", "last writes")):
-            site.apply()
-        assert site.store.volumes == {"db": "worker-1"}
-        site.apply(prune=True, discard_volumes=True)
-        assert "may lack its last writes" in site.notes and site["worker-2"].volumes == {"db": ROWS}
-
-
 def test_a_move_without_source_and_copy_ends_with_the_consent_of_the_user(site: Site) -> None:
     site.store.moves["db"] = build_volume_object("db", "worker-2")
     site["worker-1"].is_on = False
@@ -225,7 +164,8 @@ def test_no_pod_stops_if_the_deployment_has_failed_on_the_target(site: Site) -> 
 
 @pytest.mark.parametrize("case", ["target fails", "no confirmation", "source is excluded"])
 def test_a_move_to_a_machine_that_is_down_is_kept(site: Site, case: str) -> None:
-    site.store.moves["db"], site["worker-2"].timers = build_volume_object("db", "worker-2"), ()
+    site.store.moves["db"] = build_volume_object("db", "worker-2")
+    site["worker-2"].timers.clear()
     without = ["worker-1"] * (case == "source is excluded")
     if case != "target fails":
         site["worker-2"].is_on = False

@@ -11,7 +11,6 @@ from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
 from tests.fast.provisioner.on_fakes.conftest import RECIPIENT, build_restore, install, refuse, require_data
 from tests.support.checks.error_codes import naming
-from tests.support.fake_machines.interruptions import interrupt
 from tests.support.fake_machines.site import Site
 
 ROWS = b"17 rows"
@@ -47,13 +46,6 @@ def test_no_volume_moves_without_the_confirmation(site: Site) -> None:
     site.list_machines("master-1", "worker-2")
     site.apply()
     assert site.store.volumes == {"db": "worker-1"} and site.list_calls("drain") == []
-
-
-def test_an_interrupted_move_continues(site: Site) -> None:
-    site.list_machines("master-1", "worker-2")
-    for _ in interrupt(site, partial(site.apply, prune=True)):
-        site.apply(prune=True)
-        require_rows(site, "worker-2")
 
 
 def test_the_volume_of_the_last_worker_moves_to_the_master(site: Site) -> None:
@@ -147,35 +139,6 @@ def test_a_restore_does_not_return_to_the_source_of_a_move(site: Site) -> None:
     refuse(site, naming(Code.VOLUME_CONFLICT, "worker-1 and worker-2", "volume db"), build_restore(site, file))
 
 
-def test_volumes_stay_together_if_their_node_returns_after_an_interrupted_move(site: Site) -> None:
-    site.store.volumes["log"], site["worker-1"].volumes["log"] = "worker-1", b"log"
-    site.list_machines("master-1", "worker-2")
-    for _ in interrupt(site, partial(site.apply, prune=True)):
-        site.list_machines("master-1", "worker-1", "worker-2")
-        site.apply()
-        (node,) = set(site.store.volumes.values())
-        assert {name: site[name].volumes for name in site.listed if site[name].volumes} == {
-            node: {"db": ROWS, "log": b"log"}
-        }
-        site.list_machines("master-1", "worker-2")
-
-
 def test_a_backup_does_not_omit_the_volumes_of_a_node_that_is_only_unlisted(site: Site) -> None:
     site.list_machines("master-1", "worker-2")
     refuse(site, naming(Code.BACKUP_INCOMPLETE, "list worker-1"), partial(back_up, site, volumes=True))
-
-
-def test_a_volume_survives_the_loss_of_its_target_during_the_move(site: Site) -> None:
-    site.list_machines("master-1", "worker-2")
-    places = set()
-    for _ in interrupt(site, partial(site.apply, prune=True)):
-        if site.store.moves and site["worker-1"].volumes:
-            places.add(site.store.volumes["db"])
-            site["worker-2"].is_on = False
-            site.list_machines("master-1", "worker-3")
-            with pytest.raises(StepFailed, match=naming(Code.VOLUME_MOVE_CANCELED, "db is on worker-1")):
-                site.apply(prune=True, discard_volumes=site.store.volumes["db"] == "worker-2")
-            site.apply(prune=True)
-            require_rows(site, "worker-3")
-            site.list_machines("master-1", "worker-2")
-    assert places == {"worker-1", "worker-2"}

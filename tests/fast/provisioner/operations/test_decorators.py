@@ -20,8 +20,9 @@ from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.node import node
 from k8sfromscratch.roles.pki import pki
 from tests.support.checks.error_codes import naming
-from tests.support.deploys.run import build_artifacts, build_hosts, cluster_data, run_deploy
+from tests.support.deploys.run import build_hosts, cluster_data, run_deploy
 from tests.support.deploys.simulated_host import SimulatedHost
+from tests.support.fake_machines.artifacts import build_artifacts
 
 CA = "/etc/kubernetes/pki/ca.crt"
 HOOK = "from pyinfra.operations import server\nserver.shell('mkdir -p /%s')\n"
@@ -101,7 +102,7 @@ def test_a_procedure_runs_once_after_all_hosts_have_reached_it(hosts: list[Simul
     def deploy() -> None:
         if not get_machine().is_master:
             mark()
-        procedure(Procedure("Step", lambda _: seen.append(["/mark" in host.contents for host in hosts])))
+        procedure(Procedure("Step", lambda _: seen.append(["/mark" in host.files for host in hosts])))
 
     run_deploy(deploy, hosts)
     assert seen == [[False, True, True]]
@@ -118,7 +119,7 @@ def test_the_failure_of_a_procedure_ends_all_hosts(hosts: list[SimulatedHost]) -
 
     with pytest.raises(PyinfraError):
         run_deploy(deploy, hosts)
-    assert not any("/mark" in host.contents for host in hosts)
+    assert not any("/mark" in host.files for host in hosts)
     assert sum("no quorum" in command for host in hosts for command in host.ran) == 1
 
 
@@ -141,5 +142,5 @@ def test_one_process_manages_two_clusters(tmp_path: Path) -> None:
     assert [each.settings.cluster_domain for each in deployments] == ["a.lan", "b.lan"] * 2
     assert [each.has_changed for each in deployments] == [True, True, False, False]
     for name, hosts in (("a.lan", first), ("b.lan", second)):
-        assert hosts[1].contents[CA] == (tmp_path / name / "pki/ca.crt").read_bytes()
-    assert first[1].contents[CA] != second[1].contents[CA]
+        assert hosts[1].files[CA] == (tmp_path / name / "pki/ca.crt").read_text()
+    assert first[1].files[CA] != second[1].files[CA]

@@ -9,16 +9,14 @@ from k8sfromscratch.roles.addons import addons
 from tests.support.deploys.run import build_hosts, cluster_data, run_role
 
 
-@pytest.mark.parametrize(("patience", "period_s"), [(0.5, b"1"), (1, b"1"), (6, b"6")])
+@pytest.mark.parametrize(("patience", "period_s"), [(0.5, "1"), (1, "1"), (6, "6")])
 def test_slow_machines_probe_less_often(tmp_path: Path, patience: float, period_s: bytes) -> None:
     (master,) = build_hosts(cluster_data(tmp_path) | {"patience": patience}, workers=0)
     run_role(addons, master)
-    assert (
-        re.findall(rb"startupProbe:\n.*\n *periodSeconds: (.*)", b"".join(master.contents.values())) == [period_s] * 3
-    )
+    assert re.findall(r"startupProbe:\n.*\n *periodSeconds: (.*)", "".join(master.files.values())) == [period_s] * 3
 
 
 def test_the_add_ons_have_the_class_with_the_lowest_oom_score(tmp_path: Path) -> None:
     (master,) = build_hosts(cluster_data(tmp_path), workers=0)
     run_role(addons, master)
-    assert set(re.findall(rb"priorityClassName: (.*)", b"".join(master.contents.values()))) == {b"system-node-critical"}
+    assert set(re.findall(r"priorityClassName: (.*)", "".join(master.files.values()))) == {"system-node-critical"}

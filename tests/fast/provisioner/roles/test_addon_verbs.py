@@ -14,7 +14,7 @@ def test_roles_have_only_standard_verbs_with_upstreams_apiserver(tmp_path: Path)
     settings = {"control_plane": "separate", "programs": {"kube-apiserver": str(program)}}
     (master,) = build_hosts(cluster_data(tmp_path) | settings, workers=0)
     run_role(addons, master)
-    texts = [content.decode() for path, content in master.contents.items() if "/manifests.d/" in path]
+    texts = [content for path, content in master.files.items() if "/manifests.d/" in path]
     rules = [rule for text in texts for manifest in read_manifests(text) for rule in manifest.get("rules", ())]
     assert {verb for rule in rules for verb in rule["verbs"]} <= STANDARD_VERBS
     assert [rule["verbs"] for rule in rules if "secrets" in rule.get("resources", ())] == [["get", "list", "watch"]]

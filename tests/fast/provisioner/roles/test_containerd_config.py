@@ -28,7 +28,7 @@ def test_crun_is_used_where_it_works(tmp_path: Path, facts: Any, settings: Any, 
     (master,) = build_hosts(cluster_data(tmp_path) | settings, workers=0)
     master.facts = {"has_crun": True} | facts
     run_role(runtime, master)
-    plugin = tomllib.loads(master.contents["/etc/containerd/config.toml"].decode())["plugins"][CRI]
+    plugin = tomllib.loads(master.files["/etc/containerd/config.toml"])["plugins"][CRI]
     assert plugin["containerd"]["runtimes"]["runc"]["options"].get("BinaryName") == program
 
 
@@ -41,7 +41,7 @@ def test_containerd_2_reads_all_directories_of_registries(tmp_path: Path, settin
     values = {"registries": str(mirror.parent), "registry": True}
     (master,) = build_hosts(cluster_data(tmp_path, **{setting: values[setting]}), workers=0)
     run_role(runtime, master)
-    plugins = tomllib.loads(master.contents["/etc/containerd/config.toml"].decode())["plugins"]
+    plugins = tomllib.loads(master.files["/etc/containerd/config.toml"])["plugins"]
     assert plugins[CRI]["registry"]["config_path"].endswith(":/etc/containerd/certs.d")
     assert plugins["io.containerd.cri.v1.images"] == {"use_local_image_pull": True}
 

@@ -39,10 +39,10 @@ def install(name: str, folder: Path) -> Cluster:
         host.name: {
             mask(path)[0]: [
                 " ".join(host.modes.get(path, ["program"])),
-                *mask("" if path == KEYS else content.decode()),
+                *mask("" if path == KEYS else content),
             ]
-            for path, content in sorted(host.contents.items())
-            if not path.startswith("/opt")
+            for path, content in sorted(host.files.items())
+            if not path.startswith(("/opt", "/var"))
         }
         for host in (hosts[0], hosts[-1])
     }

@@ -32,8 +32,8 @@ def test_the_reserve_follows_the_size_and_the_layout() -> None:
 def test_systemd_protects_a_part_of_what_the_kubelet_reserves(tmp_path: Path, flags: str, wanted: list[str]) -> None:
     (master,) = build_hosts(cluster_data(tmp_path) | {"kubelet_flags": flags}, workers=0)
     run_role(node, master)
-    (protected_mib,) = re.findall(r"MemoryMin=([1-9]\d*)M", master.contents[PROTECTED_MEMORY].decode())
-    unit = master.contents["/etc/systemd/system/kubelet.service"].decode()
+    (protected_mib,) = re.findall(r"MemoryMin=([1-9]\d*)M", master.files[PROTECTED_MEMORY])
+    unit = master.files["/etc/systemd/system/kubelet.service"]
     (reserve_mib,) = re.findall(r"-reserved=memory=(\d+)Mi", unit)
     assert int(protected_mib) == int(reserve_mib) * 2 // 3
     assert sorted(re.findall(r"--(\w+-reserved=\S+)", unit)) == [each.format(reserve_mib) for each in wanted]
@@ -47,6 +47,6 @@ def test_a_tiny_master_runs_less(
     master, *others = build_hosts(cluster_data(tmp_path), workers=workers)
     run_role(node, master)
     run_role(addons, master, others)
-    assert (b"memory.available<20Mi" in master.contents["/etc/systemd/system/kubelet.service"]) == (memory_mib == 470)
+    assert ("memory.available<20Mi" in master.files["/etc/systemd/system/kubelet.service"]) == (memory_mib == 470)
     for name in ("dns", "ingress"):
-        assert f"replicas: {replicas}" in master.contents[f"{MANIFESTS}/{name}.yaml"].decode()
+        assert f"replicas: {replicas}" in master.files[f"{MANIFESTS}/{name}.yaml"]

@@ -33,7 +33,7 @@ def test_a_master_registers_with_its_taint(
 ) -> None:
     master, *others = build_hosts(cluster_data(tmp_path) | {"masters_run_pods": setting}, workers=workers)
     run_role(node, master, others, limit=["master-1"])
-    assert (MASTER_ROLE.encode() in master.contents["/etc/systemd/system/kubelet.service"]) == is_tainted
+    assert (MASTER_ROLE in master.files["/etc/systemd/system/kubelet.service"]) == is_tainted
 
 
 def test_the_taint_follows_the_workers_and_the_setting_but_strands_no_volume(tmp_path: Path) -> None:

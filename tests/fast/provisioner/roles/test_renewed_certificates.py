@@ -27,33 +27,33 @@ def deploy(worker: SimulatedHost) -> list[str]:
     return run_role(node.node, worker, [SimulatedHost("master-1", "192.0.2.11", ["masters"], worker.data)])
 
 
-def renew(worker: SimulatedHost, text: str, days: int, key: pki.PrivateKey | None = None) -> bytes:
+def renew(worker: SimulatedHost, text: str, days: int, key: pki.PrivateKey | None = None) -> str:
     keys, held = read_key_set(Path(worker.data["pki_directory"])), find_certificate(text)
     assert keys and held
     authority = read_authority(keys.files, "ca")
     signer = pki.Authority(authority.certificate, key or authority.key)
-    return replace_certificate(text, pki.extend(held, signer, timedelta(days=days), datetime.now(UTC))).encode()
+    return replace_certificate(text, pki.extend(held, signer, timedelta(days=days), datetime.now(UTC)))
 
 
 def test_a_renewal_is_no_drift_even_if_the_control_host_has_renewed_too(worker: SimulatedHost) -> None:
     for path in (SERVING, PROXY):
-        worker.contents[path] = renew(worker, worker.contents[path].decode(), 300)
+        worker.files[path] = renew(worker, worker.files[path], 300)
     assert deploy(worker) == []
     keys = read_key_set(Path(worker.data["pki_directory"]))
     own = Path(worker.data["pki_directory"], "kube-proxy.crt")
-    own.write_bytes(expiring := renew(worker, own.read_text(), 1))
+    own.write_text(expiring := renew(worker, own.read_text(), 1))
     assert deploy(worker) == []
-    assert own.read_bytes() != expiring and read_key_set(Path(worker.data["pki_directory"])) == keys
+    assert own.read_text() != expiring and read_key_set(Path(worker.data["pki_directory"])) == keys
 
 
 def test_other_changes_are_repaired_without_a_restart(worker: SimulatedHost) -> None:
-    serving, proxy = (worker.contents[path].decode() for path in (SERVING, PROXY))
+    serving, proxy = (worker.files[path] for path in (SERVING, PROXY))
     for path, content in (
         (SERVING, renew(worker, serving, 10)),
         (SERVING, renew(worker, serving, 3000)),
         (SERVING, renew(worker, serving, 300, pki.make_key())),
-        (SERVING, b"damaged"),
-        (PROXY, renew(worker, proxy, 300).replace(b"6443", b"1")),
+        (SERVING, "damaged"),
+        (PROXY, renew(worker, proxy, 300).replace("6443", "1")),
     ):
-        worker.contents[path] = content
+        worker.files[path] = content
         assert deploy(worker) == [f"write {path}"]

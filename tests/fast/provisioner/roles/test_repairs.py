@@ -30,8 +30,10 @@ from k8sfromscratch.roles.renewal import renewal
 from k8sfromscratch.roles.runtime import runtime
 from tests.fast.provisioner.roles.configurations import FILES, RECIPIENT
 from tests.support.checks.error_codes import naming
-from tests.support.deploys.run import build_artifacts, build_hosts, cluster_data, run_cluster, run_role
-from tests.support.deploys.simulated_host import SYSTEMD, SimulatedHost
+from tests.support.deploys.run import build_hosts, cluster_data, run_cluster, run_role
+from tests.support.deploys.simulated_host import SimulatedHost
+from tests.support.fake_machines.artifacts import build_artifacts
+from tests.support.fake_machines.system import SYSTEMD
 
 Role = Callable[[], None]
 Change = Callable[[SimulatedHost], object]
@@ -57,12 +59,26 @@ def fresh(tmp_path: Path) -> SimulatedHost:
     return build_hosts(cluster_data(tmp_path))[0]
 
 
-def unit(name: str, **changes: Any) -> Change:
-    return lambda host: host.units.update({name: replace(host.units[name], **changes)})
+def stop(name: str) -> Change:
+    return lambda host: host.stop(name)
+
+
+def add_drop_in(name: str) -> Change:
+    return lambda host: host.drop_ins.update({name: (("/a.conf", False),)})
+
+
+def run_with(name: str, old: str, new: str) -> Change:
+    """The process has started with another unit than that on the disk."""
+
+    def change(host: SimulatedHost) -> None:
+        process = host.running[name]
+        host.running[name] = replace(process, text=process.text.replace(old, new))
+
+    return change
 
 
 def edit(path: str) -> Change:
-    return lambda host: host.contents.update({path: host.contents[path] + b"# edited\n"})
+    return lambda host: host.files.update({path: host.files[path] + "# edited\n"})
 
 
 def setting(**changes: object) -> Change:
@@ -82,13 +98,13 @@ def shorten(commands: list[str]) -> list[str]:
 
 
 REPAIRS: dict[str, tuple[Role, Change, list[str]]] = {
-    "stopped": (etcd, unit("etcd.service", is_active=False), ["systemctl restart etcd.service"]),
-    "disabled": (etcd, unit("etcd.service", is_enabled=False), [f"{ENABLE} etcd.service", RELOAD]),
+    "stopped": (etcd, stop("etcd.service"), ["systemctl restart etcd.service"]),
+    "disabled": (etcd, lambda host: host.enabled.remove("etcd.service"), [f"{ENABLE} etcd.service", RELOAD]),
     "not reloaded": (etcd, lambda host: host.loaded.pop("etcd.service"), [RELOAD]),
-    "interrupted before the restart": (etcd, unit("etcd.service", inputs="earlier"), restarts("etcd")),
-    "a process with other flags": (etcd, unit("etcd.service", command=("other",)), restarts("etcd")),
-    "drop-in": (etcd, unit("etcd.service", drop_ins=(("/a.conf", False),)), restarts("etcd")),
-    "harmless drop-in of containerd": (runtime, unit("containerd.service", drop_ins=(("/a.conf", False),)), []),
+    "interrupted before the restart": (etcd, run_with("etcd.service", "KFS_INPUTS=", "KFS_INPUTS=0"), restarts("etcd")),
+    "a process with other flags": (etcd, run_with("etcd.service", "--name=", "--name=other-"), restarts("etcd")),
+    "drop-in": (etcd, add_drop_in("etcd.service"), restarts("etcd")),
+    "harmless drop-in of containerd": (runtime, add_drop_in("containerd.service"), []),
     "edited unit": (etcd, edit(f"{SYSTEMD}etcd.service"), restarts("etcd")),
     "user's flag": (etcd, setting(etcd_flags="--quota-backend-bytes=4000000000"), restarts("etcd")),
     "readable key": (etcd, chmod(f"{PKI}/etcd/server.key", "644", "etcd"), [f"write {PKI}/etcd/server.key"]),
@@ -101,7 +117,7 @@ REPAIRS: dict[str, tuple[Role, Change, list[str]]] = {
     "node ports": (control_plane, setting(node_port_range="31000-31999"), restarts("kube-apiserver")),
     "one of two services stopped": (
         control_plane,
-        unit("kube-scheduler.service", is_active=False),
+        stop("kube-scheduler.service"),
         ["systemctl restart kube-scheduler.service"],
     ),
     "one process": (
@@ -127,21 +143,21 @@ REPAIRS: dict[str, tuple[Role, Change, list[str]]] = {
         ],
     ),
     "kubelet's flag": (node, setting(kubelet_flags="--max-pods=9"), restarts("kubelet")),
-    "dead proxy": (node, unit("kube-proxy.service", is_active=False), ["systemctl restart kube-proxy.service"]),
+    "dead proxy": (node, stop("kube-proxy.service"), ["systemctl restart kube-proxy.service"]),
     "lost kubeconfig": (
         node,
-        lambda host: host.contents.pop("/etc/kubernetes/kube-proxy.kubeconfig"),
+        lambda host: host.files.pop("/etc/kubernetes/kube-proxy.kubeconfig"),
         ["write /etc/kubernetes/kube-proxy.kubeconfig"],
     ),
     "edited configuration": (runtime, edit("/etc/containerd/config.toml"), ["write /etc/containerd/config.toml"]),
     "started by its package": (
         runtime,
-        unit("containerd.service", inputs=""),
+        run_with("containerd.service", "KFS_INPUTS", "OTHER"),
         ["systemctl restart containerd.service"],
     ),
     "stopped timer": (
         renewal,
-        unit("renew-certificates.timer", is_active=False),
+        stop("renew-certificates.timer"),
         [f"{ENABLE} renew-certificates.timer", RELOAD, "systemctl restart renew-certificates.timer"],
     ),
     "deleted object": (addons, lambda host: host.objects.pop(), ["apply the objects"]),
@@ -213,7 +229,7 @@ def test_new_code_is_prepared_beside_the_running_one(
     assert (preparing[-1], last) == (f"echo p2 > {NEXT_VENV}/project.stamp", "rollout: switch to the new code")
     assert any("-m venv" in command for command in preparing) == is_new_venv
     assert not any(re.search(rf"(rm -rf|-C|>) {VENV}[/ ]", command) for command in preparing)
-    assert master.read_release().current.identity == f"{dependencies} p2"
+    assert master.code.identity == f"{dependencies} p2"
 
 
 def test_only_the_changed_parts_of_unused_code_are_installed(fresh: SimulatedHost) -> None:
@@ -226,7 +242,7 @@ def test_only_the_changed_parts_of_unused_code_are_installed(fresh: SimulatedHos
     assert list_uploads("p1", "d1") == ["dependencies-d1", "masters-d1", "project-p1"]
     assert list_uploads("p2", "d1") == ["project-p2"]
     assert list_uploads("p2", "d2") == everything
-    del fresh.contents[f"{VENV}/project.stamp"]
+    del fresh.files[f"{VENV}/project.stamp"]
     assert list_uploads("p2", "d2") == everything, "an interrupted installation begins again"
 
 
@@ -276,10 +292,12 @@ def test_an_optional_service_comes_and_goes_with_its_setting(
     assert run_role(role, fresh) == []
     fresh.data = usual | settings
     run_role(role, fresh)
-    assert fresh.units[name].is_active and fresh.units[name].is_enabled
+    assert name in {*fresh.running, *fresh.timers} & fresh.enabled
     fresh.data = usual
     run_role(role, fresh)
-    assert not fresh.units and not any(path.startswith(SYSTEMD) for path in fresh.contents)
+    assert not (fresh.running or fresh.timers or fresh.enabled) and not any(
+        path.startswith(SYSTEMD) for path in fresh.files
+    )
 
 
 @pytest.mark.parametrize(
@@ -303,7 +321,7 @@ def test_a_role_waits_until_its_services_are_healthy(
 
 
 def test_a_deployment_waits_for_a_scheduler_that_it_has_started(master: SimulatedHost) -> None:
-    master.units["kube-scheduler.service"].is_active = False
+    master.stop("kube-scheduler.service")
     run_role(lambda: (control_plane(), runtime(), node_ready()), master)
     assert [check.unit for check in master.waited].count("kube-scheduler.service") == 1
 

@@ -17,8 +17,9 @@ from k8sfromscratch.machine_tool import releases
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.roles import addons, base, control_plane, etcd, node, pki, runtime
 from tests.fast.provisioner.roles.configurations import CONFIGURATIONS, configure
-from tests.support.deploys.run import build_artifacts, cluster_data, run_cluster, run_role
+from tests.support.deploys.run import cluster_data, run_cluster, run_role
 from tests.support.deploys.simulated_host import SimulatedHost
+from tests.support.fake_machines.artifacts import build_artifacts
 
 
 @pytest.fixture
@@ -59,26 +60,25 @@ def test_base(worker: SimulatedHost, master: SimulatedHost) -> None:
 
 def test_pki(worker: SimulatedHost, master: SimulatedHost) -> None:
     converges(pki.pki, worker, others=[master])
-    assert worker.contents["/etc/kubernetes/pki/ca.crt"].startswith(b"-----BEGIN CERTIFICATE-----")
-    assert "/etc/kubernetes/pki/ca.key" not in worker.contents, "workers get no key of a CA"
-    assert "/etc/kubernetes/keys.json" not in worker.contents
+    assert worker.files["/etc/kubernetes/pki/ca.crt"].startswith("-----BEGIN CERTIFICATE-----")
+    assert "/etc/kubernetes/pki/ca.key" not in worker.files, "workers get no key of a CA"
+    assert "/etc/kubernetes/keys.json" not in worker.files
     converges(pki.pki, master, others=[worker])
     assert master.modes["/etc/kubernetes/keys.json"] == ("600", "root", "root")
 
 
 def test_etcd(master: SimulatedHost, worker: SimulatedHost) -> None:
     converges(etcd.etcd, master, others=[worker])
-    assert master.units["etcd.service"].is_enabled
-    assert master.units["etcd.service"].starts == 1
+    assert master.enabled == master.running.keys() == {"etcd.service"}
     assert master.modes["/etc/kubernetes/pki/etcd/server.key"] == ("600", "etcd", "etcd")
 
 
 def test_control_plane(master: SimulatedHost, worker: SimulatedHost) -> None:
     converges(control_plane.control_plane, master, others=[worker])
-    assert {name: unit.starts for name, unit in master.units.items()} == {
-        "kube-apiserver.service": 1,
-        "kube-controller-manager.service": 1,
-        "kube-scheduler.service": 1,
+    assert master.running.keys() == {
+        "kube-apiserver.service",
+        "kube-controller-manager.service",
+        "kube-scheduler.service",
     }
     assert all(mode == "600" for path, (mode, _, _) in master.modes.items() if path.endswith((".key", ".kubeconfig")))
 
@@ -93,11 +93,7 @@ def test_runtime(worker: SimulatedHost, master: SimulatedHost) -> None:
 
 def test_node(worker: SimulatedHost, master: SimulatedHost) -> None:
     converges(node.node, worker, others=[master])
-    assert {name: unit.starts for name, unit in worker.units.items()} == {
-        "kubelet.service": 1,
-        "kube-proxy.service": 1,
-        "flanneld.service": 1,
-    }
+    assert worker.running.keys() == {"kubelet.service", "kube-proxy.service", "flanneld.service"}
 
 
 def groups_of(kubeconfig: str) -> list[str]:
@@ -112,13 +108,13 @@ def test_addons(master: SimulatedHost, worker: SimulatedHost) -> None:
     administrator = Path(master.data["admin_kubeconfig"])
     assert administrator.stat().st_mode & 0o777 == 0o600
     assert "https://192.0.2.11:6443" in administrator.read_text()
-    for text in (administrator.read_text(), master.contents["/etc/kubernetes/admin.conf"].decode()):
+    for text in (administrator.read_text(), master.files["/etc/kubernetes/admin.conf"]):
         assert groups_of(text) == ["kubeadm:cluster-admins"]
-    assert groups_of(master.contents["/etc/kubernetes/super-admin.conf"].decode()) == ["system:masters"]
-    assert b'name: "master-1"' in master.contents["/etc/kubernetes/manifests.d/masters.yaml"], (
+    assert groups_of(master.files["/etc/kubernetes/super-admin.conf"]) == ["system:masters"]
+    assert 'name: "master-1"' in master.files["/etc/kubernetes/manifests.d/masters.yaml"], (
         "a node may not label itself control-plane"
     )
-    assert b"image: localhost/kfs-addons:1" in master.contents["/etc/kubernetes/manifests.d/dns.yaml"]
+    assert "image: localhost/kfs-addons:1" in master.files["/etc/kubernetes/manifests.d/dns.yaml"]
 
 
 def test_the_kubeconfig_is_not_written_before_the_administrator_has_rights(master: SimulatedHost) -> None:
@@ -137,7 +133,7 @@ def test_each_file_of_the_roles_goes_back_in_a_rollback_or_has_a_reason_to_stay(
         hosts = configure(name, tmp_path / name)
         run_cluster(hosts)
         masters.append(hosts[0])
-    written = [path[1:] for master in masters for path in master.contents if path.startswith(("/etc", "/usr"))]
+    written = [path[1:] for master in masters for path in master.files if path.startswith(("/etc", "/usr"))]
     # The name of a directory of registries or of a program is a hash of its content, so the earlier one remains.
     known = (*releases.SETTINGS, *staying, "etc/containerd/registries-*", "etc/docker/certs.d/*", "usr/*/programs/*")
     assert [path for path in written if not any(fnmatch(path, pattern) for pattern in known)] == []

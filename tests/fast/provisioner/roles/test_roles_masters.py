@@ -34,7 +34,7 @@ def run(machines: list[SimulatedHost], place: int, role: Any) -> SimulatedHost:
 
 
 def flags(machine: SimulatedHost, unit: str) -> dict[str, str]:
-    lines = machine.contents[f"/etc/systemd/system/{unit}.service"].decode().splitlines()
+    lines = machine.files[f"/etc/systemd/system/{unit}.service"].splitlines()
     pairs = [
         line.strip().removesuffix(" \\").removeprefix("--").partition("=")
         for line in lines
@@ -44,12 +44,12 @@ def flags(machine: SimulatedHost, unit: str) -> dict[str, str]:
 
 
 def server_of(machine: SimulatedHost, kubeconfig: str) -> str:
-    (cluster,) = yaml.safe_load(machine.contents[f"/etc/kubernetes/{kubeconfig}"])["clusters"]
+    (cluster,) = yaml.safe_load(machine.files[f"/etc/kubernetes/{kubeconfig}"])["clusters"]
     return str(cluster["cluster"]["server"])
 
 
 def certificate(machine: SimulatedHost, file: str) -> x509.Certificate:
-    return x509.load_pem_x509_certificate(machine.contents[f"/etc/kubernetes/pki/{file}"])
+    return x509.load_pem_x509_certificate(machine.files[f"/etc/kubernetes/pki/{file}"].encode())
 
 
 def alternative_names(machine: SimulatedHost, file: str) -> set[str]:
@@ -80,8 +80,8 @@ def test_a_workers_components_use_its_balancer(machines: list[SimulatedHost]) ->
     worker = run(machines, 3, node.node)
     assert {server_of(worker, f"{name}.kubeconfig") for name in ("kubelet", "kube-proxy")} == {"https://127.0.0.1:6444"}
     assert flags(worker, "apiserver-balancer")["backends"] == ",".join(f"{address}:6443" for address in MASTERS)
-    assert worker.units["apiserver-balancer.service"].starts == 1
-    assert [path for path in worker.contents if path.endswith(".key")] == ["/etc/kubernetes/pki/kubelet.key"], (
+    assert "apiserver-balancer.service" in worker.running
+    assert [path for path in worker.files if path.endswith(".key")] == ["/etc/kubernetes/pki/kubelet.key"], (
         "the balancer needs no secret"
     )
 
@@ -113,8 +113,8 @@ def test_shared_keys_are_the_same_on_all_masters(machines: list[SimulatedHost]) 
         "etcd/ca.crt",
         "trusted-ca.crt",
     ):
-        assert len({master.contents[f"/etc/kubernetes/pki/{shared}"] for master in ran}) == 1, shared
-    assert len({master.contents["/etc/kubernetes/pki/apiserver.key"] for master in ran}) == 3
+        assert len({master.files[f"/etc/kubernetes/pki/{shared}"] for master in ran}) == 1, shared
+    assert len({master.files["/etc/kubernetes/pki/apiserver.key"] for master in ran}) == 3
 
 
 def test_only_the_first_master_applies_the_add_ons(machines: list[SimulatedHost]) -> None:
@@ -122,7 +122,7 @@ def test_only_the_first_master_applies_the_add_ons(machines: list[SimulatedHost]
     first = run(machines, 0, addons.addons)
     second = run(machines, 1, addons.addons)
     assert first.objects and not second.objects
-    assert first.contents["/etc/kubernetes/manifests.d/masters.yaml"].count(b"NoSchedule") == 3
+    assert first.files["/etc/kubernetes/manifests.d/masters.yaml"].count("NoSchedule") == 3
     assert server_of(second, "admin.conf") == "https://192.0.2.12:6443"
 
 
@@ -148,7 +148,7 @@ def test_kubeconfigs_contain_a_stored_pkcs8_key_as_sec1(tmp_path: Path) -> None:
     pki.write(file, stored, pki.KEY_MODE)
     master = SimulatedHost("master-1", MASTERS[0], ["masters"], cluster_data(tmp_path))
     run([master], 0, addons.addons)
-    for text in (kubeconfig.read_bytes(), master.contents["/etc/kubernetes/admin.conf"]):
+    for text in (kubeconfig.read_bytes(), master.files["/etc/kubernetes/admin.conf"]):
         written = base64.b64decode(yaml.safe_load(text)["users"][0]["user"]["client-key-data"])
         assert written.startswith(b"-----BEGIN EC PRIVATE KEY-----") and written == pki.key_pem(key)
     assert file.read_bytes() == stored
@@ -156,7 +156,7 @@ def test_kubeconfigs_contain_a_stored_pkcs8_key_as_sec1(tmp_path: Path) -> None:
 
 def test_the_unit_of_a_member_names_no_other_member(machines: list[SimulatedHost]) -> None:
     ran = [run(machines, place, etcd.etcd) for place in range(3)]
-    assert MASTERS[0] not in ran[1].contents["/etc/systemd/system/etcd.service"].decode()
+    assert MASTERS[0] not in ran[1].files["/etc/systemd/system/etcd.service"]
     assert [flags(master, "etcd")["name"] for master in ran] == ["master-1", "master-2", "master-3"]
     peer = certificate(ran[1], "etcd/peer.crt")
     usages = peer.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value

@@ -15,7 +15,8 @@ from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
 from tests.support.deploys.run import cluster_data, run_cluster
-from tests.support.deploys.simulated_host import SYSTEMD, SimulatedHost
+from tests.support.deploys.simulated_host import SimulatedHost
+from tests.support.fake_machines.system import SYSTEMD
 
 PAGE = Path(__file__).resolve().parents[4] / "docs" / "security.md"
 PROGRAMS: dict[str, type[Flags]] = {
@@ -56,7 +57,7 @@ def rows() -> list[tuple[str, str, str]]:
 
 
 def unit(machine: SimulatedHost, name: str) -> list[str]:
-    return [line.strip().removesuffix(" \\") for line in machine.contents[SYSTEMD + name].decode().splitlines()]
+    return [line.strip().removesuffix(" \\") for line in machine.files[SYSTEMD + name].splitlines()]
 
 
 def test_every_control_has_one_row() -> None:
@@ -101,9 +102,9 @@ def test_units_have_the_settings_of_the_table(machine: SimulatedHost) -> None:
 def test_only_administrators_have_administrator_permissions(machine: SimulatedHost) -> None:
     """No component's certificate contains a group with the role cluster-admin (control 5.1.1)."""
     groups = {}
-    for path, content in machine.contents.items():
+    for path, content in machine.files.items():
         if path.endswith(".crt"):
-            subject = x509.load_pem_x509_certificate(content).subject
+            subject = x509.load_pem_x509_certificate(content.encode()).subject
             groups[path] = {str(name.value) for name in subject.get_attributes_for_oid(x509.NameOID.ORGANIZATION_NAME)}
     assert len(groups) > 10
     assert {path for path, names in groups.items() if names & {"kubeadm:cluster-admins", "system:masters"}} == set()
@@ -111,9 +112,7 @@ def test_only_administrators_have_administrator_permissions(machine: SimulatedHo
 
 def test_only_the_owner_can_read_private_keys_and_kubeconfigs(machine: SimulatedHost) -> None:
     secret = {
-        path
-        for path, content in machine.contents.items()
-        if b"PRIVATE KEY" in content or b"client-key-data: " in content
+        path for path, content in machine.files.items() if "PRIVATE KEY" in content or "client-key-data: " in content
     }
     assert len(secret) > 10
     assert {path for path in secret if machine.modes[path][0] != "600"} == set()

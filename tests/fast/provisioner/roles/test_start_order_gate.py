@@ -18,7 +18,7 @@ def test_upstreams_controller_manager_disables_the_gate(tmp_path: Path, replaced
     settings = {"control_plane": "separate", "programs": dict.fromkeys(replaced, str(program))}
     (master,) = build_hosts(cluster_data(tmp_path) | settings, workers=0)
     run_role(control_plane, master)
-    assert (b"--disable-admission-plugins=StartOrderGate" in b"".join(master.contents.values())) == is_disabled
+    assert ("--disable-admission-plugins=StartOrderGate" in "".join(master.files.values())) == is_disabled
 
 
 @pytest.mark.parametrize(

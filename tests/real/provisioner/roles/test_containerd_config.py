@@ -20,7 +20,7 @@ def test_on_a_slow_machine_shims_have_more_time_to_respond(
     file = tmp_path / "config.toml"
     (master,) = build_hosts(cluster_data(tmp_path) | {"patience": patience}, workers=0)
     run_role(runtime, master)
-    file.write_bytes(master.contents["/etc/containerd/config.toml"])
+    file.write_text(master.files["/etc/containerd/config.toml"])
     read = subprocess.run(
         ["containerd", "--config", file, "config", "dump"], capture_output=True, text=True, check=True
     ).stdout
@@ -37,7 +37,7 @@ def test_the_users_runtime_keeps_our_settings(needs: Callable[..., None], tmp_pa
     settings = {"containerd_config": second + f'runtime_type = "{RUNC}"', "nodes": own, "cgroup_driver": "systemd"}
     (master,) = build_hosts(cluster_data(tmp_path) | settings, workers=0)
     run_role(runtime, master)
-    (tmp_path / "config.toml").write_bytes(master.contents["/etc/containerd/config.toml"])
+    (tmp_path / "config.toml").write_text(master.files["/etc/containerd/config.toml"])
     dump = subprocess.check_output(["containerd", "--config", tmp_path / "config.toml", "config", "dump"], text=True)
     plugin = tomllib.loads(dump)["plugins"][CRI]
     assert plugin["containerd"]["runtimes"]["second"]["options"] == {"BinaryName": "crun", "SystemdCgroup": True}

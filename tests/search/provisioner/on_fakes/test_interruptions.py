@@ -141,7 +141,7 @@ def test_a_restore(site: Site) -> None:
 def test_etcd_gets_another_flag_while_a_restored_cluster_starts(site: Site) -> None:
     build_restore(site, back_up(site))()
     for _ in interrupt(site, site.apply):
-        site.flags = {"etcd.service": ("--v=2",)}
+        site.flags = {"etcd.service": ("--snapshot-count=2000",)}
         site.apply()
         require_data(site)
         site.flags = {}
