@@ -26,7 +26,10 @@ PATIENCE = float(os.environ.get("KFS_TOOL_PATIENCE", 1))
 ANSWER_S = 30 * PATIENCE
 REUSE_S = min(PATIENCE, 10)
 """A handshake costs more than a request. But after a longer pause, the server may have closed the connection."""
-EXEC_PROTOCOL, STDOUT, STDERR, STATUS = "v4.channel.k8s.io", 1, 2, 3
+EXEC_PROTOCOL = "v4.channel.k8s.io"
+STDOUT = 1
+STDERR = 2
+STATUS = 3
 """The first byte of each message is the number of its channel."""
 Object = dict[str, Any]
 
@@ -37,7 +40,8 @@ class Api:
     def __init__(self, kubeconfig: Path, timeout_s: float = ANSWER_S, *, host: str = "", url: str = "") -> None:
         """`url` replaces the kubeconfig's server, and `host` only its address."""
         (config,) = read_manifests(kubeconfig.read_text())
-        cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
+        cluster = config["clusters"][0]["cluster"]
+        user = config["users"][0]["user"]
         server = urllib.parse.urlsplit(url or cluster["server"])
         tls = ssl.create_default_context(cadata=_decode(cluster["certificate-authority-data"]))
         self._headers = {"Authorization": f"Bearer {user['token']}"} if "token" in user else {}
@@ -51,7 +55,8 @@ class Api:
             host or str(server.hostname), server.port, timeout=timeout_s, context=tls
         )
         weakref.finalize(self, self._connection.close)
-        self._prefix, self._answered_s = server.path.rstrip("/"), 0.0
+        self._prefix = server.path.rstrip("/")
+        self._answered_s = 0.0
         self._plurals: dict[tuple[str, str], tuple[str, bool]] = {}
 
     def request(self, method: str, path: str, body: Any = None, content_type: str = "") -> Any:
@@ -92,7 +97,9 @@ class Api:
         opening = events.Request(
             self._connection.host, f"{self._prefix}{pod}/exec?{query}", [], headers, [EXEC_PROTOCOL]
         )
-        protocol, message, channels = WSConnection(ConnectionType.CLIENT), b"", dict.fromkeys(range(4), b"")
+        protocol = WSConnection(ConnectionType.CLIENT)
+        message = b""
+        channels = dict.fromkeys(range(4), b"")
         self._connection.close()
         with contextlib.closing(self._connection):
             self._connection.send(protocol.send(opening))
@@ -106,7 +113,8 @@ class Api:
                         and (message := message + event.data)
                         and event.message_finished
                     ):
-                        channels[message[0]], message = channels[message[0]] + message[1:], b""
+                        channels[message[0]] = channels[message[0]] + message[1:]
+                        message = b""
         if b'"Success"' not in channels[STATUS]:
             raise ToolError(
                 (channels[STDERR] or channels[STATUS]).decode(errors="replace") or "the stream has ended early"
@@ -118,7 +126,8 @@ class Api:
 
     def collection(self, manifest: Mapping[str, Any]) -> str | None:
         """Returns the path of the collection for objects of this kind, or None if the apiserver does not serve it."""
-        version, kind = manifest["apiVersion"], manifest["kind"]
+        version = manifest["apiVersion"]
+        kind = manifest["kind"]
         root = f"/apis/{version}" if "/" in version else f"/api/{version}"
         if (version, kind) not in self._plurals:
             for resource in (self.request("GET", root) or {"resources": []})["resources"]:

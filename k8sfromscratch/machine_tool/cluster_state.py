@@ -21,7 +21,8 @@ from k8sfromscratch.machine_tool.api import Api, connect
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 from k8sfromscratch.machine_tool.main import call_in_child
 
-ENCRYPTION, DATABASE = Path(layout.ENCRYPTION), Path(layout.ETCD_DATA, "db")
+ENCRYPTION = Path(layout.ENCRYPTION)
+DATABASE = Path(layout.ETCD_DATA, "db")
 RESOURCES = {
     "/api/v1": "nodes namespaces pods events services persistentvolumes persistentvolumeclaims",
     "/apis/apps/v1": "deployments daemonsets statefulsets replicasets",
@@ -38,7 +39,8 @@ _HEADER_BYTES = 36
 
 
 def list_objects(api: Api, path: str) -> list[Any]:
-    items, token = list[Any](), ""
+    items = list[Any]()
+    token = ""
     while True:
         page = api.request("GET", f"{path}?limit=500&continue={quote(token)}")
         items += page["items"] or []
@@ -92,7 +94,8 @@ def list_stored_values() -> list[str]:
 
 def read() -> dict[str, Any]:
     objects: dict[str, Any] = {}
-    sources, problems = [], []
+    sources = []
+    problems = []
     try:
         api = connect()
         sources.append(list_values(list_objects(api, "/api/v1/secrets")))

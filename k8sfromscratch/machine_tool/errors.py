@@ -14,7 +14,8 @@ class ApiFailure(ToolError):
 
     def __init__(self, code: int, reason: str, request: str = "") -> None:
         super().__init__(f"{request}: {code} {reason}" if request else reason)
-        self.code, self.reason = code, reason
+        self.code = code
+        self.reason = reason
 
 
 class Killed(ToolError):

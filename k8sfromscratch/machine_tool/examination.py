@@ -17,9 +17,12 @@ from typing import Any
 from k8sfromscratch.api import backup_status
 from k8sfromscratch.machine_tool import facts, layout, probe, releases
 
-CONNECT_S, COMMAND_S, SIZES_S = 3.0, 10.0, 3.0
-CRASH_S, CRASHES_MIN = 20, 2
-"""A service crashes if it has started less than this time ago, and systemd has restarted it this often within a minute."""
+CONNECT_S = 3.0
+COMMAND_S = 10.0
+SIZES_S = 3.0
+CRASH_S = 20
+CRASHES_MIN = 2
+"""A service crashes if it has started less than CRASH_S ago, and systemd has restarted it this often within a minute."""
 RESTART_MESSAGE = "MESSAGE_ID=5eb03494b6584870a536b337290809b3"
 """systemd's SD_MESSAGE_UNIT_RESTART_SCHEDULED."""
 TCP_LISTEN = "0A"
@@ -40,7 +43,7 @@ def read(
     with ThreadPoolExecutor(len(checks) + len(ports) + 1) as pool:
         installed = pool.submit(facts.read, patience, with_nodes=False, with_release=True)
         errors = {name: pool.submit(probe.explain, words, patience) for name, (_, words) in checks.items()}
-        states = [(*each, pool.submit(_connect, *each, CONNECT_S * patience)) for each in ports]
+        states = [(*target, pool.submit(_connect, *target, CONNECT_S * patience)) for target in ports]
         services, drop_ins = _read_services({unit for unit, _ in checks.values()}, COMMAND_S * patience)
         found = {"services": services, "disks": list(_read_disks()), "certificates": dict(_read_certificates())}
     edited = releases.list_differences(releases.ROOT, releases.GOOD) if releases.GOOD.exists() else []
@@ -96,8 +99,13 @@ def _list_units() -> list[Path]:
 
 def _read_services(required: set[str], timeout_s: float) -> tuple[dict[str, tuple[str, bool, str]], list[str]]:
     """Also returns the drop-ins of our components. A timer stands for its service."""
-    own = {timer.name if (timer := unit.with_suffix(".timer")).exists() else unit.name for unit in _list_units()}
-    names, services, drop_ins = sorted(own | required), {}, []
+    own = set()
+    for file in _list_units():
+        timer = file.with_suffix(".timer")
+        own.add(timer.name if timer.exists() else file.name)
+    names = sorted(own | required)
+    services = {}
+    drop_ins = []
     wanted = (
         "--property=LoadState,ActiveState,SubState,UnitFileState,NRestarts,DropInPaths,ExecMainStartTimestampMonotonic"
     )
@@ -105,7 +113,10 @@ def _read_services(required: set[str], timeout_s: float) -> tuple[dict[str, tupl
         unit = dict(line.partition("=")[::2] for line in block.splitlines())
         state = "running" if unit.get("ActiveState") in ("active", "activating", "reloading") else "stopped"
         log = _explain_crashes(name, unit, timeout_s) if state == "running" else ""
-        state = "missing" if unit.get("LoadState") == "not-found" else "crashing" if log else state
+        if unit.get("LoadState") == "not-found":
+            state = "missing"
+        elif log:
+            state = "crashing"
         services[name] = state, unit.get("UnitFileState") == "enabled", log
         if f"ExecStart={layout.VENV}" in _read(Path(layout.UNITS, name)):
             drop_ins += [path for path in unit.get("DropInPaths", "").split() if f"/{name}.d/" in path]

@@ -27,7 +27,8 @@ KEYS = f"{KUBERNETES}/keys.json"
 """A master's copy of the cluster's keys, which only root can read."""
 ENCRYPTION = f"{KUBERNETES}/encryption.yaml"
 MANIFESTS = f"{KUBERNETES}/manifests.d"
-ADMINISTRATOR, SUPER_ADMINISTRATOR = f"{KUBERNETES}/admin.conf", f"{KUBERNETES}/super-admin.conf"
+ADMINISTRATOR = f"{KUBERNETES}/admin.conf"
+SUPER_ADMINISTRATOR = f"{KUBERNETES}/super-admin.conf"
 KUBELET_KUBECONFIG = f"{KUBERNETES}/kubelet.kubeconfig"
 EXTERNAL_ETCD = f"{KUBERNETES}/external-etcd"
 """Exists on a master whose apiserver uses an external etcd."""
@@ -36,8 +37,12 @@ ETCD_DATA = "/var/lib/etcd"
 ETCD_FIRST_START = "/run/k8sfromscratch-etcd/first-start.env"
 """Variables with which a member without data may start once. Without them it never starts, also after a loss of its data."""
 
-API_PORT, BALANCER_PORT, KUBELET_PORT, REGISTRY_PORT = 6443, 6444, 10250, 5000
-ETCD_CLIENT_PORT, ETCD_PEER_PORT = 2379, 2380
+API_PORT = 6443
+BALANCER_PORT = 6444
+KUBELET_PORT = 10250
+REGISTRY_PORT = 5000
+ETCD_CLIENT_PORT = 2379
+ETCD_PEER_PORT = 2380
 
 
 def build_peer_url(address: str) -> str:

@@ -18,12 +18,15 @@ from k8sfromscratch.machine_tool.layout import build_peer_url
 from k8sfromscratch.machine_tool.probe import read_log
 
 LOCAL = "127.0.0.1"
-CERTIFICATES, DATA = Path(layout.PKI, "etcd"), Path(layout.ETCD_DATA)
+CERTIFICATES = Path(layout.PKI, "etcd")
+DATA = Path(layout.ETCD_DATA)
 ANSWER_S = 4.0
 """Time limit of a request. It includes an election."""
-MAINTENANCE_S, PEER_S = 280.0, 2.0
-CHANGE_S, POLL_S = 30.0, 0.2
+MAINTENANCE_S = 280.0
+PEER_S = 2.0
+CHANGE_S = 30.0
 """etcd rejects a change until all voters have been connected for 5 s, and a promotion until the learner has caught up."""
+POLL_S = 0.2
 
 
 def _call(method: str, request: Any, response: Any, patience: float, address: str = "") -> Any:
@@ -45,8 +48,13 @@ def _list_members(patience: float) -> list[dict[str, Any]]:
     """Raises EtcdError without a quorum."""
     found = _call("Cluster/MemberList", m.MemberListRequest(linearizable=True), m.MemberListResponse, patience)
     return [
-        {"id": each.ID, "name": each.name, "address": urlsplit(each.peerURLs[0]).hostname, "is_learner": each.isLearner}
-        for each in found.members
+        {
+            "id": member.ID,
+            "name": member.name,
+            "address": urlsplit(member.peerURLs[0]).hostname,
+            "is_learner": member.isLearner,
+        }
+        for member in found.members
     ]
 
 
@@ -115,9 +123,9 @@ def defragment(patience: float) -> None:
 
 def clear_space_alarm(patience: float) -> None:
     """Leaves an alarm about corrupt data."""
-    for each in _maintain("Maintenance/Alarm", m.AlarmRequest(), m.AlarmResponse, patience).alarms:
-        if each.alarm == m.AlarmMember.NOSPACE:
-            request = m.AlarmRequest(action=m.AlarmRequest.DEACTIVATE, memberID=each.memberID, alarm=each.alarm)
+    for alarm in _maintain("Maintenance/Alarm", m.AlarmRequest(), m.AlarmResponse, patience).alarms:
+        if alarm.alarm == m.AlarmMember.NOSPACE:
+            request = m.AlarmRequest(action=m.AlarmRequest.DEACTIVATE, memberID=alarm.memberID, alarm=alarm.alarm)
             _maintain("Maintenance/Alarm", request, m.AlarmResponse, patience)
 
 
@@ -126,11 +134,11 @@ def add(address: str, patience: float) -> str:
     request = m.MemberAddRequest(peerURLs=[build_peer_url(address)], isLearner=True)
     _change("Cluster/MemberAdd", request, patience, "Peer URLs already exists")
     try:
-        others = [each for each in _list_members(patience) if each["address"] != address]
+        others = [other for other in _list_members(patience) if other["address"] != address]
     except EtcdError as error:
         raise ToolError(f"etcd does not respond: {error}") from error
     # Only the own name matters, and a master that is replaced may have the same one.
-    return ",".join(f"{each['id']:x}={build_peer_url(each['address'])}" for each in others)
+    return ",".join(f"{other['id']:x}={build_peer_url(other['address'])}" for other in others)
 
 
 def promote(member: int, patience: float) -> None:

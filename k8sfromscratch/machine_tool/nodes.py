@@ -20,7 +20,8 @@ from k8sfromscratch.machine_tool.volumes import read_moves
 
 CORDONED = "k8sfromscratch.io/cordoned"
 MASTER = "node-role.kubernetes.io/control-plane"
-CONFIG_MAPS, REVOKED = "/api/v1/namespaces/kube-system/configmaps", "revoked-nodes"
+CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
+REVOKED = "revoked-nodes"
 """`core.apiserver.authn.revocation` describes the format."""
 REPLACING_KINDS = ("ReplicaSet", "ReplicationController", "StatefulSet")
 REPLACEMENT_S = 60.0
@@ -65,7 +66,8 @@ def list_bound_volumes(api: Api, nodes: Sequence[Object]) -> dict[str, list[str]
     """Returns the PersistentVolumes with their claims, by the name of the node to which they are bound."""
     volumes: dict[str, list[str]] = {}
     for volume in api.list_items("/api/v1/persistentvolumes"):
-        spec, phase = volume["spec"], status_of(volume).get("phase")
+        spec = volume["spec"]
+        phase = status_of(volume).get("phase")
         if (phase, spec.get("persistentVolumeReclaimPolicy")) == ("Released", "Delete"):
             continue  # its owner has deleted the claim
         claim = " of the claim {namespace}/{name}".format(**spec["claimRef"]) if phase == "Bound" else ""
@@ -76,10 +78,11 @@ def list_bound_volumes(api: Api, nodes: Sequence[Object]) -> dict[str, list[str]
 
 
 def _describe_node(node: Object) -> dict[str, Any]:
-    metadata, addresses = node["metadata"], status_of(node).get("addresses", ())
+    metadata = node["metadata"]
+    addresses = status_of(node).get("addresses", ())
     return {
         "name": metadata["name"],
-        "addresses": [each["address"] for each in addresses if each["type"] == "InternalIP"],
+        "addresses": [address["address"] for address in addresses if address["type"] == "InternalIP"],
         "is_master": MASTER in metadata.get("labels", {}),
         "is_drained": CORDONED in metadata.get("annotations", {}),
     }
@@ -105,7 +108,7 @@ def list_workloads(namespaces: Sequence[str]) -> dict[str, list[Object]]:
     for root, plurals in (("apis/apps", ("deployments", "daemonsets")), ("api", ("pods", "persistentvolumeclaims"))):
         for plural in plurals:
             found[plural] = [
-                each for name in namespaces for each in api.list_items(f"/{root}/v1/namespaces/{name}/{plural}")
+                workload for name in namespaces for workload in api.list_items(f"/{root}/v1/namespaces/{name}/{plural}")
             ]
     return found
 
@@ -169,7 +172,9 @@ class Drain:
     """
 
     def __init__(self, api: Api, names: Sequence[str], only: Sequence[str] | None = None) -> None:
-        self._api, self._names, self._only = api, names, only
+        self._api = api
+        self._names = names
+        self._only = only
         self._awaited: dict[str, Replacement] = {}
         """By the controller's UID."""
         self._first: dict[str, set[str]] = {}
@@ -177,7 +182,7 @@ class Drain:
 
     def advance(self) -> list[str]:
         """Evicts the pods that may leave now. Returns the remaining pods with the reason, empty at the end."""
-        self._awaited = {uid: each for uid, each in self._awaited.items() if self._is_awaited(uid, each)}
+        self._awaited = {uid: pod for uid, pod in self._awaited.items() if self._is_awaited(uid, pod)}
         remaining = []
         for name in self._names:
             node = self._api.request("GET", f"/api/v1/nodes/{name}")
@@ -203,7 +208,9 @@ class Drain:
         return is_missing and not has_no_room and time.monotonic() < replacement.until_s
 
     def _evict(self, pod: Object) -> str:
-        namespace, name, owner = pod["metadata"]["namespace"], pod["metadata"]["name"], controller_of(pod) or {}
+        namespace = pod["metadata"]["namespace"]
+        name = pod["metadata"]["name"]
+        owner = controller_of(pod) or {}
         if "deletionTimestamp" in pod["metadata"]:
             return f"{namespace}/{name} has not ended"
         if owner.get("uid") in self._awaited:
@@ -227,7 +234,8 @@ def drain(api: Api, names: Sequence[str], timeout_s: float, only: Sequence[str] 
     """
     for name in names:
         _cordon(api, name)
-    work, until_s = Drain(api, names, only), time.monotonic() + timeout_s
+    work = Drain(api, names, only)
+    until_s = time.monotonic() + timeout_s
     while True:
         try:
             remaining = work.advance()

@@ -58,7 +58,8 @@ CONFLICTS_MAX = 10
 def method_for(manifest: Mapping[str, Any], digest: str, live: Mapping[str, Any] | None) -> str | None:
     """Returns the HTTP method that updates the live object to its manifest, or None if it is up to date."""
     present = {} if live is None else live["metadata"].get("annotations", {})
-    annotations, found = manifest["metadata"].get("annotations", {}), present.get(ANNOTATION)
+    annotations = manifest["metadata"].get("annotations", {})
+    found = present.get(ANNOTATION)
     if live is None:
         return None if REMOVED in annotations else "POST"
     is_replaced = REPLACEABLE in annotations and (
@@ -75,7 +76,8 @@ def build_node_patch(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> Ob
     Removes those that an earlier manifest had. Others' labels and taints stay. The masters' taint does not return
     after a user has removed it.
     """
-    metadata, present = live["metadata"], spec_of(live).get("taints", [])
+    metadata = live["metadata"]
+    present = spec_of(live).get("taints", [])
     labels = metadata.get("labels", {})
     wanted_labels = manifest["metadata"].get("labels", {})
     wanted = {_identify(taint): taint for taint in spec_of(manifest).get("taints", [])}
@@ -84,9 +86,9 @@ def build_node_patch(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> Ob
     was_tainted_master = MASTER_ROLE in labels and MASTER_TAINT in before["taints"]
     taints = [taint for taint in present if _identify(taint) in wanted or _identify(taint) not in before["taints"]]
     for identity, taint in wanted.items():
-        values = [each.get("value", "") for each in taints if _identify(each) == identity]
+        values = [other.get("value", "") for other in taints if _identify(other) == identity]
         if values != [taint.get("value", "")] and not (identity == MASTER_TAINT and was_tainted_master):
-            taints = [*(each for each in taints if _identify(each) != identity), taint]
+            taints = [*(other for other in taints if _identify(other) != identity), taint]
     changes = {key: None for key in before["labels"] if key in labels and key not in wanted_labels}
     changes |= {key: value for key, value in wanted_labels.items() if labels.get(key) != value}
     if not changes and taints == present and declared == before:
@@ -135,7 +137,8 @@ def remove_policies(api: Api, manifests: Sequence[Object]) -> None:
     for kind, plural in POLICIES.items():
         path = f"/apis/admissionregistration.k8s.io/v1/{plural}"
         for live in (api.request("GET", path) or {}).get("items") or ():
-            name, annotations = live["metadata"]["name"], live["metadata"].get("annotations", {})
+            name = live["metadata"]["name"]
+            annotations = live["metadata"].get("annotations", {})
             if ANNOTATION in annotations and LAST_APPLIED not in annotations and (kind, name) not in known:
                 api.request("DELETE", f"{path}/{name}")
 
@@ -167,7 +170,8 @@ def _converge_object(api: Api, manifest: Object, is_dry: bool) -> str | None:
         return None
     if method is None or is_dry:
         return method
-    path, annotations = _wait_for_kind(api, manifest), manifest["metadata"]["annotations"]
+    path = _wait_for_kind(api, manifest)
+    annotations = manifest["metadata"]["annotations"]
     if method == "DELETE":
         api.request("DELETE", path)
     elif REPLACEABLE in annotations:
@@ -194,7 +198,8 @@ def _update_claim(api: Api, path: str, manifest: Object, live: Object) -> None:
     try:
         api.request("PATCH", path, manifest)
     except ApiFailure as error:
-        size, wanted = (each["spec"]["resources"]["requests"]["storage"] for each in (live, manifest))
+        size = live["spec"]["resources"]["requests"]["storage"]
+        wanted = manifest["spec"]["resources"]["requests"]["storage"]
         if error.code not in (403, 422) or size == wanted:
             raise
         raise ApiFailure(
@@ -216,7 +221,8 @@ def _wait_for_kind(api: Api, manifest: Object) -> str:
 
 def _converge_node(api: Api, manifest: Object, is_absent: bool, is_dry: bool) -> str | None:
     """A Node with labels or taints is created here if its kubelet has not registered it yet."""
-    name, conflicts = manifest["metadata"]["name"], 0
+    name = manifest["metadata"]["name"]
+    conflicts = 0
     while True:
         live = api.get(manifest)
         wanted = _postpone_taint(api, manifest, live) if live else manifest
@@ -252,7 +258,9 @@ def list_created(manifests: Sequence[Object], absent: Collection[str]) -> list[s
             )
         return not is_removed(manifest)
 
-    return [f"create {each['kind']}/{each['metadata']['name']}" for each in manifests if is_created(each)]
+    return [
+        f"create {manifest['kind']}/{manifest['metadata']['name']}" for manifest in manifests if is_created(manifest)
+    ]
 
 
 def read_installed() -> list[Object]:

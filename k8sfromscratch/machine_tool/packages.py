@@ -102,9 +102,10 @@ def _read_blob(digest: str) -> dict[str, Any]:
 def read_docker() -> Iterator[tuple[str, str, object]]:
     """Yields the name, the id and the comment of each image."""
     ids = sorted(set(_run("docker", "images", "--quiet", "--no-trunc").split()))
-    for image in json.loads(_run("docker", "image", "inspect", *ids)) if ids else ():
-        for name in image["RepoTags"] or image["RepoDigests"] or [image["Id"]]:
-            yield name, image["Id"], image.get("Comment")
+    if ids:
+        for image in json.loads(_run("docker", "image", "inspect", *ids)):
+            for name in image["RepoTags"] or image["RepoDigests"] or [image["Id"]]:
+                yield name, image["Id"], image.get("Comment")
 
 
 def _run(*argv: str) -> str:

@@ -14,8 +14,12 @@ import time
 from contextlib import suppress
 from typing import Any
 
-PORT, COPIES, POLL_S = 8080, 3, 0.2
-IP_MTU_DISCOVER, IPV6_MTU_DISCOVER, PMTUDISC_PROBE = 10, 23, 3
+PORT = 8080
+COPIES = 3
+POLL_S = 0.2
+IP_MTU_DISCOVER = 10
+IPV6_MTU_DISCOVER = 23
+PMTUDISC_PROBE = 3
 """Forbids fragments, and ignores what the kernel has learned about the path. Source: ip(7)."""
 
 

@@ -24,9 +24,16 @@ from k8sfromscratch.machine_tool.api import Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.pod_program import PORT
 
-NAME, LABEL, NAMESPACES = "kfs-check", "k8sfromscratch.io/check", "/api/v1/namespaces"
+NAME = "kfs-check"
+LABEL = "k8sfromscratch.io/check"
+NAMESPACES = "/api/v1/namespaces"
 INGRESS = "ingress-nginx-controller"
-START_S, ENDPOINTS_S, REACH_S, DELETE_S, LIFE_S, POLL_S = 60.0, 30.0, 10.0, 30.0, 600, 0.3
+START_S = 60.0
+ENDPOINTS_S = 30.0
+REACH_S = 10.0
+DELETE_S = 30.0
+LIFE_S = 600
+POLL_S = 0.3
 """The machine's `patience` multiplies these times."""
 PROGRAM = [layout.PYTHON, "-I", "-S", "-c", "import os; exec(os.environ['PROGRAM'])"]
 
@@ -86,17 +93,20 @@ def list_serving_nodes(api: Api, namespace: str, service: str) -> set[str]:
     """Returns the nodes on which a Service has a ready endpoint."""
     path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
     slices = api.list_items(f"{path}?labelSelector=kubernetes.io/service-name%3D{service}")
-    endpoints = [endpoint for each in slices for endpoint in each.get("endpoints") or ()]
-    return {each.get("nodeName", "") for each in endpoints if each.get("conditions", {}).get("ready")}
+    endpoints = [endpoint for endpoint_slice in slices for endpoint in endpoint_slice.get("endpoints") or ()]
+    return {endpoint.get("nodeName", "") for endpoint in endpoints if endpoint.get("conditions", {}).get("ready")}
 
 
 class PodTest:
     def __init__(self, nodes: Sequence[str], addons: Collection[str], patience: float) -> None:
-        self._nodes, self._addons, self._patience = nodes, addons, patience
+        self._nodes = nodes
+        self._addons = addons
+        self._patience = patience
         self._connect = cache(lambda _: connect(3 * REACH_S * patience))
         """Each thread has its own client."""
         self._api: Api = self._connect("")
-        self._namespace, self._volume = "", ""
+        self._namespace = ""
+        self._volume = ""
         self._targets: dict[str, tuple[str, int, str]] = {}
         self._addresses: dict[str, list[str]] = {}
         self.result: dict[str, Any] = {"pods": {node: {} for node in nodes}, "volume": "", "metrics": "", "left": ""}
@@ -119,8 +129,11 @@ class PodTest:
             time.sleep(min(pace_s(POLL_S * self._patience, now_s - asked_s), POLL_S * self._patience**2))
 
     def create(self) -> None:
-        api, named, life_s = self._api, {"metadata": {"name": NAME}}, round(LIFE_S * self._patience)
-        for old in (each["metadata"] for each in api.list_items(f"{NAMESPACES}?labelSelector={LABEL}")):
+        api = self._api
+        named = {"metadata": {"name": NAME}}
+        life_s = round(LIFE_S * self._patience)
+        for namespace in api.list_items(f"{NAMESPACES}?labelSelector={LABEL}"):
+            old = namespace["metadata"]
             is_ours = old.get("generateName") == f"{NAME}-" and "deletionTimestamp" not in old
             if is_ours and time.time() - parse_time(old["creationTimestamp"]).timestamp() > life_s:
                 api.request("DELETE", f"{NAMESPACES}/{old['name']}")
@@ -142,7 +155,8 @@ class PodTest:
             api.request("POST", f"{self._root}/pods", build_pod(node, node, image, life_s))
 
     def _create_ingress(self) -> None:
-        host, backend = f"{self._namespace}.invalid", {"service": {"name": NAME, "port": {"number": PORT}}}
+        host = f"{self._namespace}.invalid"
+        backend = {"service": {"name": NAME, "port": {"number": PORT}}}
         rule = {"host": host, "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}}
         ingress = {"metadata": {"name": NAME}, "spec": {"ingressClassName": "nginx", "rules": [rule]}}
         self._api.request("POST", f"/apis/networking.k8s.io/v1/namespaces/{self._namespace}/ingresses", ingress)
@@ -182,7 +196,7 @@ class PodTest:
 
     def _read_warning(self, api: Api, name: str) -> str:
         events = api.list_items(f"{self._root}/events?fieldSelector=type%3DWarning,involvedObject.name%3D{name}")
-        return "".join(f"{each['reason']}: {each['message'][-300:]}" for each in events[-1:])
+        return "".join(f"{event['reason']}: {event['message'][-300:]}" for event in events[-1:])
 
     def _start(self, node: str) -> str:
         """A pod that is only slow gets more time than one with a warning."""
@@ -190,15 +204,15 @@ class PodTest:
 
         def explain() -> str:
             pod = api.request("GET", f"{self._root}/pods/{node}") or {}
-            status, scheduled = (
-                status_of(pod),
-                condition_of(pod, "PodScheduled") or {"message": "no scheduler responds"},
-            )
+            status = status_of(pod)
+            scheduled = condition_of(pod, "PodScheduled") or {"message": "no scheduler responds"}
             if status.get("phase") == "Running" and status.get("podIPs"):
-                self._addresses[node] = [each["ip"] for each in status["podIPs"]]
+                self._addresses[node] = [address["ip"] for address in status["podIPs"]]
                 return ""
-            states = [state for each in status.get("containerStatuses", ()) for state in each["state"].values()]
-            reasons = (each.get(key) for each in (scheduled, status, *states) for key in ("reason", "message"))
+            states = [
+                state for container in status.get("containerStatuses", ()) for state in container["state"].values()
+            ]
+            reasons = (source.get(key) for source in (scheduled, status, *states) for key in ("reason", "message"))
             return ": ".join(filter(None, reasons))[:300] or "its kubelet has not reported"
 
         for _ in range(round(START_S / REACH_S)):
@@ -237,10 +251,12 @@ class PodTest:
 
     def _read(self, node: str) -> str:
         """The runtime may need a moment to write the last lines."""
-        pod, senders = self.result["pods"][node], self._addresses.keys() - {node}
+        pod = self.result["pods"][node]
+        senders = self._addresses.keys() - {node}
 
         def count() -> str:
-            lines, own = {*self._read_log(node)}, self._addresses[node]
+            lines = {*self._read_log(node)}
+            own = self._addresses[node]
             pod["received"] = {
                 other: [kind for kind in ("small", "full") if {f"{other} {ip} {kind}" for ip in own} <= lines]
                 for other in senders

@@ -30,7 +30,9 @@ TIMED_OUT = "is not healthy after"
 """Marks the error of a wait that has reached its time limit."""
 LOG_LINES = 40
 DNS_PORT = 53
-ANSWER_S, DNS_ANSWER_S, COMMAND_S = 5.0, 1.0, 60.0
+ANSWER_S = 5.0
+DNS_ANSWER_S = 1.0
+COMMAND_S = 60.0
 
 Check = Callable[[float], bool]
 """Receives the factor for its time limit."""
@@ -45,7 +47,8 @@ def get(url: str, tls: Any, timeout_s: float) -> tuple[int, bytes]:
     from http.client import HTTPConnection, HTTPSConnection
 
     parts = urlsplit(url)
-    host, port = str(parts.hostname), parts.port
+    host = str(parts.hostname)
+    port = parts.port
     connection = (
         HTTPSConnection(host, port, timeout=timeout_s, context=tls)
         if parts.scheme == "https"
@@ -63,7 +66,8 @@ def answers(url: str, ca: str = "", *client: str) -> Check:
     tls = None
     if ca == "-":
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        tls.check_hostname = False
+        tls.verify_mode = ssl.CERT_NONE
     elif ca:
         tls = ssl.create_default_context(cafile=ca)
     if tls and client:
@@ -154,7 +158,8 @@ def watch_crashes(units: list[str], limit: int) -> Callable[[], None]:
         command = ["systemctl", "show", "--value", "--property=NRestarts", *units]
         return [int(word) for word in subprocess.run(command, capture_output=True, check=False).stdout.split()]
 
-    before, last_s = count(), time.monotonic()
+    before = count()
+    last_s = time.monotonic()
 
     def raise_if_crashed() -> None:
         nonlocal last_s
@@ -172,7 +177,8 @@ def _repeat(words: str, until_s: float, every_s: float, patience: float, between
     because the files that it reads may not exist yet.
     """
     kind, *arguments = shlex.split(words)
-    create, check = KINDS[kind], None
+    create = KINDS[kind]
+    check = None
     while True:
         used_s = time.thread_time()
         try:

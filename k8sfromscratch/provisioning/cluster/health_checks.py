@@ -6,7 +6,8 @@ from k8sfromscratch.machine_tool.layout import API_PORT, PKI
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.connections.remote import Check
 
-CONTROL_PLANE_S, CLUSTER_S = 120, 90
+CONTROL_PLANE_S = 120
+CLUSTER_S = 90
 NODE_S = 180
 """flannel needs the control plane, and a worker may start it long before that is ready."""
 HAS_CRI = "run sh -c " + shlex.quote(
@@ -29,8 +30,10 @@ def select_checks(machine: Machine, *names: str) -> list[Check]:
 
 def list_checks(machine: Machine) -> dict[str, Check]:
     """Returns the check of each component by its name, and those named `node` and `dns`."""
-    settings, data = machine.settings, machine.data
-    is_compact, has_flannel = settings.control_plane == "compact", settings.cni == "flannel"
+    settings = machine.settings
+    data = machine.data
+    is_compact = settings.control_plane == "compact"
+    has_flannel = settings.cni == "flannel"
     checks = _list_masters_checks(machine) if machine.is_master else {}
     checks["containerd"] = Check("containerd.service", "run ctr version" if settings.runtime == "docker" else HAS_CRI)
     if settings.runtime == "docker":
@@ -50,7 +53,8 @@ def list_checks(machine: Machine) -> dict[str, Check]:
 
 
 def _list_masters_checks(machine: Machine) -> dict[str, Check]:
-    settings, authority = machine.settings, f"{PKI}/ca.crt"
+    settings = machine.settings
+    authority = f"{PKI}/ca.crt"
     pages = {} if settings.external_etcd else {"etcd": ("http://127.0.0.1:2381/health", "")}
     pages["kube-apiserver"] = f"https://127.0.0.1:{API_PORT}/readyz", authority
     if settings.control_plane == "separate":

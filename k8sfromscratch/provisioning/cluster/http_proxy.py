@@ -27,7 +27,7 @@ def list_direct_hosts(machine: Machine) -> list[str]:
         *map(str, (*settings.pod_ranges, *settings.service_ranges)),
         machine.data.api_address,
         str(settings.api_virtual_address or ""),
-        *(each for node in machine.deployment.machines for each in (node.name, node.dns_name, node.address, *node.ips)),
+        *(host for node in machine.deployment.machines for host in (node.name, node.dns_name, node.address, *node.ips)),
     ]
     return list(dict.fromkeys(filter(None, [*machine.settings.no_proxy, *cluster])))
 
@@ -36,7 +36,7 @@ def build_apt_files(machine: Machine) -> list[File]:
     """Returns apt's configuration, or no file. apt knows exceptions only for single hosts."""
     if not (proxies := _list_proxies(machine)):
         return []
-    direct = [each for each in list_direct_hosts(machine) if re.fullmatch(r"\w[-\w.]*", each)]
+    direct = [host for host in list_direct_hosts(machine) if re.fullmatch(r"\w[-\w.]*", host)]
     lines = [f'Acquire::{scheme}::Proxy "{url}";\n' for scheme, url in proxies.items()]
     lines += [f'Acquire::{scheme}::Proxy::{name} "DIRECT";\n' for scheme in ("http", "https") for name in direct]
     # apt warns other users about a file that they cannot read.

@@ -31,7 +31,9 @@ from k8sfromscratch.provisioning.plan import THIS_HOST, Change
 
 class KeyStore:
     def __init__(self, directory: Path, report: Report, use: Literal["real", "copy", "empty"]) -> None:
-        self.directory, self._report, self._use = directory, report, use
+        self.directory = directory
+        self._report = report
+        self._use = use
         self._ensured: KeySet | None = None
 
     @cached_property
@@ -77,9 +79,9 @@ class KeyStore:
 
         def list_addresses(prefix: str) -> dict[str, frozenset[str]]:
             return {
-                each["name"].removeprefix(prefix): frozenset(each["ip_addresses"]) - {"127.0.0.1"}
-                for each in certificates
-                if each["name"].startswith(prefix) and "ip_addresses" in each
+                certificate["name"].removeprefix(prefix): frozenset(certificate["ip_addresses"]) - {"127.0.0.1"}
+                for certificate in certificates
+                if certificate["name"].startswith(prefix) and "ip_addresses" in certificate
             }
 
         return frozenset(list_addresses("etcd/peer-")), list_addresses("kubelet-server-")
@@ -96,9 +98,10 @@ class KeyStore:
         read_key_set(place)  # completes an interrupted change
         existing = set(place.rglob("*"))
         reasons = ensure_certificates(place, spec)
-        for path, reason in reasons.items() if self._use != "empty" else ():
-            action = "update" if place / path in existing else "create"
-            self._report.changes[None].append(Change(THIS_HOST, action, str(self.directory / path), reason))
+        if self._use != "empty":
+            for path, reason in reasons.items():
+                action = "update" if place / path in existing else "create"
+                self._report.changes[None].append(Change(THIS_HOST, action, str(self.directory / path), reason))
         write_private(place / SPEC, spec)
         keys = record_changes(place)
         make_private([place.resolve(), *(path for path in place.rglob("*") if path.suffix not in (".crt", ".pub"))])

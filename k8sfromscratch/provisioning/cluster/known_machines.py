@@ -39,10 +39,10 @@ def _locate(data: HostData) -> Path:
 
 def read_known_machines(data: HostData, first_master: KnownMachine, keys: KeySet | None) -> list[KnownMachine]:
     files = keys.files if keys else {}
-    shared = {(each.name, each.address): each for each in read_machine_list(files)}
+    shared = {(entry.name, entry.address): entry for entry in read_machine_list(files)}
     removed = {name for name in list_removed_nodes(files) if shared and f"kubelet-server-{name}.key" not in files}
     own = _read_own_list(data, first_master) if _locate(data).exists() or not shared else []
-    known = {(each.name, each.address): each for each in own if each.name not in removed}
+    known = {(machine.name, machine.address): machine for machine in own if machine.name not in removed}
     for key, entry in shared.items():
         found = known.get(key) or _build_like(first_master, *key, was_master=False)
         known[key] = replace(found, was_master=entry.was_master)  # another administrator may have changed its role
@@ -60,7 +60,7 @@ def _read_own_list(data: HostData, first_master: KnownMachine) -> list[KnownMach
             return []  # the file belongs to the keys of an earlier cluster
         if not file.exists():
             return list(_read_certificates(data.pki_directory, first_master)) if data.admin_kubeconfig.exists() else []
-        return [KnownMachine(**each) for each in json.loads(file.read_text())]
+        return [KnownMachine(**fields) for fields in json.loads(file.read_text())]
     except (ValueError, TypeError) as error:
         raise StepFailed(f"{file} is damaged ({error}): delete it") from None
     except OSError as error:
@@ -87,11 +87,12 @@ def write_known_machines(
     data: HostData, known: Iterable[KnownMachine], deployed: Iterable[KnownMachine] = ()
 ) -> list[KnownMachine]:
     """Returns the new list. `deployed` replace their earlier entries, but keep the mark of a master."""
-    machines = {(each.name, each.address): each for each in known}
-    for each in deployed:
-        earlier = machines.get((each.name, each.address), each)
-        machines[each.name, each.address] = replace(each, was_master=each.was_master or earlier.was_master)
-    file, text = _locate(data), json.dumps([asdict(each) for each in machines.values()], indent=1, default=str) + "\n"
+    machines = {(machine.name, machine.address): machine for machine in known}
+    for machine in deployed:
+        earlier = machines.get((machine.name, machine.address), machine)
+        machines[machine.name, machine.address] = replace(machine, was_master=machine.was_master or earlier.was_master)
+    file = _locate(data)
+    text = json.dumps([asdict(machine) for machine in machines.values()], indent=1, default=str) + "\n"
     try:
         if not file.exists() or file.read_text() != text:
             ensure_private_directory(data.pki_directory)

@@ -55,9 +55,10 @@ def _check_hosts(path: Path, content: str, present: list[str]) -> None:
         server, mirrors = parse_registry_hosts(content)
     except InvalidRegistryHosts as error:
         raise ValueError(f"{path}: {error}") from error
-    for file in (file for host in (server, *mirrors) for file in host.ca_files):
-        if file not in present:
-            raise ValueError(f"{path}: the machines do not have {file}: put it next to {HOSTS}")
+    for host in (server, *mirrors):
+        for file in host.ca_files:
+            if file not in present:
+                raise ValueError(f"{path}: the machines do not have {file}: put it next to {HOSTS}")
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,7 +31,8 @@ def run(arguments: argparse.Namespace) -> int:
         status: int = arguments.run_subcommand(arguments)
         return status
     except ProvisioningError as error:
-        status, message = INVALID if isinstance(error, SpecError) else FAILED, str(error)
+        status = INVALID if isinstance(error, SpecError) else FAILED
+        message = str(error)
     except ModuleNotFoundError as error:
         if not error.name or error.name.startswith("k8sfromscratch"):
             raise
@@ -39,13 +40,16 @@ def run(arguments: argparse.Namespace) -> int:
         extra = error.name if error.name in PROVIDERS else "provisioner"
         pip = f"{sys.executable} -m pip install" if find_spec("pip") else f"uv pip install --python {sys.executable}"
         command = f"{pip} 'k8sfromscratch[{extra}]'"
-        status, message = FAILED, f"this command needs the Python package {error.name}. Install it with: {command}"
+        status = FAILED
+        message = f"this command needs the Python package {error.name}. Install it with: {command}"
     except BrokenPipeError:
         raise
     except OSError as error:
-        status, message = FAILED, _describe(error)
+        status = FAILED
+        message = _describe(error)
     except KeyboardInterrupt:
-        status, message = INTERRUPTED, "interrupted. Run the command again to continue"
+        status = INTERRUPTED
+        message = "interrupted. Run the command again to continue"
     print(f"kfs: {message}", file=sys.stderr)
     if getattr(arguments, "json", False):
         print(json.dumps({"succeeded": False, "error": message}, indent=2))

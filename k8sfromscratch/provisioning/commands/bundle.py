@@ -39,13 +39,13 @@ def run(arguments: argparse.Namespace) -> int:
             for version in sorted(set(arguments.debian or SUITES))
             for architecture in architectures
         ]
-        write_bundle(output, [replace(each, downloads=downloads) for each in contents])
+        write_bundle(output, [replace(system, downloads=downloads) for system in contents])
     systems = {
-        each.name: {
-            "packages": len(each.packages),
-            "images": [image.reference for image in each.artifacts.images],
+        system.name: {
+            "packages": len(system.packages),
+            "images": [image.reference for image in system.artifacts.images],
         }
-        for each in contents
+        for system in contents
     }
     if arguments.json:
         selection.print_json({"file": str(output), "size_bytes": output.stat().st_size, "systems": systems})

@@ -13,9 +13,11 @@ def run(arguments: argparse.Namespace) -> int:
     contexts.refresh_contexts(cluster)
     if arguments.merge:
         merged = contexts.merge_context(cluster)
-        result, text = {"kubeconfig": str(merged), "context": cluster.context}, contexts.describe_merge(cluster, merged)
+        result = {"kubeconfig": str(merged), "context": cluster.context}
+        text = contexts.describe_merge(cluster, merged)
     elif arguments.path:
-        result, text = {"kubeconfig": str(file)}, str(file)
+        result = {"kubeconfig": str(file)}
+        text = str(file)
     else:
         text = file.read_text().rstrip("\n")
         result = yaml_limits.load(text)

@@ -29,10 +29,8 @@ def reboot(arguments: argparse.Namespace) -> int:
     cluster.require_machines()
     for name in arguments.nodes:
         cluster.require_machine_name(name)
-    names, verb = (
-        ", ".join(arguments.nodes or cluster.machine_names),
-        "Update and reboot" if arguments.update else "Reboot",
-    )
+    names = ", ".join(arguments.nodes or cluster.machine_names)
+    verb = "Update and reboot" if arguments.update else "Reboot"
     if not selection.confirm(f"{verb} {names}, one at a time? Their pods restart.", arguments):
         return selection.report_refusal(arguments, name=cluster.name)
     status = cluster.run_task(REBOOT, nodes=arguments.nodes, update=arguments.update)

@@ -81,7 +81,8 @@ def format_cyclonedx(cluster: str, machines: Machines) -> str:
         return [add(str(url), [], name=url.name, version=url.version, purl=url) for url in urls]
 
     def add_image(image: Mapping[str, Any]) -> Component:
-        name, digest = image["name"], image["digest"]
+        name = image["name"]
+        digest = image["digest"]
         return add(f"{name} {digest}", add_packages(image), name=name, version=digest, type=ComponentType.CONTAINER)
 
     for name, machine in machines.items():

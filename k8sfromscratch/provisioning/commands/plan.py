@@ -19,7 +19,9 @@ def run(arguments: argparse.Namespace) -> int:
         subjects = {f"machine {change.machine}" for change in machines}
         listed = {replace(change, detail="") for change in machines}
         others = [
-            each for each in plan.changes if each.subject not in subjects and replace(each, detail="") not in listed
+            change
+            for change in plan.changes
+            if change.subject not in subjects and replace(change, detail="") not in listed
         ]
         plan = replace(plan, changes=tuple(dict.fromkeys((*machines, *others))))
     plan = replace(plan, notes=(*cluster.list_warnings(), *plan.notes))

@@ -55,9 +55,12 @@ class ProcessCluster:
     def __init__(self, name: str) -> None:
         if not NAME.fullmatch(name):
             raise SpecError(f"--name: {name!r} must have 1 to 32 lowercase letters, digits and hyphens")
-        self.name, self.home = name, ClusterHome.find(name)
-        self.kubeconfig, self.log = self.home.path / "admin.kubeconfig", self.home.path / "up.log"
-        self._lock, self._record = self.home.path / LOCK, self.home.path / "up.json"
+        self.name = name
+        self.home = ClusterHome.find(name)
+        self.kubeconfig = self.home.path / "admin.kubeconfig"
+        self.log = self.home.path / "up.log"
+        self._lock = self.home.path / LOCK
+        self._record = self.home.path / "up.json"
         self.context = f"kfs-{name}"
 
     def require_kubeconfig(self) -> Path:
@@ -134,7 +137,8 @@ class ProcessCluster:
 
     def stop(self) -> None:
         """Ends the process, and waits until it has stored its data. Does nothing if it does not run."""
-        deadline_s, pid = time.monotonic() + STOP_TIMEOUT_S, ""
+        deadline_s = time.monotonic() + STOP_TIMEOUT_S
+        pid = ""
         while self.is_running():
             if time.monotonic() > deadline_s:
                 raise ProvisioningError(

@@ -142,7 +142,8 @@ def send_images(
     images = [image for image in images if present.get(image.reference) != store.identify(image)]
     if not images:
         return None
-    layers, missing = _layers(images), store.find_missing(command, images)
+    layers = _layers(images)
+    missing = store.find_missing(command, images)
     try:
         return _import(command(store.load), images, missing, on_progress)
     except CommandFailed:

@@ -69,17 +69,18 @@ def merge_context(cluster: AnyCluster) -> Path:
     Raises ProvisioningError if this would replace or hide the entries of another cluster.
     """
     cluster.require_kubeconfig()
-    files, name = list_user_files(cluster), cluster.context
-    for each in filter(Path.is_file, files):
-        if _list_entries(config := _read(each), name) and not _has_own_entries(config, cluster):
+    files = list_user_files(cluster)
+    name = cluster.context
+    for user_file in filter(Path.is_file, files):
+        if _list_entries(config := _read(user_file), name) and not _has_own_entries(config, cluster):
             raise ProvisioningError(
-                f"{each} already has entries named {name}, which belong to another cluster: rename or delete its"
+                f"{user_file} already has entries named {name}, which belong to another cluster: rename or delete its"
                 f" context, cluster and user, or use this cluster with: export KUBECONFIG={cluster.kubeconfig}"
             )
     file = files[0]
     config = _replace_entries(_read(file), name, _build_entries(cluster)) | {"current-context": name}
     ensure_private_directory(cluster.home.path)
-    write_private(cluster.home.path / "merged", "".join(f"{each}\n" for each in {*list_merged_files(cluster), file}))
+    write_private(cluster.home.path / "merged", "".join(f"{path}\n" for path in {*list_merged_files(cluster), file}))
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     _write(file, config)
     return file
@@ -96,16 +97,18 @@ def describe_merge(cluster: AnyCluster, file: Path) -> str:
 def refresh_contexts(cluster: AnyCluster) -> None:
     """Copies renewed credentials to the files that still have the context."""
     name = cluster.context
-    for file in list_merged_files(cluster) if cluster.kubeconfig.exists() else ():
-        config = _read(file)
-        wanted = _replace_entries(config, name, _build_entries(cluster))
-        if wanted != config and _has_own_entries(config, cluster):
-            _write(file, wanted)
+    if cluster.kubeconfig.exists():
+        for file in list_merged_files(cluster):
+            config = _read(file)
+            wanted = _replace_entries(config, name, _build_entries(cluster))
+            if wanted != config and _has_own_entries(config, cluster):
+                _write(file, wanted)
 
 
 def find_files_with_context(cluster: AnyCluster) -> list[Path]:
     """A file that cannot be read counts only if the context was added to it."""
-    merged, found = list_merged_files(cluster), []
+    merged = list_merged_files(cluster)
+    found = []
     for file in dict.fromkeys((*merged, *list_user_files(cluster))):
         try:
             if _has_own_entries(_read(file), cluster):
@@ -125,7 +128,8 @@ def remove_context(cluster: AnyCluster, file: Path) -> None:
 
 def _build_entries(cluster: AnyCluster) -> dict[str, Any]:
     """Returns an entry for each list. The first entries of the administrator's kubeconfig are the current ones."""
-    admin, name = _read(cluster.kubeconfig), cluster.context
+    admin = _read(cluster.kubeconfig)
+    name = cluster.context
     return {
         "clusters": admin["clusters"][0] | {"name": name},
         "users": admin["users"][0] | {"name": name},
@@ -178,7 +182,7 @@ def _read(file: Path) -> dict[str, Any]:
         # The parser's message would quote a line, which may contain a key.
         raise ProvisioningError(f"{file} is not valid YAML: correct it, or name another file in KUBECONFIG") from error
     lists = [config.get(listed) or [] for listed in LISTS] if isinstance(config, dict) else [None]
-    if not all(isinstance(each, list) and all(isinstance(entry, dict) for entry in each) for each in lists):
+    if not all(isinstance(section, list) and all(isinstance(entry, dict) for entry in section) for section in lists):
         raise ProvisioningError(f"{file} is not a kubeconfig: correct it, or name another file in KUBECONFIG")
     return {"apiVersion": "v1", "kind": "Config", **config}
 

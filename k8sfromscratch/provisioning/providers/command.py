@@ -15,10 +15,13 @@ def run_command(command: Callable[[], int], directory: Path) -> int:
     try:
         return command()
     except ProvisioningError as error:
-        status, message = 1, str(error)
+        status = 1
+        message = str(error)
     except OSError as error:
-        status, message = 1, describe_os_error(error, directory)
+        status = 1
+        message = describe_os_error(error, directory)
     except KeyboardInterrupt:
-        status, message = INTERRUPTED, "interrupted. Run the command again to continue"
+        status = INTERRUPTED
+        message = "interrupted. Run the command again to continue"
     print(f"lab: {message}", file=sys.stderr)
     return status

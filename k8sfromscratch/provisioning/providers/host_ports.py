@@ -16,7 +16,8 @@ from ipaddress import IPv4Address, IPv4Network
 LOOPBACK = "127.0.0.1"
 PORT_MAX = 65535
 BLOCK_SIZE = 111
-_BLOCKS_FROM, _BLOCKS = 20000, 89
+_BLOCKS_FROM = 20000
+_BLOCKS = 89
 """The default blocks end below the range of NodePorts (30000), and below the ports of outgoing connections."""
 _SSH_OFFSETS = {number: number for number in range(11, 20)} | {number: number - 80 for number in range(101, 191)}
 _FORMAT = re.compile(r"(\d{1,5}):(?:([a-z][-a-z0-9]*):)?(\d{1,5})(?:/(tcp|udp))?")

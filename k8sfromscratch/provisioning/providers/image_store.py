@@ -108,7 +108,8 @@ def copy_to(store: Path, destination: Path) -> None:
     """
     linked = store.stat().st_dev == destination.stat().st_dev
     run(["cp", "--archive", *(["--link"] if linked else ["--reflink=auto"]), f"{store}/.", destination], timeout_s=300)
-    for file in sorted(destination.glob(DATABASES)) if linked else ():
-        private_copy = file.with_name(file.name + ".own")
-        shutil.copy2(file, private_copy)
-        private_copy.replace(file)
+    if linked:
+        for file in sorted(destination.glob(DATABASES)):
+            private_copy = file.with_name(file.name + ".own")
+            shutil.copy2(file, private_copy)
+            private_copy.replace(file)

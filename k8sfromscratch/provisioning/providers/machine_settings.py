@@ -42,7 +42,8 @@ else:
 HOST_LABEL = "topology.kubernetes.io/zone"
 """The scheduler spreads the pods of a workload over the values of this label by default."""
 FIRST_ADDRESSES = {"master": 11, "worker": 101}
-FIRST_POOL_ADDRESS, POOL_ADDRESSES = 121, 10
+FIRST_POOL_ADDRESS = 121
+POOL_ADDRESSES = 10
 
 
 class MachineSettings(ClusterSettings):
@@ -209,7 +210,8 @@ class MachineSettings(ClusterSettings):
         pool_name, _, number = name.rpartition("-")
         if pool_name not in (*ROLES, *self.pools):
             raise SpecError(f"the machine {name} exists, but its pool is unknown: add it to `pools`, with `count: 0`")
-        pool, index = self.pools.get(pool_name, MachinePool()), int(number) - 1
+        pool = self.pools.get(pool_name, MachinePool())
+        index = int(number) - 1
         addresses = (pool.addresses or [self._find_first_address(pool_name)])[: index + 1]
         hosts = pool.libvirt_uri or (self._list_master_hosts() if pool_name == "master" else [self.libvirt_uri])
         return Machine(
@@ -253,9 +255,11 @@ class MachineSettings(ClusterSettings):
 
     def dump_settings(self) -> dict[str, Any]:
         """Adds the labels and taints of the pools to `nodes`, whose own entries override them."""
-        settings, has_several_hosts = super().dump_settings(), len(self.hosts) > 1
+        settings = super().dump_settings()
+        has_several_hosts = len(self.hosts) > 1
         for machine in self.machines:
-            pool, own = self.pools.get(machine.pool, MachinePool()), self.nodes.get(machine.name, NodeSettings())
+            pool = self.pools.get(machine.pool, MachinePool())
+            own = self.nodes.get(machine.name, NodeSettings())
             labels = ({HOST_LABEL: name_host(machine.libvirt_uri)} if has_several_hosts else {}) | pool.labels
             if labels or pool.taints:
                 merged = {"labels": labels | own.labels, "taints": [*pool.taints, *own.taints]}

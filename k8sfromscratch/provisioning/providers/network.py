@@ -63,7 +63,8 @@ def check_ranges(spec: ClusterSpec, leads_to_machines: Callable[[str | None], bo
 
 
 def _list_routes(spec: ClusterSpec) -> Iterator[dict[str, Any]]:
-    for version in (4, 6) if spec.has_ipv6 else (4,):
+    versions = [4, 6] if spec.has_ipv6 else [4]
+    for version in versions:
         yield from json.loads(run(["ip", "-json", f"-{version}", "route", "show", "table", "main"]) or "[]")
 
 
@@ -126,11 +127,12 @@ def remove(home: ClusterHome) -> None:
     if network is None:
         return
     attempt(["nft", "delete", "table", "inet", network.nft_table])
-    for program in IPTABLES if network.iptables_chain else ():
-        while attempt([program, "-w", "-D", "FORWARD", "-j", network.iptables_chain]).returncode == 0:
-            continue
-        attempt([program, "-w", "-F", network.iptables_chain])
-        attempt([program, "-w", "-X", network.iptables_chain])
+    if network.iptables_chain:
+        for program in IPTABLES:
+            while attempt([program, "-w", "-D", "FORWARD", "-j", network.iptables_chain]).returncode == 0:
+                continue
+            attempt([program, "-w", "-F", network.iptables_chain])
+            attempt([program, "-w", "-X", network.iptables_chain])
     # The kernel removes a machine's network namespace with a delay, and its end of the network cable with it.
     for link in _list_bridge_ports(network.bridge):
         attempt(["ip", "link", "delete", link])

@@ -108,7 +108,7 @@ def ensure(debian: str, runtime: str) -> Path:
             building = image.with_suffix(".building")
             make_root(debian, building, (*PACKAGES, *MORE_PACKAGES[runtime]), FILES, SETUP)
             building.rename(image)
-            layers.prune(image.parent, [path(release, each) for release in PYTHONS for each in MORE_PACKAGES])
+            layers.prune(image.parent, [path(release, package) for release in PYTHONS for package in MORE_PACKAGES])
         layers.hold([image])  # no machine protects it before its creation
     return image
 

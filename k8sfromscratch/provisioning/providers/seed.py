@@ -90,7 +90,8 @@ def archive(contents: Mapping[str, tuple[int, str | bytes]]) -> bytes:
         for name, (mode, content) in sorted(contents.items()):
             data = content.encode() if isinstance(content, str) else content
             entry = tarfile.TarInfo(name.lstrip("/"))
-            entry.mode, entry.size = mode, len(data)
+            entry.mode = mode
+            entry.size = len(data)
             tar.addfile(entry, io.BytesIO(data))
     return stream.getvalue()
 
@@ -146,7 +147,8 @@ def iso(contents: Mapping[str, str]) -> bytes:
     """Creates an ISO image with these files and the label CIDATA, which cloud-init searches for."""
     import pycdlib  # imported here, because the inventory is read often and rarely needs it
 
-    disk, stream = pycdlib.PyCdlib(), io.BytesIO()
+    disk = pycdlib.PyCdlib()
+    stream = io.BytesIO()
     disk.new(interchange_level=3, joliet=3, rock_ridge="1.09", vol_ident="CIDATA")
     for place, (name, text) in enumerate(sorted(contents.items())):
         data = text.encode()

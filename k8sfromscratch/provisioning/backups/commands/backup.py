@@ -80,7 +80,8 @@ def verify(arguments: argparse.Namespace) -> int:
     logging.getLogger("k8sfromscratch").addHandler(logging.NullHandler())  # the report names unreadable objects
     with open_backup(arguments.backup, arguments.identity, ask_passphrase(arguments.backup)) as backup:
         contents = asyncio.run(read_contents(backup))
-        manifest, has_file = backup.manifest, (backup.folder / archive.CLUSTER_FILE).exists()
+        manifest = backup.manifest
+        has_file = (backup.folder / archive.CLUSTER_FILE).exists()
         volume_problems = list_missing_volumes(manifest) + list_damaged_volumes(backup.folder, manifest)
     problems = [f"the apiserver cannot read {name}" for name in contents.unreadable] + volume_problems
     if arguments.json:
@@ -96,9 +97,9 @@ def verify(arguments: argparse.Namespace) -> int:
     for resource, count in contents.objects.items():
         print(f"{count:>8}  {resource}")
     print("\nVolumes:" if manifest.volumes else "\nThe contents of volumes are not included.")
-    for each in manifest.volumes.values():
+    for volume in manifest.volumes.values():
         print(
-            f"{each.size_bytes / 2**20:>8.0f}  MiB of {each.claim}{'' if each.is_consistent else ', read while in use'}"
+            f"{volume.size_bytes / 2**20:>8.0f}  MiB of {volume.claim}{'' if volume.is_consistent else ', read while in use'}"
         )
     if problems:
         raise ProvisioningError("\n  ".join(("a restore of this backup would be incomplete:", *problems)))

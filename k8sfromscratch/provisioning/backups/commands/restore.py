@@ -23,7 +23,8 @@ RESTORE = "k8sfromscratch.tasks.restore"
 def run(arguments: argparse.Namespace) -> int:
     passphrase = ask_passphrase(arguments.backup)
     with open_backup(arguments.backup, arguments.identity, passphrase) as backup:
-        saved, file = backup.folder / archive.CLUSTER_FILE, Path(selection.FILE_NAME)
+        saved = backup.folder / archive.CLUSTER_FILE
+        file = Path(selection.FILE_NAME)
         if not (arguments.file or arguments.name or file.exists()) and saved.exists():
             before, _, after = saved.read_bytes().partition(RECORDED_HEADER.encode())
             with archive.create_file(file) as output:
@@ -33,7 +34,7 @@ def run(arguments: argparse.Namespace) -> int:
     cluster.variables |= passphrase
     cluster.check_deployment()
     bundle = selection.read_bundle(arguments, cluster)
-    claims = [] if arguments.keep_volumes else [each.claim for each in backup.manifest.volumes.values()]
+    claims = [] if arguments.keep_volumes else [volume.claim for volume in backup.manifest.volumes.values()]
     volumes = f"also in the volumes of {', '.join(claims)}" if claims else "and volumes stay as they are"
     question = (
         f"Return the cluster {cluster.name} ({', '.join(cluster.machine_names)}) to the backup of"

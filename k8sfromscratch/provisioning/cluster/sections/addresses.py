@@ -56,7 +56,7 @@ def resolve_machine(address: str) -> str:
             f"this host cannot resolve {address} ({error.strerror or error}): correct the name, or use the IP address"
         ) from error
     found = sorted({str(answer[4][0]) for answer in answers})
-    usable = [each for each in found if not IPv4Address(each).is_loopback]
+    usable = [entry for entry in found if not IPv4Address(entry).is_loopback]
     if len(usable) != 1:
         raise ValueError(
             f"{address} resolves to {', '.join(found)}, but a machine needs exactly one address that the others can"

@@ -90,7 +90,8 @@ EXTENDED = frozenset({"enable_admission_plugins", "disable_admission_plugins", "
 
 def read_flags(setting: str, text: str) -> dict[str, list[str]]:
     """Returns the values of each flag in a shell's command line, by field. Raises ValueError."""
-    component, words = COMPONENTS[setting], shlex.split(text)
+    component = COMPONENTS[setting]
+    words = shlex.split(text)
     if {"-h", "-help", "--help"} & set(words):
         raise ValueError(f"--help is no setting: run `python -m k8sfromscratch.components.{component.package} --help`")
     try:
@@ -111,10 +112,11 @@ def check_flags(setting: str, text: str) -> str:
         except FlagError as error:
             if error.__cause__ is None:
                 raise ValueError(str(error)) from error
-            for problem in error.__cause__.errors() if isinstance(error.__cause__, ValidationError) else ():
-                if problem["loc"][:1] == (name,):
-                    message = problem["msg"].removeprefix("Value error, ")
-                    raise ValueError(f"invalid value for --{name.replace('_', '-')}: {message}") from error
+            if isinstance(error.__cause__, ValidationError):
+                for problem in error.__cause__.errors():
+                    if problem["loc"][:1] == (name,):
+                        message = problem["msg"].removeprefix("Value error, ")
+                        raise ValueError(f"invalid value for --{name.replace('_', '-')}: {message}") from error
     return text
 
 

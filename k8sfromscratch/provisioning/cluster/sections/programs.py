@@ -93,10 +93,10 @@ def translate_flags(service: str, argv: Sequence[str], program: Program) -> list
 def build_kubelet_configuration(argv: Sequence[str]) -> dict[str, Any]:
     """Returns the KubeletConfiguration with the values of our kubelet's command line that upstream has no flags for."""
     flags = COMPONENTS["kubelet_flags"].load().parse(argv)
-    fields = {
-        field: value if isinstance(value := getattr(flags, name), bool) else f"{value:f}s"
-        for name, field in _KUBELET_FIELDS.items()
-    }
+    fields = {}
+    for name, field in _KUBELET_FIELDS.items():
+        value = getattr(flags, name)
+        fields[field] = value if isinstance(value, bool) else f"{value:f}s"
     return {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",

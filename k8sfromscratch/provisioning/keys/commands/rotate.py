@@ -44,7 +44,8 @@ def run(arguments: argparse.Namespace) -> int:
     while True:
         print(TITLES[keys.rotation.stage if keys.rotation else None], file=sys.stderr, flush=True)
         status = cluster.run_deploy(DEPLOY, parts=list(parts))
-        before, keys = keys, _read_keys(cluster.name, cluster.directory)
+        before = keys
+        keys = _read_keys(cluster.name, cluster.directory)
         if status == 0 and keys.step == before.step:
             raise ProvisioningError(f"the stage has not ended: see {cluster.outcome.log}, and run the command again")
         if status != 0 or not keys.rotation:

@@ -16,7 +16,8 @@ VOLUMES = {"containerd": "/var/lib/containerd", "docker": "/var/lib/docker"}
 TAR = "tar --numeric-owner --sparse --xattrs --xattrs-include='*'"
 """Overlays mark replaced directories with extended attributes, which Docker's own archives lack."""
 
-KEEP_PATH, KEPT = "/usr/lib/systemd/system-shutdown/lab-keep-names", "/var/lib/lab-names"
+KEEP_PATH = "/usr/lib/systemd/system-shutdown/lab-keep-names"
+KEPT = "/var/lib/lab-names"
 KEEP_SCRIPT = f"#!/bin/sh\nmkdir -p {KEPT} && cp -a /etc/hostname /etc/hosts /etc/resolv.conf {KEPT}\n"
 """These files are empty in each new container, also in one from a snapshot. The machine copies them when it stops."""
 

@@ -39,7 +39,8 @@ from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 BOOT_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 20
-API_PORT, SSH_PORT = 6443, 22
+API_PORT = 6443
+SSH_PORT = 22
 CPU_SHARES = 1024
 MTU_OPTION = "com.docker.network.driver.mtu"
 
@@ -107,7 +108,7 @@ class DockerProvider(Provider):
         for network in networks:
             if (network.get("Labels") or {}).get(CLUSTER_LABEL) != self.spec.name:
                 self._check_network(network)
-        own_ports = {(port.get("PublicPort"), port["Type"]) for each in machines for port in each["Ports"] or ()}
+        own_ports = {(port.get("PublicPort"), port["Type"]) for machine in machines for port in machine["Ports"] or ()}
         for machine in self.spec.machines:
             for port in self._list_ports(machine):
                 if (port.host_port, port.protocol) not in own_ports and _is_in_use(port):
@@ -119,7 +120,8 @@ class DockerProvider(Provider):
 
     def _refuse_another_lab(self) -> None:
         """Raises ProvisioningError if the machines with this lab's name belong to another directory that still exists."""
-        for labels in (container["Labels"] for container in self._list_machines()):
+        for container in self._list_machines():
+            labels = container["Labels"]
             directory = Path(labels[DIRECTORY_LABEL])
             if (
                 labels[OWNER_LABEL] != _read_owner(self.home)
@@ -228,7 +230,9 @@ class DockerProvider(Provider):
             self._remove_labeled({"label": [self._filter["label"], f"{MACHINE_LABEL}={name}"]})
 
     def names(self) -> dict[str, bool]:
-        found = {each["Labels"][MACHINE_LABEL]: each["State"] == "running" for each in self._list_machines()}
+        found = {
+            container["Labels"][MACHINE_LABEL]: container["State"] == "running" for container in self._list_machines()
+        }
         return dict(sorted(found.items()))
 
     def recover(self) -> None:
@@ -274,7 +278,9 @@ class DockerProvider(Provider):
             others = f"{self.spec.machine_cidr.network_address + 64}/27"
             pool = IPAMPool(subnet=str(self.spec.machine_cidr), gateway=str(self.spec.gateway), iprange=others)
             # The daemon's setting `mtu` applies only to its default network.
-            defaults = [each for each in self.client.api.networks(names=["bridge"]) if each["Name"] == "bridge"]
+            defaults = [
+                network for network in self.client.api.networks(names=["bridge"]) if network["Name"] == "bridge"
+            ]
             mtu = defaults[0]["Options"].get(MTU_OPTION) if defaults else None
             self.client.networks.create(
                 self._network,

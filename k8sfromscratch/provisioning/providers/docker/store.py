@@ -51,7 +51,8 @@ class DockerStore(MachineStore):
             return str(self._provider.client.info()["Architecture"])
 
     def save(self, machine: str, directory: Path) -> None:
-        client, name = self._provider.client, self._provider.qualify(machine)
+        client = self._provider.client
+        name = self._provider.qualify(machine)
         paths = " ".join(path.lstrip("/") for path in boot.VOLUMES.values())
         with explained(f"save the machine {machine}"):
             container = client.containers.get(name)
@@ -96,7 +97,8 @@ class DockerStore(MachineStore):
         if name == REPOSITORY:
             (directory / REPOSITORY).write_bytes(b"".join(chunks))
             return
-        client, loaded = self._provider.client, (directory / REPOSITORY).read_text()
+        client = self._provider.client
+        loaded = (directory / REPOSITORY).read_text()
         with explained("import the images of the snapshot"):
             # The exported snapshot can still exist in this Docker. Each snapshot needs its own names.
             if client.api.images(loaded):

@@ -20,6 +20,8 @@ def list_shortages(host: str, machines: Sequence[Machine], memory_mb: int, disk_
     """Yields warnings. `memory_mb` and `disk_bytes` are what the host has for these machines; None is unknown."""
     if (needed_mb := sum(machine.memory_mb for machine in machines)) > (room_mb := max(memory_mb - HOST_MEMORY_MB, 0)):
         yield f"{host} has {room_mb} MB of memory for machines with {needed_mb} MB: it will swap or end one when they use it"
-    needed_gb = sum(each.disk_gb + sum(disk.size_gb for disk in each.extra_disks.values()) for each in machines)
+    needed_gb = sum(
+        machine.disk_gb + sum(disk.size_gb for disk in machine.extra_disks.values()) for machine in machines
+    )
     if disk_bytes is not None and needed_gb << 30 > disk_bytes:
         yield f"{host} has {disk_bytes >> 30} GB for disks that can grow to {needed_gb} GB: machines pause when it is full"

@@ -116,7 +116,7 @@ class Host:
     def list_drivers(self, architecture: str) -> list[str]:
         """Returns the types of domain, such as `kvm` and `qemu`, for an architecture such as `x86_64`."""
         capabilities = ElementTree.fromstring(self.connection.getCapabilities())
-        return [each.attrib["type"] for each in capabilities.findall(f"guest/arch[@name='{architecture}']/domain")]
+        return [domain.attrib["type"] for domain in capabilities.findall(f"guest/arch[@name='{architecture}']/domain")]
 
     def has_uefi(self, architecture: str, machine_type: str) -> bool:
         capabilities = self.connection.getDomainCapabilities(None, architecture, machine_type, "qemu")

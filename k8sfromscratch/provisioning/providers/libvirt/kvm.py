@@ -25,7 +25,7 @@ def is_kvm_working(root: Path = Path("/"), cache: Path = CACHE_DIR) -> bool:
     if cache_file.exists():
         return cache_file.read_text() == "yes"
     kernels = [
-        each for each in (*cache.glob("box/*/vmlinuz"), *root.glob("boot/vmlinuz-*")) if os.access(each, os.R_OK)
+        kernel for kernel in (*cache.glob("box/*/vmlinuz"), *root.glob("boot/vmlinuz-*")) if os.access(kernel, os.R_OK)
     ]
     if not (kernels and is_installed(QEMU) and os.access(device, os.R_OK | os.W_OK)):
         return bool(re.search(r"^flags.* (vmx|svm)\b", (root / "proc/cpuinfo").read_text(), re.MULTILINE))

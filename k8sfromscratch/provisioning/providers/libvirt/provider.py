@@ -96,7 +96,9 @@ class LibvirtProvider(Provider):
         warnings: list[str] = []
         for uri in self.spec.hosts:
             if (site := self._get_site(uri)).host.is_reachable():
-                warnings += site.list_warnings([each for each in self.spec.machines if each.libvirt_uri == uri])
+                warnings += site.list_warnings(
+                    [machine for machine in self.spec.machines if machine.libvirt_uri == uri]
+                )
             else:
                 warnings.append(f"libvirt does not respond at {uri}, so its machines can be neither read nor changed")
         return warnings
@@ -131,7 +133,8 @@ class LibvirtProvider(Provider):
             site.check(machine)
             if (domain := site.get_domain(machine.name)).read_state() != "absent":
                 raise SpecError(f"{domain.name} at {domain.host.uri} belongs to another lab: destroy that one first")
-        for address in (each.address for each in self.spec.machines if self.spec.libvirt_bridge):
+        bridged = [machine.address for machine in self.spec.machines] if self.spec.libvirt_bridge else []
+        for address in bridged:
             if address not in own_addresses and answers_ssh(str(address)):
                 raise SpecError(f"the snapshot needs the address {address}: stop the machine that has it")
 
@@ -206,7 +209,8 @@ class LibvirtProvider(Provider):
             if domain.read_state() == "suspended":
                 self._register(machine)  # its network may be stopped
                 domain.start()
-            pressed_s, deadline_s = -math.inf, time.monotonic() + STOP_TIMEOUT_S + self.spec.shutdown_grace_s
+            pressed_s = -math.inf
+            deadline_s = time.monotonic() + STOP_TIMEOUT_S + self.spec.shutdown_grace_s
             while domain.read_state() == "running" and (now_s := time.monotonic()) < deadline_s:
                 if now_s > pressed_s + POWER_BUTTON_S:
                     domain.shut_down()
@@ -217,7 +221,7 @@ class LibvirtProvider(Provider):
     def remove(self, name: str) -> None:
         machine = self.find_machine(name)
         site = self._get_site(uri := machine.libvirt_uri)
-        others = (self.find_machine(each).libvirt_uri for each in self.list_existing() if each != name)
+        others = (self.find_machine(machine).libvirt_uri for machine in self.list_existing() if machine != name)
         is_retired = uri not in (*self.spec.hosts, *others)
         if uri in self._forgotten:
             log.warning("%s does not respond: remove %s there by hand, before it starts again", uri, self.qualify(name))
@@ -228,8 +232,9 @@ class LibvirtProvider(Provider):
         with LabRecord.locked(self.home) as record:
             record.machines.pop(name, None)
             if is_retired and record.libvirt:
-                kept = [each for each in (record.libvirt.uri, *record.libvirt.more_uris) if each != uri] or [uri]
-                record.libvirt.uri, record.libvirt.more_uris = kept[0], kept[1:]
+                kept = [other for other in (record.libvirt.uri, *record.libvirt.more_uris) if other != uri] or [uri]
+                record.libvirt.uri = kept[0]
+                record.libvirt.more_uris = kept[1:]
 
     def list_existing(self) -> list[str]:
         return list(LabRecord.load(self.home).machines)
@@ -237,9 +242,11 @@ class LibvirtProvider(Provider):
     def names(self) -> dict[str, bool]:
         """A machine whose host does not respond exists, and is not known to run."""
         domains = {name: self._get_domain(name) for name in self.list_existing()}
-        for uri in {each.host.uri for each in domains.values() if not each.host.is_reachable()}:
+        for uri in {domain.host.uri for domain in domains.values() if not domain.host.is_reachable()}:
             log.warning("libvirt does not respond at %s. Its machines are shown as stopped, but may run.", uri)
-        return {name: each.host.is_reachable() and each.read_state() == "running" for name, each in domains.items()}
+        return {
+            name: domain.host.is_reachable() and domain.read_state() == "running" for name, domain in domains.items()
+        }
 
     def is_running(self, name: str) -> bool:
         return self._get_domain(name).read_state() == "running"
@@ -272,16 +279,18 @@ class LibvirtProvider(Provider):
         machines.
         """
         sites = [self._get_site(uri) for uri in self.spec.hosts if uri not in self._forgotten]
-        machines = {each.name: each for each in self.spec.machines if each.libvirt_uri not in self._forgotten}
+        machines = {
+            machine.name: machine for machine in self.spec.machines if machine.libvirt_uri not in self._forgotten
+        }
         for site in sites:
             site.pool.check(f"{self.spec.libvirt_images}/{site.pool.name}")
             site.pool.start()
             for found in filter(None, map(MACHINE_VOLUME.fullmatch, site.pool.list_volumes())):
                 if site.get_domain(name := found["machine"]).read_state() != "absent":
                     machines[name] = self.spec.build_machine(name).model_copy(update={"libvirt_uri": site.host.uri})
-        domains = [self._get_site(each.libvirt_uri).get_domain(name) for name, each in machines.items()]
-        if running := [each for each in domains if each.read_state() in ("running", "suspended")]:
-            commands = "; ".join(f"virsh -c {each.host.uri} destroy {each.name}" for each in running)
+        domains = [self._get_site(machine.libvirt_uri).get_domain(name) for name, machine in machines.items()]
+        if running := [domain for domain in domains if domain.read_state() in ("running", "suspended")]:
+            commands = "; ".join(f"virsh -c {domain.host.uri} destroy {domain.name}" for domain in running)
             raise NotReady(
                 f"the state of the lab {self.spec.name!r} is lost, and its machines may belong to another lab of this"
                 f" name. If they do not, power them off and run the command again: {commands}"

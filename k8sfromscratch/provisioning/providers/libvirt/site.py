@@ -57,7 +57,8 @@ class Site:
 
     def __init__(self, spec: ClusterSpec, uri: str, owner: str) -> None:
         """The site changes only objects with the identifier `owner`."""
-        self.spec, self.host = spec, Host(uri)
+        self.spec = spec
+        self.host = Host(uri)
         self.owner = owner
         is_of_earlier_release = owner == spec.name
         self.pool = Pool(self.host, f"{spec.name}-machines", None if is_of_earlier_release else derive_uuid(owner))
@@ -122,8 +123,11 @@ class Site:
         """Without this check, QEMU would pause a machine without a message as soon as its disk cannot grow."""
         existing = self.pool.list_volumes()
         image_bytes = sum(file.stat().st_size for volume, file in files.items() if volume not in existing)
-        count = sum(each.libvirt_uri == self.host.uri and not self.has_disk(each) for each in self.spec.machines)
-        needed_bytes, free_bytes = image_bytes + count * MACHINE_BYTES, self.pool.read_free_bytes()
+        count = sum(
+            machine.libvirt_uri == self.host.uri and not self.has_disk(machine) for machine in self.spec.machines
+        )
+        needed_bytes = image_bytes + count * MACHINE_BYTES
+        free_bytes = self.pool.read_free_bytes()
         if free_bytes < needed_bytes:
             raise NotReady(
                 f"libvirt at {self.host.uri}: the storage pool {self.pool.name} in {self.spec.libvirt_images} has"
@@ -134,7 +138,8 @@ class Site:
     def find_image(self, machine: str) -> dict[str, str]:
         """Returns the path of each of IMAGE_PARTS that the machine's image has. A cloud image has only a disk."""
         tag = self.pool.read_backing(f"{machine}.qcow2").rpartition("-")[2]
-        return {part: path for part in IMAGE_PARTS if (path := self.pool.find_path(f"{part}-{tag}"))}
+        paths = {part: self.pool.find_path(f"{part}-{tag}") for part in IMAGE_PARTS}
+        return {part: path for part, path in paths.items() if path}
 
     def list_foreign_disks(self, machine: Machine) -> list[str]:
         """Returns the disks that the user has attached, for example by an external snapshot."""
@@ -153,7 +158,8 @@ class Site:
 
     def build_definition(self, machine: Machine) -> str:
         """Returns the XML of a machine whose volumes exist."""
-        domain, driver = self.get_domain(machine.name), self._select_driver(machine)
+        domain = self.get_domain(machine.name)
+        driver = self._select_driver(machine)
         return render(
             "domain",
             spec=self.spec,

@@ -26,13 +26,16 @@ from k8sfromscratch.provisioning.shell import run
 
 log = logging.getLogger(__name__)
 
-VOLUMES, MEMORY = "volumes", "memory"
+VOLUMES = "volumes"
+MEMORY = "memory"
 
 
 class LibvirtStore(MemoryStore):
     def __init__(self, spec: ClusterSpec, get_site: Callable[[str], Site], register: Callable[[Machine], Site]) -> None:
         """`get_site` gets a URI. `register` adds a machine to the lab's record, and prepares its host."""
-        self._spec, self._get_site, self._register = spec, get_site, register
+        self._spec = spec
+        self._get_site = get_site
+        self._register = register
 
     def get_architecture(self) -> str:
         """QEMU can emulate any processor. Both `save` and `restore` begin here, so this also checks all hosts."""
@@ -51,7 +54,8 @@ class LibvirtStore(MemoryStore):
 
     def save(self, machine: str, directory: Path) -> None:
         described = self._spec.machine(machine)
-        site, folder = self._register(described), directory / VOLUMES
+        site = self._register(described)
+        folder = directory / VOLUMES
         if foreign := site.list_foreign_disks(described):
             raise ProvisioningError(
                 f"a snapshot would lack the disk {foreign[0]} of {machine}: detach or merge it with virsh"
@@ -104,14 +108,15 @@ class LibvirtStore(MemoryStore):
 
 
 def _save_memory(site: Site, machine: str, folder: Path) -> None:
-    domain, volume = site.get_domain(machine), f"{machine}.memory"
+    domain = site.get_domain(machine)
+    volume = f"{machine}.memory"
     try:
         _remove_unlisted(site, volume)  # of an interrupted command
         domain.save_memory(site.locate(volume))
         site.pool.refresh()
-        for each in (volume, f"{machine}.seed"):
-            with new_file(folder / each) as file:
-                site.pool.download(each, file)
+        for name in (volume, f"{machine}.seed"):
+            with new_file(folder / name) as file:
+                site.pool.download(name, file)
     finally:
         _remove_unlisted(site, volume)
     (folder / f"{machine}.origin").write_text(f"{site.host.uri} {domain.read_digest()}")
@@ -123,7 +128,9 @@ def _remove_unlisted(site: Site, volume: str) -> None:
 
 
 def _load_memory(site: Site, machine: Machine, folder: Path) -> None:
-    domain, volume, seed = site.get_domain(machine.name), f"{machine.name}.memory", f"{machine.name}.seed"
+    domain = site.get_domain(machine.name)
+    volume = f"{machine.name}.memory"
+    seed = f"{machine.name}.seed"
     site.pool.upload(seed, folder / seed)
     xml = site.build_definition(machine)
     if (folder / f"{machine.name}.origin").read_text() != f"{site.host.uri} {hash_definition(xml)}":

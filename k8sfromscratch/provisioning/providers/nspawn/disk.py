@@ -16,7 +16,8 @@ from pathlib import Path
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, NotReady
 from k8sfromscratch.provisioning.shell import run
 
-FILE, MOUNT_POINT = "disk.img", "disk"
+FILE = "disk.img"
+MOUNT_POINT = "disk"
 RELEASE_TIMEOUT_S = 60
 
 # noinit_itable: the kernel would otherwise write zeros to all inode tables, although the new file contains only zeros.
@@ -35,7 +36,8 @@ def create(machine: Path, size_gb: int, containerd: Path) -> None:
 
     Raises MissingTool if this host has no loop devices.
     """
-    file, point = machine / FILE, machine / MOUNT_POINT
+    file = machine / FILE
+    point = machine / MOUNT_POINT
     file.touch(mode=0o600)
     with file.open("wb") as stream:
         stream.truncate(size_gb << 30)
@@ -65,7 +67,8 @@ def has_disk(machine: Path) -> bool:
 
 def wait_released(machine: Path) -> None:
     """Waits until the kernel has unmounted the disk of a stopped machine. Before that, a copy would lack data."""
-    deadline_s, disk = time.monotonic() + RELEASE_TIMEOUT_S, str((machine / FILE).resolve())
+    deadline_s = time.monotonic() + RELEASE_TIMEOUT_S
+    disk = str((machine / FILE).resolve())
     for file in Path("/sys/block").glob("loop*/loop/backing_file"):
         with suppress(OSError):  # the file disappears when the device is released
             while file.read_text().strip() == disk:

@@ -142,8 +142,9 @@ class NspawnProvider(Provider):
     def recover(self) -> None:
         _require_root()
         groups = cgroups.find_names(rf"{self.spec.name}-({'|'.join((*ROLES, *self.spec.pools))})-\d+")
-        for root in (root for group in groups for pid in cgroups.processes(group) if (root := _read_root(pid))):
-            if (root.parents[2] / "record.json").exists():
+        roots = [_read_root(pid) for group in groups for pid in cgroups.processes(group)]
+        for root in roots:
+            if root and (root.parents[2] / "record.json").exists():
                 raise ProvisioningError(
                     f"the running lab {self.spec.name!r} belongs to {root.parents[2]}: remove it there"
                 )
@@ -323,13 +324,13 @@ def _make_directories_like(image: Path, upper: Path, directory: Path) -> None:
     """Creates the directory and its parents with their modes in the image, because directories in an upper layer hide
     those in lower layers.
     """
-    for each in reversed((directory, *directory.parents)):
-        if each != Path() and not (upper / each).exists():
-            (upper / each).mkdir()
-            if (image / each).is_dir():
-                shutil.copystat(image / each, upper / each)
-            elif each.name == ".ssh":
-                (upper / each).chmod(0o700)
+    for folder in reversed((directory, *directory.parents)):
+        if folder != Path() and not (upper / folder).exists():
+            (upper / folder).mkdir()
+            if (image / folder).is_dir():
+                shutil.copystat(image / folder, upper / folder)
+            elif folder.name == ".ssh":
+                (upper / folder).chmod(0o700)
 
 
 def _read_root(pid: int) -> Path | None:

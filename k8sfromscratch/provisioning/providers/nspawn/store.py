@@ -62,7 +62,8 @@ class NspawnStore(MachineStore):
             _find_layers(directory, machine.name)
 
     def restore(self, machine: str, directory: Path) -> None:
-        trees, root = _find_layers(directory, machine).values(), self._home.machines / machine
+        trees = _find_layers(directory, machine).values()
+        root = self._home.machines / machine
         with LabRecord.locked(self._home) as record:
             record.machines[machine] = MachineRecord(root=str(root), layers=[str(tree) for tree in trees])
         shutil.rmtree(root, ignore_errors=True)

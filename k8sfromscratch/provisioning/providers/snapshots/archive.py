@@ -24,7 +24,8 @@ from k8sfromscratch.provisioning.providers.snapshots.catalog import (
     parse_description,
 )
 
-PARTS, SUFFIX = "parts", ".zst"
+PARTS = "parts"
+SUFFIX = ".zst"
 CHUNK_BYTES = 1 << 20
 WINDOW_LOG = 29
 """The compression finds repetitions within 512 MB, because all machines contain the same images."""

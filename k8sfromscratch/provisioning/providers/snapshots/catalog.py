@@ -19,7 +19,8 @@ from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationErro
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
 
-DESCRIPTION, STATE = "snapshot.json", "state"
+DESCRIPTION = "snapshot.json"
+STATE = "state"
 NAME = r"^[A-Za-z0-9][-A-Za-z0-9_.]{0,62}$"
 
 

@@ -182,7 +182,8 @@ async def _mark_pods_not_ready(kubeconfig: Path) -> None:
                     if is_condition_true(pod, "Ready"):
                         changed = {"status": "False", "lastTransitionTime": format_time(datetime.now(UTC))}
                         patch = {"status": {"conditions": [{**(condition_of(pod, "Ready") or {}), **changed}]}}
-                        name, namespace = pod["metadata"]["name"], pod["metadata"]["namespace"]
+                        name = pod["metadata"]["name"]
+                        namespace = pod["metadata"]["namespace"]
                         with suppress(NotFound):
                             await client.patch(
                                 PODS, name, patch, namespace, patch_type="strategic", subresource="status"

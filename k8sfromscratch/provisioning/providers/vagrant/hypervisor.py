@@ -36,7 +36,7 @@ def check_own_box(name: str, vagrant_home: Path) -> None:
         return
     if not (folder := vagrant_home / "boxes" / name).exists():
         raise SpecError(f"box: {vagrant_home} has no box {name}: `make box` builds one and prints its name")
-    if closed := [each for each in folder.resolve().parents if not each.stat().st_mode & 0o011]:
+    if closed := [parent for parent in folder.resolve().parents if not parent.stat().st_mode & 0o011]:
         raise SpecError(
             f"QEMU runs as another user, and cannot read the box's kernel below {closed[0]}: run `chmod o+x"
             f" {closed[0]}`, or set VAGRANT_HOME to another directory and repeat `make box`"
@@ -49,12 +49,15 @@ def check_virtualbox(spec: ClusterSpec, ranges_file: Path = VIRTUALBOX_RANGES_FI
         allowed = [ip_network(word, strict=False) for line in lines if line[:1] == "*" for word in line[1:].split()]
     except ValueError as error:
         raise SpecError(f"{ranges_file}: {error}") from error
-    if not all(any(machine.address in each for each in allowed) for machine in spec.machines):
+    if not all(any(machine.address in network for network in allowed) for machine in spec.machines):
         raise SpecError(
             f"machine_cidr: VirtualBox allows only {', '.join(map(str, allowed))}: choose a part of it, such as"
             f" 192.168.56.0/24, or add the line `* {spec.machine_cidr}` to {ranges_file}"
         )
-    if any(each.extra_disks or each.disk_gb != ClusterSpec.model_fields["disk_gb"].default for each in spec.machines):
+    if any(
+        machine.extra_disks or machine.disk_gb != ClusterSpec.model_fields["disk_gb"].default
+        for machine in spec.machines
+    ):
         raise SpecError("disk_gb and extra_disks are not supported with VirtualBox, only with libvirt")
 
 
@@ -67,5 +70,6 @@ def grow_disks(spec: ClusterSpec, machine: Machine, domain: str) -> Machine:
         device = disk.findall("target")[0].attrib["dev"]
         if int(re.findall(r"Capacity: +(\d+)", virsh(spec, "domblkinfo", domain, device))[0]) < size_bytes:
             virsh(spec, "blockresize", domain, device, f"{size_bytes}B")
-    cpus, memory_kb = (int(definition.findtext(tag, "")) for tag in ("vcpu", "memory"))
+    cpus = int(definition.findtext("vcpu", ""))
+    memory_kb = int(definition.findtext("memory", ""))
     return machine.model_copy(update={"cpus": cpus, "memory_mb": memory_kb >> 10})

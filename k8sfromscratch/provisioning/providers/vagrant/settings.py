@@ -23,7 +23,9 @@ MACHINE_FIELDS = {"name", "address", "cpus", "memory_mb", "extra_disks"}
 def build_settings(provider: VagrantProvider, has_kvm: Callable[[], bool]) -> dict[str, Any]:
     """Also lists the machines that have left the configuration, because Vagrant can remove only those that it knows."""
     spec = provider.spec
-    driver = spec.driver if spec.driver != "auto" else "kvm" if has_kvm() else "qemu"
+    driver = spec.driver
+    if driver == "auto":
+        driver = "kvm" if has_kvm() else "qemu"
     surplus = map(provider.find_machine, spec.surplus(provider.list_existing()))
     return spec.model_dump(mode="json", include={"name", "management_cidr", "libvirt_uri"}) | {
         "driver": driver,
