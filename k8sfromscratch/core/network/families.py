@@ -15,6 +15,15 @@ def parse_network(text: str, *, strict: bool = True) -> IPv4Network | IPv6Networ
     return ip_network(_reject_zone(text), strict=strict)
 
 
+def is_ip(text: str) -> bool:
+    """Returns whether a host is an IP address instead of a name. An IPv6 address may have a zone."""
+    try:
+        ip_address(text)
+    except ValueError:
+        return False
+    return True
+
+
 def unmap_address(text: str) -> IPv4Address | IPv6Address:
     """Like `parse_address`, but returns the IPv4 address for `::ffff:192.0.2.1`, as programs in Go do."""
     address = parse_address(text)

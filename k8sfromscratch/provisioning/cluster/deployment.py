@@ -17,6 +17,7 @@ from gevent.lock import Semaphore
 
 from k8sfromscratch import DATA_FORMAT
 from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts import build, mirror
@@ -29,7 +30,6 @@ from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.pki import Pki
 from k8sfromscratch.provisioning.cluster.report import Report
-from k8sfromscratch.provisioning.cluster.sections.addresses import is_ip
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, merge_flags, read_flags
 from k8sfromscratch.provisioning.cluster.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
 from k8sfromscratch.provisioning.cluster.sections.programs import Program

@@ -29,12 +29,13 @@ from pydantic import (
     model_validator,
 )
 
+from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import MACHINES_VARIABLE
 from k8sfromscratch.provisioning.cluster.inventory import Group
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
-from k8sfromscratch.provisioning.cluster.sections.addresses import Host, is_ip, resolve_machine
+from k8sfromscratch.provisioning.cluster.sections.addresses import Host, resolve_machine
 from k8sfromscratch.provisioning.cluster.sections.containerd import join_patches
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings

@@ -21,10 +21,10 @@ from k8sfromscratch.core.lifecycle.keys import (
     list_encryption_keys,
 )
 from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
+from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.machine_tool.layout import API_PORT, ENCRYPTION, PKI
 from k8sfromscratch.provisioning.cluster.host_data import HostData, Node
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
-from k8sfromscratch.provisioning.cluster.sections.addresses import is_ip
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.files import PRIVATE, PUBLIC, CertificateFile, File, render
 

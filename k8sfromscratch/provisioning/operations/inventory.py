@@ -21,10 +21,11 @@ from pyinfra.api.exceptions import ConnectError
 from pyinfra.context import ctx_host, inventory
 from pyinfra.facts.server import Hostname
 
+from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.provisioning.cluster.host_data import HostData
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
 from k8sfromscratch.provisioning.cluster.load import load_settings
-from k8sfromscratch.provisioning.cluster.sections.addresses import check_host, is_ip, resolve_machine
+from k8sfromscratch.provisioning.cluster.sections.addresses import check_host, resolve_machine
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, describe_problem
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.dry_run import is_dry_run

@@ -9,6 +9,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from k8sfromscratch.core.dns import message
 from k8sfromscratch.core.dns.names import parse_name
 from k8sfromscratch.core.dns.records import AAAA, IN, A, FormatError
+from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.tools.develop.agent.streams import Stream, dial, splice
 from k8sfromscratch.tools.develop.agent.tunnel import VERSION, Channel, Message, Tunnel
 from k8sfromscratch.tools.develop.dns_stream import exchange
@@ -85,7 +86,7 @@ class Session:
 
     async def _resolve(self, host: str) -> str:
         """Returns the address that the cluster's DNS has for a complete name, such as one of its Corefile, or ""."""
-        if host == "localhost" or _is_address(host):
+        if host == "localhost" or is_ip(host):
             return ""
         try:
             name = parse_name(host.encode("idna").decode())
@@ -139,14 +140,6 @@ class Session:
         self._closed_ports.discard(port)
         channel.accept()
         await splice(channel, program)
-
-
-def _is_address(host: str) -> bool:
-    try:
-        ip_address(host)
-    except ValueError:
-        return False
-    return True
 
 
 def _surround(address: str) -> Network:

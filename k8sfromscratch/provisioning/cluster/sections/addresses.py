@@ -9,14 +9,7 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, Field
 
 from k8sfromscratch.api.names import check_dns_subdomain
-
-
-def is_ip(text: str) -> bool:
-    try:
-        ip_address(text)
-    except ValueError:
-        return False
-    return True
+from k8sfromscratch.core.network.families import is_ip
 
 
 def check_host(text: str) -> str:
