@@ -13,9 +13,6 @@ fails.
 The header contains the frame's length. If the header is damaged, too, the following bytes are searched for frames.
 Data of clients may look like a frame, for example a copy of a log. It is never mistaken for one, because it lacks this
 segment's salt and the right position.
-
-The second format differs only in its first line. The first format had no such line, and its frames ("kfsW") had no
-header checksum. Both are only read.
 """
 
 import os
@@ -23,30 +20,20 @@ import struct
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
-from typing import NamedTuple
 
-MAGIC, FIRST_MAGIC = b"kfsF", b"kfsW"
-FORMATS = {b"kfslog2\n": 2, b"kfslog3\n": 3}
+MAGIC = b"kfsF"
 FORMAT = b"kfslog3\n"
 
 HEADER = struct.Struct("<8s8sI")
 RECORD = struct.Struct("<IB")
 _FRAME = struct.Struct("<4sIII")
-_FIRST_FRAME = struct.Struct("<4sII")
+_CHECKED_BYTES = 12
+"""The part of a frame's header that its last field protects."""
 _PLACE = struct.Struct("<8sQ")
 
 
 class WalError(Exception):
     """The log is damaged. The message names the file and the position."""
-
-
-class Form(NamedTuple):
-    """The format of a segment. Version 0 is an empty segment without a header, which a crash left. The first version
-    has the salt b"".
-    """
-
-    version: int
-    salt: bytes
 
 
 def new_header() -> tuple[bytes, bytes]:
@@ -55,19 +42,16 @@ def new_header() -> tuple[bytes, bytes]:
     return HEADER.pack(FORMAT, salt, zlib.crc32(FORMAT + salt)), salt
 
 
-def form_of(path: Path, *, last: bool) -> Form:
-    """Reads the format of a segment. Raises WalError."""
+def read_salt(path: Path, *, last: bool) -> bytes:
+    """Returns the salt of a segment, or b"" for a last segment whose header a crash has torn. Raises WalError."""
     with path.open("rb") as file:
         start = file.read(HEADER.size + 1)
-    header = start[: HEADER.size]
-    if len(header) == HEADER.size:
-        name, salt, checksum = HEADER.unpack(header)
-        if name in FORMATS and checksum == zlib.crc32(name + salt):
-            return Form(FORMATS[name], salt)
-    if header.startswith(FIRST_MAGIC):
-        return Form(1, b"")
+    if len(start) >= HEADER.size:
+        name, salt, checksum = HEADER.unpack_from(start)
+        if name == FORMAT and checksum == zlib.crc32(name + salt):
+            return bytes(salt)
     if last and len(start) <= HEADER.size:
-        return Form(0, b"")
+        return b""
     raise WalError(
         f"{path}: the segment's header is damaged or of a newer version; if it is damaged, restore from a backup"
     )
@@ -79,15 +63,16 @@ def encode_frame(body: bytes, salt: bytes, at: int) -> bytes:
     return header + _header_checksum(header, salt, at).to_bytes(4, "little") + body
 
 
-def records(path: Path, form: Form, *, last: bool) -> Iterator[tuple[int, bytes]]:
+def records(path: Path, *, last: bool) -> Iterator[tuple[int, bytes]]:
     """Yields (kind, payload) of all records. Raises WalError.
 
     In the last segment, it cuts off a torn frame at the end and writes the last valid frame again.
     """
-    if not form.version:
+    salt = read_salt(path, last=last)
+    if not salt:
         return
-    data, salt = path.read_bytes(), form.salt
-    before = at = HEADER.size if salt else 0
+    data = path.read_bytes()
+    before = at = HEADER.size
     while at < len(data):
         size, body = _frame_at(data, at, salt)
         if body is None:
@@ -123,28 +108,21 @@ def _header_checksum(header: bytes, salt: bytes, at: int) -> int:
 
 
 def _frame_at(data: bytes, at: int, salt: bytes) -> tuple[int, bytes | None]:
-    """Returns the frame's length (0 if it is unknown) and its records (None if they are damaged). Without a salt, it
-    reads the first format.
-    """
-    form = _FRAME if salt else _FIRST_FRAME
-    if len(data) - at < form.size:
+    """Returns the frame's length (0 if it is unknown) and its records (None if they are damaged)."""
+    if len(data) - at < _FRAME.size:
         return 0, None
-    magic, length, checksum = _FIRST_FRAME.unpack_from(data, at)
-    if magic != (MAGIC if salt else FIRST_MAGIC):
+    magic, length, checksum, header_checksum = _FRAME.unpack_from(data, at)
+    if magic != MAGIC or header_checksum != _header_checksum(data[at : at + _CHECKED_BYTES], salt, at):
         return 0, None
-    if salt and int.from_bytes(data[at + _FIRST_FRAME.size : at + _FRAME.size], "little") != _header_checksum(
-        data[at : at + _FIRST_FRAME.size], salt, at
-    ):
-        return 0, None
-    body = data[at + form.size : at + form.size + length]
-    if len(body) == length and zlib.crc32(body) == checksum:
-        return form.size + length, body
-    return form.size + length if salt else 0, None  # the first format has no checksum of the length
+    size = _FRAME.size + length
+    body = data[at + _FRAME.size : at + size]
+    is_intact = len(body) == length and zlib.crc32(body) == checksum
+    return size, body if is_intact else None
 
 
 def _frame_behind(data: bytes, at: int, salt: bytes) -> bool:
-    """Returns whether a valid frame follows. With a salt, a valid header is sufficient."""
-    while (at := data.find(MAGIC if salt else FIRST_MAGIC, at)) >= 0:
+    """Returns whether the valid header of a frame follows."""
+    while (at := data.find(MAGIC, at)) >= 0:
         if _frame_at(data, at, salt)[0]:
             return True
         at += 1

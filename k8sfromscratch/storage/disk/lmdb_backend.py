@@ -51,7 +51,7 @@ class Meta:
     revision: int
     compact_revision: int
     term: int = 0
-    """The term of the entry at `index`, or 0 if the file is from a version without Raft or still empty."""
+    """The term of the entry at `index`, or 0 if the file is still empty."""
     conf_state: ConfState = field(default_factory=ConfState)
 
 
@@ -226,7 +226,7 @@ class LmdbBackend:
         raw = transaction.get(b"meta", db=self._meta)
         meta = _read_meta(raw, transaction.get(b"raft", db=self._meta))
         with transaction.cursor(db=self._leases) as cursor:
-            leases = {int.from_bytes(key, "big", signed=True): _read_life(value) for key, value in cursor}
+            leases = {int.from_bytes(key, "big", signed=True): LeaseTime(*_LIFE.unpack(value)) for key, value in cursor}
         buckets: dict[bytes, dict[bytes, bytes]] = {}
         with transaction.cursor(db=self._buckets) as cursor:
             for key, value in cursor:
@@ -235,7 +235,7 @@ class LmdbBackend:
         return meta, leases, buckets
 
     def identity(self) -> Identity | None:
-        """Returns the identity of the member, or None if the file is new or from a version without Raft."""
+        """Returns the identity of the member, or None if the file is new."""
         with self._env.begin() as transaction:
             return _identity(transaction.get(b"identity", db=self._meta))
 
@@ -375,11 +375,6 @@ def _only_read(path: Path) -> Iterator[dict[bytes, bytes]]:
 
 def _identity(raw: bytes | memoryview | None) -> Identity | None:
     return Identity(*_IDENTITY.unpack(raw)) if raw is not None else None
-
-
-def _read_life(raw: bytes | memoryview) -> LeaseTime:
-    """Decodes a lease. Versions without checkpoints stored only the time to live."""
-    return LeaseTime(*_LIFE.unpack(raw)) if len(raw) == _LIFE.size else LeaseTime(int.from_bytes(raw, "big"))
 
 
 def _read_meta(meta: bytes | memoryview | None, raft: bytes | memoryview | None) -> Meta:

@@ -9,15 +9,13 @@
 
 Each segment begins with the hard state. Earlier segments can therefore be deleted when their entries are in the
 database file and not needed for slow members. Sequence numbers have no gaps, so a missing segment is detected.
-
-Logs of the first two formats (FIRST.wal) are from versions without Raft. `old_records` reads them once.
 """
 
 import fcntl
 import os
 import struct
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
@@ -28,7 +26,7 @@ from k8sfromscratch.storage.disk.folders import sync_folders
 from k8sfromscratch.storage.disk.frames import HEADER, RECORD, WalError
 from k8sfromscratch.storage.disk.reserve import Reserve
 
-__all__ = ["Found", "LegacyRecord", "Wal", "WalError"]
+__all__ = ["Found", "Wal", "WalError"]
 
 SEGMENT_BYTES = 64 * 1024 * 1024
 """The size from which on a new segment is started. The value is etcd's."""
@@ -38,15 +36,6 @@ _ENTRY_RECORD = struct.Struct("<IBQQB")
 _ENTRY = struct.Struct("<QQB")
 _STATE = struct.Struct("<QQQ")
 _RESTART = struct.Struct("<QQ")
-
-
-@dataclass(frozen=True, slots=True)
-class LegacyRecord:
-    """A record of a log from a version without Raft."""
-
-    index: int
-    kind: int
-    payload: bytes
 
 
 class _Segment(NamedTuple):
@@ -104,28 +93,6 @@ class Wal:
 
     # Start
 
-    def old_records(self, after: int) -> Iterator[LegacyRecord]:
-        """Yields the records after index `after` of a log without Raft. Must be read to its end. Raises WalError."""
-        segments = [(int(path.stem, 16), path) for path in self._old_segments()]
-        expected = segments[0][0] if segments else after + 1
-        if expected > after + 1:
-            raise WalError(
-                f"{self._folder}: the log begins at record {expected} instead of {after + 1}: segments are missing"
-            )
-        for number, (first, path) in enumerate(segments):
-            if first != expected:
-                raise WalError(f"{path}: begins at record {first} instead of {expected}: a segment is missing")
-            last = number == len(segments) - 1
-            for kind, payload in frames.records(path, frames.form_of(path, last=last), last=last):
-                if expected > after:
-                    yield LegacyRecord(expected, kind, payload)
-                expected += 1
-
-    def drop_old(self) -> None:
-        """Deletes the segments that `old_records` reads."""
-        for path in self._old_segments():
-            path.unlink()
-
     def read(self, filed: int, filed_term: int, keep: int) -> Found:
         """Returns the entries after index `filed`, which the database file contains, and up to `keep` entries before
         it. Repairs the end of the log. Raises WalError.
@@ -162,7 +129,7 @@ class Wal:
             self._new_segment(self._segments[-1].sequence + 1)
         else:
             last = self._segments[-1].path
-            self._size, self._salt = last.stat().st_size, frames.form_of(last, last=True).salt
+            self._size, self._salt = last.stat().st_size, frames.read_salt(last, last=True)
             self._file = os.open(last, os.O_WRONLY | os.O_APPEND)
 
     # Writing
@@ -238,9 +205,6 @@ class Wal:
         self._write(_encode_state(self._state) + body)
         self._segments.append(_Segment(sequence, self.next_index, path))
 
-    def _old_segments(self) -> list[Path]:
-        return sorted(path for path in self._folder.glob("*.wal") if "-" not in path.stem)
-
 
 class _Reader:
     """Combines the records of all segments. Keeps at most `keep` entries up to the index of the database file."""
@@ -257,7 +221,7 @@ class _Reader:
 
     def segment(self, path: Path, first: int, *, last: bool) -> None:
         self._first = self._first or first
-        for kind, payload in frames.records(path, frames.form_of(path, last=last), last=last):
+        for kind, payload in frames.records(path, last=last):
             match kind:
                 case 1:
                     index, term, entry_type = _ENTRY.unpack_from(payload)

@@ -2,17 +2,15 @@
 
     directory is empty, first members are known    new cluster: all members start as if entry 1 had created the group
     directory is empty, no first members           joining member: starts empty and waits for a leader
-    data of a version without Raft                 replay and store its records, then continue as a group of one
     otherwise                                      state of the database file and the log after its index
 
 Each case needs at most one synced transaction of the file, before anything else changes. A crash therefore leaves
 either the old or the new state.
 
-Data of another member is rejected. So is data whose log is missing, unless the member continues alone
-(`--force-new-cluster`) or has written nothing yet.
+Data of another member, or in a format from before release 0.37.1, is rejected. So is data whose log is missing, unless
+the member continues alone (`--force-new-cluster`) or has written nothing yet.
 """
 
-import logging
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -20,7 +18,6 @@ from pathlib import Path
 
 import lmdb
 
-from k8sfromscratch.core.etcd.mvcc.errors import MvccError
 from k8sfromscratch.core.etcd.mvcc.store import MvccStore
 from k8sfromscratch.core.etcd.raft.node import Start
 from k8sfromscratch.core.etcd.raft.types import NONE, ConfState, HardState
@@ -30,10 +27,8 @@ from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend, Meta
 from k8sfromscratch.storage.disk.wal import Found, Wal
 from k8sfromscratch.storage.engine.group import ForeignData, Group, MemberInfo
 from k8sfromscratch.storage.engine.membership import Membership
-from k8sfromscratch.storage.engine.state_machine import StateMachine, read
+from k8sfromscratch.storage.engine.state_machine import StateMachine
 from k8sfromscratch.storage.interface import StorageError
-
-log = logging.getLogger(__name__)
 
 
 class DatabaseFailed(StorageError):
@@ -50,7 +45,7 @@ class Opened:
 
 
 def identity(data_dir: Path) -> Identity | None:
-    """Returns the identity in a data directory, or None if it is empty or from a version without Raft.
+    """Returns the identity in a data directory, or None if it is empty.
 
     No other process may have opened the directory. Raises DatabaseFailed.
     """
@@ -112,15 +107,13 @@ def _open(backend: LmdbBackend, wal: Wal, group: Group, now: float) -> Opened:
     machine, meta = load(backend, now)
     mine, there = Identity(group.cluster_id, group.member_id), backend.identity()
     if there is None:
-        meta = _begin(backend, wal, machine, meta, group, now)
-        if backend.identity() is None:
-            backend.identify(mine)
+        _check_empty(meta, wal)
+        meta = _begin(backend, machine, meta, group)
     elif there != mine:
         raise ForeignData(
             f"the data directory belongs to member {there.member_id:x} of cluster {there.cluster_id:x}, not to member"
             f" {mine.member_id:x} of cluster {mine.cluster_id:x}"
         )
-    wal.drop_old()
     found = wal.read(meta.index, meta.term, group.catch_up_entries)
     state = _hard_state(found, meta, group)
     wal.begin(found, state)
@@ -133,31 +126,27 @@ def _open(backend: LmdbBackend, wal: Wal, group: Group, now: float) -> Opened:
     )
 
 
-def _begin(backend: LmdbBackend, wal: Wal, machine: StateMachine, meta: Meta, group: Group, now: float) -> Meta:
-    """Creates the first state of a member, including the data of a version without Raft.
-
-    An earlier version could leave a directory with this state but without an identity. It is used unchanged.
-    """
-    if meta.term:
-        return meta
-    index = meta.index
-    for record in wal.old_records(meta.index):
-        try:
-            machine.apply(record.kind, read(record.kind, record.payload), now)
-        except MvccError:
-            log.debug("record %d is refused, as it was originally", record.index)
-        index = record.index
-    if index and [each.id for each in group.first_members] != [group.member_id]:
+def _check_empty(meta: Meta, wal: Wal) -> None:
+    """Raises ForeignData if a directory without an identity has data, which a new member would overwrite."""
+    if meta.index or any("-" not in segment.stem for segment in wal.folder.glob("*.wal")):
         raise ForeignData(
-            "the data is from a store without a cluster: it can only be used by the single member of a new cluster"
+            "the data directory has a format from before release 0.37.1: start release 0.37.1 with it once, or use an"
+            " empty directory"
         )
+
+
+def _begin(backend: LmdbBackend, machine: StateMachine, meta: Meta, group: Group) -> Meta:
+    """Stores the identity of a new member, and the first state if it creates the group."""
+    mine = Identity(group.cluster_id, group.member_id)
     if not group.first_members:
+        backend.identify(mine)
         return meta
     machine.membership = Membership(group.first_members)
-    voters, learners = _ids(group.first_members, learners=False), _ids(group.first_members, learners=True)
-    begun = Meta(max(index, 1), machine.store.revision, machine.store.compact_revision, 1, ConfState(voters, learners))
+    voters = _ids(group.first_members, learners=False)
+    learners = _ids(group.first_members, learners=True)
+    begun = Meta(1, machine.store.revision, machine.store.compact_revision, 1, ConfState(voters, learners))
     backend.begin_commit()
-    backend.commit(begun, machine.store.leases.times(), machine.buckets(), Identity(group.cluster_id, group.member_id))
+    backend.commit(begun, machine.store.leases.times(), machine.buckets(), mine)
     backend.end_commit()
     return begun
 

@@ -1,6 +1,6 @@
 """Starts this release with data that earlier releases have written, and continues to work with it.
 
-Each file `data/release-COMMIT.tar.xz` contains two folders:
+Each file `data/release-VERSION.tar.xz` comes from `write`, and contains two folders:
 
 embedded/       data of `kfs up --data-dir`: a Deployment, a custom resource, an object with a finalizer and others
 etcd-member/    data of the component etcd, which was killed: keys, a compaction, a lease, a user and a role

@@ -1,8 +1,6 @@
 """The write-ahead log repairs the effects of a crash and rejects any other damage."""
 
 import os
-import struct
-import zlib
 from pathlib import Path
 
 import pytest
@@ -181,41 +179,11 @@ def test_missing_segment_is_detected(tmp_path: Path, monkeypatch: pytest.MonkeyP
         read(tmp_path)
 
 
-def first_format(records: list[bytes]) -> bytes:
-    """Encodes a frame in the first format."""
-    body = b"".join(struct.pack("<IB", len(payload), 1) + payload for payload in records)
-    return struct.pack("<4sII", frames.FIRST_MAGIC, len(body), zlib.crc32(body)) + body
-
-
-def old(folder: Path, after: int = 0) -> list[tuple[int, bytes]]:
-    return [(record.index, record.payload) for record in Wal(folder).old_records(after)]
-
-
-def test_log_of_the_first_format_is_read_and_repaired(tmp_path: Path) -> None:
-    segment = tmp_path / f"{1:016x}.wal"
-    segment.write_bytes(first_format([b"a", b"b"]) + first_format([b"c"])[:-1])
-    assert old(tmp_path) == [(1, b"a"), (2, b"b")]
-    assert segment.read_bytes() == first_format([b"a", b"b"])
-    (tmp_path / f"{3:016x}.wal").write_bytes(first_format([b"c"]))
-    assert old(tmp_path, after=1) == [(2, b"b"), (3, b"c")]
-    with pytest.raises(WalError, match="segments are missing"):
-        segment.unlink()
-        old(tmp_path)
-
-
-def test_damage_in_the_first_format_is_rejected(tmp_path: Path) -> None:
-    whole = first_format([b"a"]) + first_format([b"b"])
-    (tmp_path / f"{1:016x}.wal").write_bytes(whole[:14] + b"!" + whole[15:])
-    with pytest.raises(WalError, match="followed by valid ones"):
-        old(tmp_path)
-
-
-@pytest.mark.parametrize("hidden", ["the log itself", "the first format"])
-def test_torn_frame_that_contains_a_copy_of_a_log_is_cut_off(tmp_path: Path, hidden: str) -> None:
+def test_torn_frame_that_contains_a_copy_of_a_log_is_cut_off(tmp_path: Path) -> None:
     """A client stores a copy of a log in etcd, and the power fails during the write."""
     write(tmp_path, BATCHES)
     (segment,) = tmp_path.glob("*.wal")
-    copy = segment.read_bytes() if hidden == "the log itself" else first_format([b"x"]) * 3
+    copy = segment.read_bytes()
     before = segment.stat().st_size
     log, _ = opened(tmp_path)
     log.append(entries(6, [copy * 2 + b"the end"]), None)
@@ -245,7 +213,7 @@ def test_segment_without_a_complete_header_is_recreated(tmp_path: Path, monkeypa
     monkeypatch.setattr(wal, "SEGMENT_BYTES", 10)
     write(tmp_path, BATCHES[:2])
     segments = list(tmp_path.glob("*.wal"))
-    for left in (b"", b"kfsW", b"\0" * 20):
+    for left in (b"", b"kfsl", b"\0" * 20):
         (tmp_path / f"{len(segments):016x}-{4:016x}.wal").write_bytes(left)
         assert read(tmp_path) == ALL[:3]
     log, _ = opened(tmp_path)

@@ -1,4 +1,4 @@
-"""Data directories from a version without Raft, from a restore, and of another member."""
+"""Data directories from a restore, of another member, and in a format that is too old."""
 
 import asyncio
 import os
@@ -18,13 +18,6 @@ from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.group import ALONE, ForeignData, Group
 from tests.support.faults.engine_group import EngineGroup, get, info, put
 
-OLD_LOG = bytes.fromhex(
-    "6b66736c6f67320a0102030405060708b0764b6d6b667346160000001b35b50afc49828906000000010a016112013106000000010a01621201326b66734617000000"
-    "e03f8a2cbfe90f90050000000508901c100708000000010a016112013318076b6673460700000049807bbf7fb5389102000000060809"
-)
-"""A log in the second format, without Raft: a=1, b=2; lease 7 of an hour, a=3 with it; revocation of an unknown lease.
-"""
-
 
 def run(scenario: Callable[[], Awaitable[None]]) -> None:
     async def main() -> None:
@@ -34,53 +27,30 @@ def run(scenario: Callable[[], Awaitable[None]]) -> None:
     asyncio.run(main())
 
 
-def old_data(folder: Path, *, filed: bool) -> None:
-    """Creates a log, and optionally a database file with its first frame."""
-    (folder / "wal").mkdir(parents=True)
-    (folder / "wal" / f"{1:016x}.wal").write_bytes(OLD_LOG)
-    if not filed:
-        return
-    (folder / "db").mkdir()
-    env = lmdb.open(str(folder / "db"), max_dbs=4)
-    with env.begin(write=True) as transaction:
-        for number, key, value in ((2, b"a", b"1"), (3, b"b", b"2")):
-            raw = struct.pack(">QQQQI", number, number, 1, 0, 1) + key + value
-            transaction.put(struct.pack(">QQ", number, 0), raw, db=env.open_db(b"values", transaction))
+def write_old_log(folder: Path) -> Path:
+    segment = folder / "wal" / f"{1:016x}.wal"
+    segment.parent.mkdir()
+    segment.write_bytes(b"kfslog2\n")
+    return segment
+
+
+def write_old_database(folder: Path) -> Path:
+    with lmdb.open(str(folder / "db"), max_dbs=4) as env, env.begin(write=True) as transaction:
         transaction.put(b"meta", struct.pack(">QQQ", 2, 3, 0), db=env.open_db(b"meta", transaction))
-    env.close()
+    return folder / "db" / "data.mdb"
 
 
-@pytest.mark.parametrize("filed", [False, True], ids=["only a log", "log and database file"])
-def test_data_without_raft_becomes_a_single_member(tmp_path: Path, filed: bool) -> None:
-    old_data(tmp_path, filed=filed)
-
-    async def scenario() -> None:
-        assert identity(tmp_path) is None
-        for again in range(3):
-            engine = await Engine.open(tmp_path, Env())
-            assert (get(engine, b"a"), get(engine, b"b"), engine.store.revision) == (b"3", b"2", 4 + again)
-            assert engine.store.leases.get(7).ttl_s == 3600 and engine.store.leases.get(7).keys == {b"a"}
-            assert engine.is_leader and engine.term == 2 + again and engine.applied > 5
-            assert await put(engine, b"c", b"%d" % again) == 5 + again
-            await engine.close()
-        assert identity(tmp_path) == (ALONE.cluster_id, ALONE.member_id)
-        assert not (tmp_path / "wal" / f"{1:016x}.wal").exists()
-
-    run(scenario)
-
-
-def test_data_without_raft_cannot_join_other_members(tmp_path: Path) -> None:
-    old_data(tmp_path, filed=True)
+@pytest.mark.parametrize("write", [write_old_log, write_old_database])
+def test_data_from_before_the_first_release_is_rejected_and_kept(tmp_path: Path, write: Callable[[Path], Path]) -> None:
+    file = write(tmp_path)
 
     async def scenario() -> None:
-        for first in ((), (info(1), info(2))):
-            with pytest.raises(ForeignData, match="single member"):
-                await Engine.open(tmp_path, Env(), group=Group(1, 1, first))
-        engine = await Engine.open(tmp_path, Env(), group=Group(1, 1, (info(1),)))
-        assert get(engine, b"a") == b"3" and set(engine.members) == {1}
-        await engine.close()
+        for _ in range(2):
+            with pytest.raises(ForeignData, match=r"before release 0\.37\.1"):
+                await Engine.open(tmp_path, Env())
 
     run(scenario)
+    assert file.exists() and identity(tmp_path) is None
 
 
 def test_data_of_another_member_or_cluster_is_rejected(tmp_path: Path) -> None:
