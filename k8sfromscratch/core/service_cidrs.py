@@ -32,7 +32,7 @@ IP_FAMILY_LABEL, MANAGED_BY_LABEL, MANAGER = (
 def parse_networks(service_cidr: Object) -> list[Network]:
     """Returns the ranges of a ServiceCIDR.
 
-    Omits values that are no ranges: releases before the validation of ServiceCIDRs stored them.
+    Omits values that are no ranges, so that a damaged object stops no component.
     """
     networks: list[Network] = []
     for text in spec_of(service_cidr).get("cidrs") or ():

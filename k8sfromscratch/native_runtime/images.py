@@ -85,7 +85,7 @@ class ImageStore:
             except FileNotFoundError:
                 continue  # another process removes the image at the same time
             except InvalidDocument as error:
-                log.warning("ignoring the image %s, which an earlier release stored; delete the file: %s", path, error)
+                log.warning("ignoring the damaged image %s; delete the file: %s", path, error)
         return images
 
     def find(self, name: str) -> StoredImage | None:

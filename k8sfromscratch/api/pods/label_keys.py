@@ -31,7 +31,7 @@ def merge_label_keys(term: Mapping[str, Any], labels: Mapping[str, str]) -> Obje
 def read_selector(term: Mapping[str, Any], labels: Mapping[str, str]) -> Object | None:
     """Returns the selector of a stored term or constraint. Extends it only by the keys that it does not contain yet.
 
-    Such keys belong to pod templates, to default constraints, and to pods of earlier releases.
+    Such keys belong to pod templates and to default constraints.
     """
     merged = {expression.get("key") for expression in (term.get("labelSelector") or {}).get("matchExpressions") or ()}
     keys = (key for field in _OPERATORS for key in term.get(field) or ())

@@ -107,7 +107,7 @@ class Proxy:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._informers.run(), name="informers")
             tasks.create_task(self._load_balancers.run(), name="load balancers")
-            # Services do not depend on the ServiceCIDRs, which the role of an earlier release does not allow reading.
+            # Services do not depend on the ServiceCIDRs.
             for informer in (self._services, self._slices, self._nodes):
                 await informer.wait_synced()
             while True:

@@ -57,7 +57,7 @@ class ResourceCache:
     ) -> None:
         """`read_stored` prunes a stored custom resource and adds default values, according to the current schema.
 
-        `upgrade` changes a value that an older release has stored into the value that this release would store.
+        `upgrade` changes a value that another apiserver has stored into the value that this one would store.
         For `patience_s`, see `Listeners`.
         """
         self.read_fields = read_fields
@@ -151,7 +151,7 @@ class ResourceCache:
         return Entry.from_stored(key, self.complete(stored), revision)
 
     def find_entry(self, key: str, stored: bytes, revision: int) -> Entry:
-        """Returns the entry for a value of any age from the store. An older release may have written it."""
+        """Returns the entry for a value of any age from the store. Another apiserver may have written it."""
         cached = self._entries.get(key)
         if cached is not None and cached.revision == revision:
             return cached

@@ -74,10 +74,10 @@ def _dump(value: Any) -> bytes:
 
 
 def upgrade_stored(resource: Resource, stored: bytes) -> bytes:
-    """Returns the bytes that this release would store for a built-in object from an older release.
+    """Returns the bytes that this apiserver would store for a built-in object that another one has stored.
 
-    Older releases stored the empty fields that clients sent. Otherwise, an update without these fields would seem to
-    change the object. They also stored no nulls. Returns an invalid value unchanged.
+    Upstream's apiserver, or one with the schemas of another release, stores other empty fields and nulls. Otherwise, an
+    update would seem to change the object. Returns an invalid value unchanged.
     """
     try:
         obj = orjson.loads(stored)

@@ -104,7 +104,7 @@ class Store:
         except Unavailable as error:
             raise errors.ServiceUnavailable(f"the store cannot be read: {error}", retry_after_s=1) from error
         cached = served.cache.get(key)
-        # The cached object is better at the same revision: an older release may have stored it in another form.
+        # The cached object is better at the same revision: another apiserver may have stored it in another form.
         return cached if stored is not None and cached is not None and cached.revision == stored.revision else stored
 
     async def create(self, served: Served, key: str, build: Callable[[], Write], *, dry_run: bool = False) -> Entry:

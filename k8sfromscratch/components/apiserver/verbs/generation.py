@@ -59,18 +59,14 @@ def count_generation(resource: Resource, obj: Object, old: Object, subresource: 
 
 
 def count_template_generation(daemon_set: Object, old: Object | None = None) -> None:
-    """Sets the annotation that counts the changes of a DaemonSet's template. Only a new DaemonSet can choose its value.
-
-    A DaemonSet of an earlier release has none, and gets it with its next template.
-    """
+    """Sets the annotation that counts the changes of a DaemonSet's template. Only a new DaemonSet can choose its value."""
     text = annotations_of(old or daemon_set).get(TEMPLATE_GENERATION, "")
     count = int(text) if text.isdecimal() and len(text) < 19 else 0
     if old is None:
         count = max(count, 1)
     elif spec_of(daemon_set).get("template") != spec_of(old).get("template"):
         count += 1
-    if count:
-        daemon_set["metadata"]["annotations"] = {**annotations_of(daemon_set), TEMPLATE_GENERATION: str(count)}
+    daemon_set["metadata"]["annotations"] = {**annotations_of(daemon_set), TEMPLATE_GENERATION: str(count)}
 
 
 def _select_desired_state(obj: Object, *also: str) -> Object:

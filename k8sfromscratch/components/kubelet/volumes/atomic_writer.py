@@ -13,7 +13,7 @@ kernel unmounts a deleted mount point in all containers:
     volume/conf/extra                     a mount point
     volume/conf/key -> ../..data/conf/key
 
-Containers mount these volumes read-only, but earlier releases mounted them writable. So the code does not trust their
+Containers mount these volumes read-only, but a privileged one can mount them again. So the code does not trust their
 contents: `..data` must contain a plain name, and `linux.beneath` follows no links.
 """
 

@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.conditions import conditions_of, with_condition, without_condition
-from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of
+from k8sfromscratch.api.objects import Object, is_deleting, spec_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import SERVICES
 from k8sfromscratch.api.times import format_time
@@ -22,7 +22,6 @@ from k8sfromscratch.core.controllers.plan import NOTHING, Emit, Patch, Plan
 from k8sfromscratch.core.network.load_balancers.addresses import (
     ASSIGNED,
     CLASS,
-    OLD_ANNOTATION,
     addresses_of,
     is_assigned,
 )
@@ -81,7 +80,7 @@ def plan(
         return NOTHING
     ingress: list[Object] = [{"ip": address, "ipMode": "VIP"} for address in assigned.addresses]
     done = Emit(service, "Normal", "EnsuredLoadBalancer", "Ensured load balancer")
-    patch = _status_patch(service, {}, ingress, conditions, done)
+    patch = _status_patch(service, ingress, conditions, done)
     return Plan((Emit(service, "Normal", "EnsuringLoadBalancer", "Ensuring load balancer"), patch))
 
 
@@ -94,8 +93,7 @@ def is_handled(service: Object) -> bool:
 def _release(service: Object) -> Plan:
     """Removes the address of a Service that no longer needs one, or may no longer use it."""
     event = Emit(service, "Normal", "DeletedLoadBalancer", "Deleted load balancer")
-    metadata = {"annotations": {OLD_ANNOTATION: None}} if OLD_ANNOTATION in annotations_of(service) else {}
-    return Plan((_status_patch(service, metadata, None, without_condition(conditions_of(service), ASSIGNED), event),))
+    return Plan((_status_patch(service, None, without_condition(conditions_of(service), ASSIGNED), event),))
 
 
 def _fail(service: Object, reason: str) -> Plan:
@@ -103,15 +101,13 @@ def _fail(service: Object, reason: str) -> Plan:
     return Plan((Emit(service, "Warning", "SyncLoadBalancerFailed", message),))
 
 
-def _status_patch(
-    service: Object, metadata: Object, ingress: list[Object] | None, conditions: list[Object], done: Emit
-) -> Patch:
+def _status_patch(service: Object, ingress: list[Object] | None, conditions: list[Object], done: Emit) -> Patch:
     return Patch(
         SERVICES,
         objects.namespace(service),
         objects.name(service),
         {
-            "metadata": {"uid": objects.uid(service), **metadata},
+            "metadata": {"uid": objects.uid(service)},
             "status": {"loadBalancer": {"ingress": ingress}, "conditions": conditions or None},
         },
         subresource="status",

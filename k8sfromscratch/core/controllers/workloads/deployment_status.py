@@ -95,7 +95,7 @@ def build_status(
     )
     status: dict[str, Any] = {"observedGeneration": deployment["metadata"].get("generation", 0)}
     status |= {field: value for field, value in zip(_COUNTS, values, strict=True) if value}
-    # The sum is unknown while a set has a status without this number, such as one of an earlier release.
+    # The sum is unknown while a set has a status without this number, which older releases of upstream write.
     reported = [each for each in map(status_of, sets) if each.get("observedGeneration")]
     if all("terminatingReplicas" in each for each in reported):
         status["terminatingReplicas"] = sum(each["terminatingReplicas"] for each in reported)

@@ -36,7 +36,7 @@ def pod_group(pod: Object) -> str:
 def list_possible_groups(uid: str) -> tuple[str, ...]:
     """Returns the paths that the group of an existing pod can have.
 
-    Earlier kubelets created the groups of all pods in ROOT, or had another cgroup driver.
+    The UID does not show the pod's class, and the kubelet may have had another cgroup driver.
     """
     groups = [f"{parent}/pod{uid}" for parent in _PARENTS.values()]
     return (*groups, *map(locate_slice, groups))

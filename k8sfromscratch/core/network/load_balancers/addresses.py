@@ -16,15 +16,13 @@ announce nothing. `announcer` selects one of the others.
 from collections.abc import Iterable, Mapping
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, key_of, labels_of, status_of
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import get_version, read_addresses
 from k8sfromscratch.core.network.proxy.services import ServicePort
 
 ASSIGNED = "k8sfromscratch.io/AddressAssigned"
 """The condition of a Service whose addresses are from our pools. Only such Services are announced."""
-OLD_ANNOTATION = "k8sfromscratch.io/address-pool"
-"""Earlier releases set this instead of the condition. It stays with the address, for nodes that are not upgraded yet."""
 CLASS = "k8sfromscratch.io/layer2"
 """The `loadBalancerClass` that our controller accepts. It also handles Services without a class."""
 EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers"
@@ -47,7 +45,7 @@ def addresses_of(service: Object) -> list[str]:
 
 def is_assigned(service: Object) -> bool:
     """Returns whether our controller has assigned the Service's addresses."""
-    return is_condition_true(service, ASSIGNED) or OLD_ANNOTATION in annotations_of(service)
+    return is_condition_true(service, ASSIGNED)
 
 
 def find_announceable(

@@ -131,7 +131,7 @@ class Container:
 
 
 def update_files(node: Node, random: Random) -> None:
-    """Updates a volume that an earlier release mounted writable."""
+    """Updates a volume that a container has changed."""
     names = random.sample(("a", "b", "a2/b", "a2/c"), random.randint(0, 4))
     with Directory.at(node.files) as volume:
         write_files(volume, {name: File(random.randbytes(2), 0o644) for name in names}, owner_gid=1)

@@ -85,8 +85,8 @@ def test_fields_that_upstream_always_writes_are_added(with_api: RunWithApi, vers
     with_api(main)
 
 
-def test_objects_of_older_releases_are_upgraded_when_they_are_read(api_server: ServeApi) -> None:
-    """Older releases stored objects with the fields that clients sent.
+def test_objects_of_another_apiserver_are_upgraded_when_they_are_read(api_server: ServeApi) -> None:
+    """Another apiserver can store other empty fields.
 
     The first update after an upgrade must neither change the spec of a pod nor restart pods.
     """

@@ -51,16 +51,6 @@ def test_the_hidden_directory_is_named_after_the_time(tmp_path):
     assert number.isdecimal()
 
 
-def test_the_directory_of_an_earlier_release_stays_until_an_update(tmp_path):
-    earlier = tmp_path / "..3f9a02c4d1e8b765"
-    earlier.mkdir()
-    (earlier / "a").write_bytes(b"1")
-    (tmp_path / "..data").symlink_to(earlier.name)
-    assert not write_files(tmp_path, {"a": File(b"1", 0o644)})
-    assert write_files(tmp_path, {"a": File(b"2", 0o644)})
-    assert contents(tmp_path) == {"a": b"2"} and not earlier.exists()
-
-
 def test_equal_files_are_not_written_again(tmp_path):
     files = {"a": File(b"1", 0o644)}
     write_files(tmp_path, files)

@@ -7,7 +7,7 @@ import pytest
 from k8sfromscratch.core.controllers.plan import Emit, Patch
 from k8sfromscratch.core.controllers.services import service_lb
 from k8sfromscratch.core.network.load_balancers.address_pools import AddressPools
-from k8sfromscratch.core.network.load_balancers.addresses import ASSIGNED, OLD_ANNOTATION, addresses_of
+from k8sfromscratch.core.network.load_balancers.addresses import ASSIGNED, addresses_of
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 CONDITION = {
@@ -47,17 +47,6 @@ def test_a_new_service_gets_an_address():
         "conditions": [CONDITION],
     }
     assert patch.patch["metadata"] == {"uid": "web"}
-
-
-def test_the_annotation_of_an_earlier_release_stays_until_the_address_is_released():
-    old = service(address="192.0.2.11", pool="")
-    old["metadata"]["annotations"] = {OLD_ANNOTATION: "default"}
-    _, patch = plan(old)
-    assert patch.patch["metadata"] == {"uid": "web"}
-    assert patch.patch["status"]["loadBalancer"]["ingress"][0]["ip"] == "192.0.2.11"
-    assert patch.patch["status"]["conditions"] == [CONDITION]
-    (patch,) = plan(old | {"spec": {"type": "ClusterIP"}})
-    assert patch.patch["metadata"]["annotations"] == {OLD_ANNOTATION: None}
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,6 @@ import pytest
 from k8sfromscratch.core.network.load_balancers.addresses import (
     ASSIGNED,
     EXCLUDED,
-    OLD_ANNOTATION,
     HealthCheck,
     find_announceable,
     find_health_checks,
@@ -73,7 +72,6 @@ def test_a_node_with_only_terminating_endpoints_hands_the_address_over():
 
 def test_addresses_of_other_load_balancers_are_not_announced():
     assert announceable(service("Cluster", condition="Other"), slice_on("a")) == []
-    assert announceable(service("Cluster", annotations={OLD_ANNOTATION: "a"}, condition="Other"), slice_on("a"))
 
 
 @pytest.mark.parametrize(
