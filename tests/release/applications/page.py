@@ -1,10 +1,10 @@
 """Stores the result of each application, and writes the latest ones into docs/applications.md."""
 
 import json
-import subprocess
 
 import yaml
 
+from k8sfromscratch import __version__
 from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
 from tests.release.applications.application import find_chart
 from tests.release.applications.images import find_reference
@@ -14,16 +14,6 @@ _RESULTS = CACHE_DIR / "applications" / "results.jsonl"
 _HEADING = "## Results\n"
 
 
-def _describe_commit() -> str:
-    commit = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD"], cwd=ROOT, text=True).strip()
-    changes = subprocess.check_output(["git", "status", "--porcelain", "--", ":!docs"], cwd=ROOT)
-    return f"{commit} with local changes" if changes else commit
-
-
-_COMMIT = _describe_commit()
-"""Read when the tests are loaded, because the checkout can change while they run."""
-
-
 def record(name: str, task: str, result: str) -> None:
     source = "manifest"
     if chart := find_chart(name):
@@ -31,12 +21,12 @@ def record(name: str, task: str, result: str) -> None:
         source = f"chart {yaml.safe_load(file.read_text())['version']}" if file.exists() else "missing chart"
     _RESULTS.parent.mkdir(parents=True, exist_ok=True)
     with _RESULTS.open("a") as stream:
-        print(json.dumps([_COMMIT, *find_reference(name).split(":"), source, task, result]), file=stream)
+        print(json.dumps([__version__, *find_reference(name).split(":"), source, task, result]), file=stream)
 
 
 def main() -> None:
     rows = map(json.loads, _RESULTS.read_text().splitlines() if _RESULTS.exists() else [])
-    latest = {tuple(cells): f"{result} | {commit}" for commit, *cells, result in rows}
+    latest = {tuple(cells): f"{result} | {release}" for release, *cells, result in rows}
     if not latest:
         raise SystemExit("no application has run: run `make apps`")
     # The charts are optional. Keep the earlier results of those that did not run.
@@ -46,7 +36,7 @@ def main() -> None:
             latest[tuple(cells[:4])] = " | ".join(cells[4:])
     lines = [
         "`make apps` writes this table. It shows the latest run of each task.\n",
-        "| application | version | installed from | task | result | commit |",
+        "| application | version | installed from | task | result | k8sfromscratch |",
         "|---|---|---|---|---|---|",
         *(f"| {' | '.join(cells)} | {result} |" for cells, result in sorted(latest.items())),
     ]

@@ -11,6 +11,7 @@ from typing import Any
 
 import yaml
 
+from k8sfromscratch import __version__
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners.conformance.suite import CONFORMANCE, Result, read_results
 
@@ -39,7 +40,7 @@ Untested: no test runs these commands as written.
 
 ## Results
 
-These are the results of commit `{commit}`, on a lab with one master and two workers. The specs' images were
+These are the results of version {version}, on a lab with one master and two workers. The specs' images were
 rebuilt from the same source and from Debian's packages. The runner creates the token Secrets that suites before 1.24 expect.
 
 | specs | number | passed | of these, after a failure | failed | skipped |
@@ -83,7 +84,7 @@ def short_name(spec: str) -> str:
     return _escape(" ".join(re.sub(r"\[[^\]]*\]", " ", spec).split()))
 
 
-def page(commit: str, specs: Sequence[str], results: Sequence[Result], behaviors: Mapping[str, Any]) -> str:
+def page(version: str, specs: Sequence[str], results: Sequence[Result], behaviors: Mapping[str, Any]) -> str:
     """Returns the page. Raises ValueError if a spec has not run, or has neither passed nor a reason."""
     outcomes: dict[str, list[str]] = {spec: [] for spec in sorted(specs, key=short_name)}
     for result in results:
@@ -98,7 +99,7 @@ def page(commit: str, specs: Sequence[str], results: Sequence[Result], behaviors
     required = [own for spec, own in outcomes.items() if CONFORMANCE in spec]
     further = [own for spec, own in outcomes.items() if CONFORMANCE not in spec]
     text = _HEAD.format(
-        total=len(required), commit=commit, sums=_count("conformance", required) + _count("further", further)
+        total=len(required), version=version, sums=_count("conformance", required) + _count("further", further)
     )
     text += _NOT_PASSED + "".join(f"| {name} | {outcome} | {reasons[name]} |\n" for name, outcome in others)
     text += _PASSED + "".join(
@@ -133,7 +134,7 @@ def main(argv: Sequence[str]) -> None:
     try:
         results = read_results((folder / "results.jsonl").read_text().splitlines())
         names = (folder / "specs.txt").read_text().splitlines()
-        PAGE.write_text(page(folder.name, names, results, yaml.safe_load(BEHAVIORS.read_text())))
+        PAGE.write_text(page(__version__, names, results, yaml.safe_load(BEHAVIORS.read_text())))
     except (OSError, ValueError) as error:
         sys.exit(str(error))
 

@@ -34,9 +34,9 @@ def build_results(*outcomes: str) -> list[Result]:
     ]
 
 
-def test_the_page_counts_the_results_of_a_commit() -> None:
-    text = page("abc123", SPECS, build_results("failed passed", "passed", "failed failed"), LISTS)
-    assert "results of commit `abc123`" in text
+def test_the_page_counts_the_results_of_a_version() -> None:
+    text = page("0.37.1", SPECS, build_results("failed passed", "passed", "failed failed"), LISTS)
+    assert "results of version 0.37.1" in text
     assert "| conformance | 2 | 1 | 1 | 1 | 0 |\n| further | 1 | 1 | 0 | 0 | 0 |" in text
     assert "| Pods should run | 1 of 2 |" in text
     assert r"| Pods should \*not\* stop | 1 of 1 |" in text
@@ -49,4 +49,4 @@ def test_the_page_counts_the_results_of_a_commit() -> None:
 )
 def test_each_spec_needs_a_result_and_each_failure_a_reason(first: str, message: str) -> None:
     with pytest.raises(ValueError, match=message):
-        page("abc123", SPECS, build_results(first, "passed", "failed"), LISTS)
+        page("0.37.1", SPECS, build_results(first, "passed", "failed"), LISTS)
