@@ -4,7 +4,7 @@
 #   data         `used PATH` or `empty PATH` for DATA           active     the running services
 #   sysctls, links, tables, iptables                            the kernel's state
 #   absent       the PARENTS that do not exist
-#   partial      exists if our software was there first; the other files are then empty
+#   partial      exists if our software was there without a record; the other files are then empty
 
 set -fu
 export LC_ALL=C PATH=/usr/sbin:/usr/bin:/sbin:/bin

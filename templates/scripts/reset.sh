@@ -88,7 +88,6 @@ list_other_images() {
 restore_limits() {
     [ -e "$RAISED_LIMITS" ] || return 0
     tac "$RAISED_LIMITS" | while read -r file earlier raised; do
-        [ "${#earlier}" -gt 1 ] || continue  # an earlier release recorded only the first digit
         if [ -w "$file" ] && [ "$(cat "$file")" = "$raised" ]; then echo "$earlier" >"$file"; fi
     done
     rm "$RAISED_LIMITS"
@@ -181,7 +180,7 @@ restore_files() {
 # apt decides which of the new packages nothing needs. Packages that the user has installed since then remain.
 remove_packages() {
     if [ -e "$RECORD/partial" ]; then
-        echo "kept: its packages and kernel settings, because an earlier release has not recorded their original state"
+        echo "kept: its packages and kernel settings, because the record of their original state was lost"
         return 0
     fi
     export DEBIAN_FRONTEND=noninteractive

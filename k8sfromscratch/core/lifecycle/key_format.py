@@ -10,8 +10,3 @@ def encode_key(key: PrivateKeyTypes) -> bytes:
     formats = serialization.PrivateFormat
     form = formats.TraditionalOpenSSL if isinstance(key, ec.EllipticCurvePrivateKey) else formats.PKCS8
     return key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption())
-
-
-def convert_key(pem: bytes) -> bytes:
-    """Returns the same key as `encode_key` writes it. Earlier releases stored all keys as PKCS #8. Raises ValueError."""
-    return encode_key(serialization.load_pem_private_key(pem, password=None))

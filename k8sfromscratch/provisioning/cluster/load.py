@@ -48,8 +48,6 @@ def check_names(data: Mapping[str, Any]) -> None:
 
 @cached()
 def _find_similar(name: str) -> str:
-    if name == "container_runtime":
-        return "runtime"
     return "".join(get_close_matches(name.lower().replace("-", "_"), ClusterSettings.model_fields, 1, TYPO_SIMILARITY))
 
 

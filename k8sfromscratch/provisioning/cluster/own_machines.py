@@ -174,17 +174,8 @@ class OwnMachines(ClusterSettings):
         return self.hosts(self.masters if role == "master" else self.workers)
 
     def find_directory(self) -> Path:
-        """Returns the directory of the keys and the kubeconfig. Raises SpecError if two directories have keys.
-
-        Until commit b80ec526, plain pyinfra created it in `.clusters` of the checkout.
-        """
-        if self.directory:
-            return Path(self.directory)
-        places = [paths.CLUSTERS_DIR / self.name, paths.ROOT / ".clusters" / self.name]
-        found = [place for place in places if os.path.exists(place / "pki")]
-        if len({place.resolve() for place in found}) > 1:
-            raise SpecError(f"both {found[0]} and {found[1]} have keys: set `directory` to that of this cluster")
-        return (found or places)[0]
+        """Returns the directory of the keys and the kubeconfig."""
+        return Path(self.directory) if self.directory else paths.CLUSTERS_DIR / self.name
 
     def cluster_data(self) -> dict[str, Any]:
         return self.build_host_data(

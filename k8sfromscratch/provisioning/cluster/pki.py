@@ -12,7 +12,6 @@ from datetime import timedelta
 from functools import cached_property
 from typing import Any
 
-from k8sfromscratch.core.lifecycle.key_format import convert_key
 from k8sfromscratch.core.lifecycle.keys import (
     AUTHORITIES,
     CROSS_CERTIFICATES,
@@ -98,7 +97,7 @@ class Pki:
             ca=base64.b64encode(self._read_trusted("ca.crt").encode()).decode(),
             user=self._certificates[name]["common_name"],
             certificate=base64.b64encode(self._read(f"{name}.crt").encode()).decode(),
-            key=base64.b64encode(convert_key(self._read(f"{name}.key").encode())).decode(),
+            key=base64.b64encode(self._read(f"{name}.key").encode()).decode(),
         )
 
     def _read(self, file: str) -> str:

@@ -20,7 +20,6 @@ from k8sfromscratch.provisioning.cluster.home import LAB_DATA, ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers import created, fixed_fields, keys
-from k8sfromscratch.provisioning.providers.machine_settings import MachineSettings
 from k8sfromscratch.provisioning.providers.pools import Machine, Role
 from k8sfromscratch.provisioning.providers.private import protect_lab
 from k8sfromscratch.provisioning.providers.record import LabRecord
@@ -213,19 +212,7 @@ class Provider(ABC):
 
     def find_machine(self, name: str) -> Machine:
         """Returns an existing machine as it is. The configuration may have another size, or lack it."""
-        return created.load(self.directory, name) or self._guess_machine(name)
-
-    def _guess_machine(self, name: str) -> Machine:
-        """Describes a machine of a release without pools."""
-        machine = self.spec.build_machine(name)
-        made_with = LabRecord.load(self.home).made_with
-        if machine.pool != machine.role or "memory_mb" not in made_with:
-            return machine
-        fields = {*created.SIZES, "machine_cidr", "libvirt_uri"}
-        # Such a release gave each virtual machine the default size, also if the file had a smaller one.
-        values = {"disk_gb": min(machine.disk_gb, ClusterSpec.model_fields["disk_gb"].default)}
-        values |= {field: value for field, value in made_with.items() if field in fields}
-        return MachineSettings.model_validate(values).build_machine(name)
+        return created.load(self.directory, name) or self.spec.build_machine(name)
 
     def check_changes(self) -> None:
         """Raises SpecError if the existing lab cannot become the configured one."""

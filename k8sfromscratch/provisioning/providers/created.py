@@ -20,7 +20,7 @@ FIXED = ("libvirt_uri", "firmware", "architecture")
 
 
 def load(directory: Path, name: str) -> Machine | None:
-    """Returns None for a machine of an earlier release. Raises ProvisioningError if the file is damaged."""
+    """Returns None if the machine has no file. Raises ProvisioningError if the file is damaged."""
     file = directory / FOLDER / f"{name}.json"
     try:
         return Machine.model_validate_json(file.read_bytes())

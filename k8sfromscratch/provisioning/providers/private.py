@@ -1,7 +1,7 @@
 """Keeps the files of a cluster on this host from its other users. A file is private unless it is declared public.
 
 The machines' disks contain the administrator's credentials, and logs contain whatever a failed command has printed.
-Each run also repairs files that an earlier release or a copy has left readable. The disks and seeds of virtual machines
+Each run also repairs files that a copy has left readable. The disks and seeds of virtual machines
 are not here: libvirt creates them with mode 600, and lends them to QEMU's user while the machine runs.
 """
 

@@ -49,7 +49,7 @@ class LibvirtRecord(BaseModel, extra="forbid"):
     more_uris: list[str] = Field(default_factory=list)
     """Further daemons with the same objects."""
     owner: str = ""
-    """The identifier in the objects (`provisioning.providers.libvirt.owner`). Empty for a lab of an earlier release."""
+    """The identifier in the objects (`provisioning.providers.libvirt.owner`). Empty for a lab of release 0.37.1."""
 
 
 class LabRecord(BaseModel, extra="forbid"):
@@ -60,7 +60,7 @@ class LabRecord(BaseModel, extra="forbid"):
     libvirt: LibvirtRecord | None = None
     machines: dict[str, MachineRecord] = Field(default_factory=dict)
     left: list[str] = Field(default_factory=list)
-    """Unused. The records of earlier releases contain it."""
+    """Unused. Release 0.37.1 writes it."""
 
     @classmethod
     def load(cls, home: ClusterHome) -> "LabRecord":
@@ -81,8 +81,8 @@ class LabRecord(BaseModel, extra="forbid"):
     def save(self, home: ClusterHome) -> None:
         home.path.mkdir(parents=True, exist_ok=True)
         fresh = home.path / "record.json.new"
-        # Earlier releases reject unknown fields, but can manage a lab that does not use them.
-        unused = {"libvirt": {field for field in ("more_uris", "owner") if not getattr(self.libvirt, field, None)}}
+        # Release 0.37.1 rejects this field, but can manage a lab that does not use it.
+        unused = {"libvirt": set() if self.libvirt and self.libvirt.owner else {"owner"}}
         fresh.write_text(json.dumps(self.model_dump(exclude=unused), indent=2) + "\n")
         fresh.replace(home.path / "record.json")
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.rollout.decisions.rollout import parse_version
+from k8sfromscratch.provisioning.rollout.decisions.rollout import OLDEST_VERSION, parse_version
 
 STEPS = ("stage data", "block deployments", "stop", "install keys", "set aside", "use data", "allow deployments")
 REVISIONS_PER_S = 100_000
@@ -72,7 +72,10 @@ def find_restore_problems(restore: Restore) -> list[str]:
         )
     saved = parse_version(restore.backup_version)
     own = parse_version(restore.version)
-    if saved > own or own[:2] > [saved[0], saved[1] + 1]:  # an upgrade also skips no minor version
+    if saved < parse_version(OLDEST_VERSION):
+        problem = f"version {restore.backup_version} wrote the backup: restore it with {OLDEST_VERSION}, then upgrade"
+        problems.append(Code.VERSION_UNSUPPORTED.mark(problem))
+    elif saved > own or own[:2] > [saved[0], saved[1] + 1]:  # an upgrade also skips no minor version
         problems.append(
             Code.VERSION_UNSUPPORTED.mark(
                 f"release {restore.backup_version} wrote the backup, and this is {restore.version}: install that"

@@ -154,8 +154,7 @@ def ensure(debian: str = DEBIAN) -> Box:
         if not directory.exists():
             with new_directory(directory) as fresh:
                 _build_disk(debian, system, fresh)
-        for pattern in (f"{debian}-*", "[0-9a-f]" * 12):  # earlier versions used only the hash
-            layers.prune(directory.parent, (system, directory), pattern)
+        layers.prune(directory.parent, (system, directory), f"{debian}-*")
         layers.hold([directory])
     return Box(box_name, *(directory / file for file in CONTENT))
 

@@ -52,7 +52,7 @@ class Domain:
         )
 
     def read_digest(self) -> str:
-        """Returns the hash of the XML that `define` has got, or "" for a domain of an earlier release."""
+        """Returns the hash of the XML that `define` has got, or "" if another program has defined the domain."""
         return ElementTree.fromstring(self._get().XMLDesc()).findtext(f"metadata/{{{NAMESPACE}/definition}}digest", "")
 
     def pause(self) -> None:

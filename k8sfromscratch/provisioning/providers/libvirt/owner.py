@@ -1,7 +1,7 @@
 """The identifier by which a lab knows its domains, networks and pools. Labs of several users can have the same name.
 
 A new lab derives it from this computer and its directory, so it also finds its objects after the directory was deleted.
-The record stores it, so the directory can move. A lab of release 0.37.1 or earlier keeps its name as its identifier. No
+The record stores it, so the directory can move. A lab of release 0.37.1 keeps its name as its identifier. No
 new lab has such an identifier.
 
 Domains and networks contain it in their metadata. A pool has no metadata, so its UUID is derived from the identifier.

@@ -55,9 +55,6 @@ class VagrantProvider(Provider):
     def list_existing(self) -> list[str]:
         return sorted(file.parts[-3] for file in vagrant.dotfile(self.variables).glob("machines/*-[0-9]*/*/id"))
 
-    def _guess_machine(self, name: str) -> Machine:
-        return self.spec.build_machine(name)
-
     def check_changes(self) -> None:
         """The home's record may belong to `make lab`."""
         created.check(

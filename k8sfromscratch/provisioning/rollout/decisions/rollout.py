@@ -16,8 +16,8 @@ APISERVER = "kube-apiserver.service"
 KUBELET = "kubelet.service"
 STOPPED = "it does not run"
 """The reason for a start that must follow a restart."""
-OLDEST_COMMIT = "b80ec526"
-"""The oldest code whose clusters can be upgraded."""
+OLDEST_VERSION = "0.37.1"
+"""The oldest release whose clusters can be upgraded."""
 CONTAINER_FLAGS = ("--cgroup-driver", "--container-runtime-endpoint", "--cpu-manager-policy", "--memory-manager-policy")
 """Flags of the kubelet that running containers cannot follow. Source: kubernetes.io, "Container Runtimes" and "Control
 CPU Management Policies on the Node".
@@ -62,10 +62,10 @@ class History:
 
 def check_version(name: str, installed: Release, wanted: Release) -> str | None:
     """Returns why the machine `name` must not get the release `wanted`, or None."""
-    if not installed.data_format:
-        return (
-            f"{name} runs code from before commit {OLDEST_COMMIT}, which this version cannot upgrade: deploy that commit"
-            " first, or create a new cluster"
+    if parse_version(installed.version) < parse_version(OLDEST_VERSION):
+        return Code.VERSION_UNSUPPORTED.mark(
+            f"{name} runs {installed.version}, and only {OLDEST_VERSION} and later versions can be upgraded: deploy"
+            f" {OLDEST_VERSION} first, or create a new cluster"
         )
     if wanted.data_format < installed.data_format:
         return Code.DATA_FORMAT_NEWER.mark(

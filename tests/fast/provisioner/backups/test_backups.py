@@ -41,7 +41,7 @@ def test_a_second_restore_of_the_same_backup_exceeds_the_revisions_of_the_first(
 
 
 MASTER = Target("m1", True, free_bytes=2**30)
-GOOD = Restore([MASTER, Target("w1", False, is_reached=False)], 2**20, "0.9.0", "0.10.0", {"a": "1"}, {"a": "1"})
+GOOD = Restore([MASTER, Target("w1", False, is_reached=False)], 2**20, "0.39.0", "0.40.0", {"a": "1"}, {"a": "1"})
 
 
 def test_an_unreachable_worker_does_not_prevent_a_restore() -> None:
@@ -57,8 +57,9 @@ def test_an_unreachable_worker_does_not_prevent_a_restore() -> None:
         ({"targets": [replace(MASTER, other_keys=["sa.key"])]}, naming(Code.KEYS_DIFFER, "(sa.key)")),
         ({"serving": ["192.0.2.1"]}, naming(Code.EARLIER_MASTER_RUNS, "192.0.2.1")),
         ({"settings": {"a": "2"}}, naming(Code.IMMUTABLE_SETTING, "a is 1")),
-        ({"backup_version": "0.11.0"}, naming(Code.VERSION_UNSUPPORTED, "0.11.0")),
-        ({"backup_version": "0.8.0"}, naming(Code.VERSION_UNSUPPORTED, "0.8.0")),
+        ({"backup_version": "0.41.0"}, naming(Code.VERSION_UNSUPPORTED, "0.41.0")),
+        ({"backup_version": "0.38.0"}, naming(Code.VERSION_UNSUPPORTED, "0.38.0")),
+        ({"backup_version": "0.37.0", "version": "0.37.2"}, naming(Code.VERSION_UNSUPPORTED, "with 0.37.1")),
         ({"has_external_etcd": True}, naming(Code.RESTORE_TO_EXTERNAL_ETCD)),
     ],
 )

@@ -57,11 +57,6 @@ def test_a_name_that_resembles_a_setting_must_be_declared(name: str) -> None:
     assert load_settings({name: "a", "own_data": [name], "registry_url": "a", "ssh_user": "a"}) == ClusterSettings()
 
 
-def test_the_earlier_name_of_the_runtime_is_an_error_that_names_the_setting() -> None:
-    with pytest.raises(ValueError, match=r"container_runtime has no effect: do you mean runtime\?"):
-        load_settings({"container_runtime": "docker"})
-
-
 def test_own_data_must_list_names() -> None:
     with pytest.raises(ValueError, match=r"own_data: a list of names is needed \(got 5\)"):
         load_settings({"own_data": 5})

@@ -116,16 +116,6 @@ def test_a_missing_variable_is_reported(tmp_path: Path, monkeypatch: pytest.Monk
         runpy.run_path(str(ROOT / "inventories" / "example_ssh.py"))
 
 
-def test_keys_in_the_checkout_are_still_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(paths, "ROOT", tmp_path)
-    monkeypatch.setattr(paths, "CLUSTERS_DIR", tmp_path / "state")
-    (tmp_path / ".clusters/mine/pki").mkdir(parents=True)
-    assert loaded(tmp_path).find_directory() == tmp_path / ".clusters/mine"
-    (tmp_path / "state/mine/pki").mkdir(parents=True)
-    with pytest.raises(SpecError, match="have keys: set `directory`"):
-        loaded(tmp_path).find_directory()
-
-
 def test_an_error_in_the_labs_configuration_has_no_traceback(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LAB_WORKERS", "many")
     with pytest.raises(SystemExit, match=r"workers: Input should be a valid integer.*from LAB_WORKERS"):

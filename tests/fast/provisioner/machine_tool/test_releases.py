@@ -37,7 +37,7 @@ class Tree:
         venv = f"opt/k8sfromscratch{suffix}"
         if dependencies:
             self.write(f"{venv}/bin/python", dependencies)
-        text = '__version__ = "0.37.0"\nDATA_FORMAT = 1\n'
+        text = '__version__ = "0.37.1"\nDATA_FORMAT = 1\n'
         self.write(f"{venv}/lib/python3.11/site-packages/k8sfromscratch/__init__.py", text)
         self.write(f"{venv}/dependencies.stamp", dependencies or "d")
         self.write(f"{venv}/project.stamp", f"{project}\n")

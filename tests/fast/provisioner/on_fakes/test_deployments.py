@@ -23,7 +23,7 @@ from tests.fast.provisioner.on_fakes.conftest import (
     rotate,
 )
 from tests.support.checks.error_codes import naming
-from tests.support.fake_machines.artifacts import build_release
+from tests.support.fake_machines.artifacts import build_release, parse_release
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
 
 RENEWAL = "renew-certificates.timer"
@@ -164,7 +164,7 @@ def test_the_pods_range_may_overlap_routes_only_of_the_users_running_plugin(empt
     [
         (RELEASE, build_release(2), naming(Code.VERSION_UNSUPPORTED)),
         (build_release(1, RELEASE.data_format + 1), RELEASE, naming(Code.DATA_FORMAT_NEWER)),
-        (build_release(0, 0), RELEASE, "runs code from before commit"),
+        (parse_release("d1", "0.37.0_format_1"), RELEASE, naming(Code.VERSION_UNSUPPORTED, "0.37.1")),
     ],
 )
 @pytest.mark.parametrize("name", ONE)

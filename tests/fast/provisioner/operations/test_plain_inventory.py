@@ -74,7 +74,7 @@ def test_a_dry_run_changes_nothing_and_lists_what_the_real_one_changes(run: Run,
     ("inventory", "error"),
     [
         (f"masters = ([{LOCAL}], {{'bakend': 'wireguard'}})", "bakend has no effect: do you mean backend?"),
-        (f"masters = ([{LOCAL}], {{'container_runtime': 'docker'}})", "do you mean runtime?"),
+        (f"masters = ([{LOCAL}], {{'runtme': 'docker'}})", "do you mean runtime?"),
         (f"workers = [{LOCAL}]", "the group `masters` is missing"),
         (f"masters = ([{LOCAL}], {{'pod_cidr': '10.96.0.0/16'}})", "data of @local: pod_cidr 10.96.0.0/16 and"),
         (f"masters = [{LOCAL}]\nworkers = [{DOWN}]", "the node name and the address of 127.0.0.1 are unknown"),

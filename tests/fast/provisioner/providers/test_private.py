@@ -6,7 +6,7 @@ from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.providers.private import protect_lab
 
 
-def test_the_files_of_an_earlier_release_become_private(home: ClusterHome, tmp_path: Path) -> None:
+def test_readable_files_become_private(home: ClusterHome, tmp_path: Path) -> None:
     private = ("machines/master-1/disk.img", "machines/master-1.console", "logs/up-1.log", "not-known-yet")
     unchanged = ("record.json", "shared/file", "machines/master-1/upper/etc/hosts")
     for name in (*private, *unchanged):

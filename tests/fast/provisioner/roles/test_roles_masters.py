@@ -1,16 +1,13 @@
 """Three masters: their connections, and which files are the same on all or different on each."""
 
-import base64
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 from cryptography import x509
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.roles import addons, control_plane, etcd, node
 from tests.support.deploys.run import build_hosts, cluster_data, run_role
 from tests.support.deploys.simulated_host import SimulatedHost
@@ -139,19 +136,6 @@ def test_the_administrators_kubeconfig_names_the_cluster_and_each_master(machine
     assert [context["name"] for context in config["contexts"]] == [
         f"kubernetes-admin@{cluster['name']}" for cluster in config["clusters"]
     ]
-
-
-def test_kubeconfigs_contain_a_stored_pkcs8_key_as_sec1(tmp_path: Path) -> None:
-    """Earlier releases stored PKCS #8, which Java's fabric8 takes for RSA."""
-    key, file, kubeconfig = pki.make_key(), tmp_path / "pki/admin.key", tmp_path / "admin.kubeconfig"
-    stored = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    pki.write(file, stored, pki.KEY_MODE)
-    master = SimulatedHost("master-1", MASTERS[0], ["masters"], cluster_data(tmp_path))
-    run([master], 0, addons.addons)
-    for text in (kubeconfig.read_bytes(), master.files["/etc/kubernetes/admin.conf"]):
-        written = base64.b64decode(yaml.safe_load(text)["users"][0]["user"]["client-key-data"])
-        assert written.startswith(b"-----BEGIN EC PRIVATE KEY-----") and written == pki.key_pem(key)
-    assert file.read_bytes() == stored
 
 
 def test_the_unit_of_a_member_names_no_other_member(machines: list[SimulatedHost]) -> None:

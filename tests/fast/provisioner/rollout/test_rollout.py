@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.rollout.decisions.rollout import (
 )
 from tests.support.checks.error_codes import naming
 
-OLD, NEW = Release("0.37.0", 1, "d p1"), Release("0.38.0", 1, "d p2")
+OLD, NEW = Release("0.37.1", 1, "d p1"), Release("0.38.0", 1, "d p2")
 MASTER, WORKER = History(True, NEW, OLD), History(False, NEW, OLD)
 
 
@@ -27,6 +27,8 @@ MASTER, WORKER = History(True, NEW, OLD), History(False, NEW, OLD)
     [
         (OLD, NEW, None),
         (NEW, OLD, None),
+        (replace(OLD, version="0.37.0"), OLD, naming(Code.VERSION_UNSUPPORTED, "0.37.1 first")),
+        (Release("0.1.0", 0, "d p"), NEW, naming(Code.VERSION_UNSUPPORTED, "0.37.1 first")),
         (OLD, replace(NEW, data_format=2), None),
         (replace(NEW, data_format=2), OLD, naming(Code.DATA_FORMAT_NEWER)),
         (OLD, replace(NEW, version="0.39.1"), naming(Code.VERSION_UNSUPPORTED, "version 0.38 first")),
@@ -81,7 +83,7 @@ def test_the_machines_of_a_rollback(machines: dict[str, History], planned: list[
     ("machines", "problem"),
     [
         ({"m": History(True, NEW, None)}, naming(Code.NO_EARLIER_VERSION)),
-        ({"m": MASTER, "w": History(False, NEW, None)}, naming(Code.NO_EARLIER_VERSION, "w has", "0.37.0")),
+        ({"m": MASTER, "w": History(False, NEW, None)}, naming(Code.NO_EARLIER_VERSION, "w has", "0.37.1")),
         ({"m": replace(MASTER, changed_since=("etc/a",))}, naming(Code.CHANGED_SINCE_UPGRADE, "(etc/a)")),
         ({"m": replace(MASTER, current=replace(NEW, data_format=2))}, naming(Code.DATA_FORMAT_NEWER)),
         ({"m": History(True, replace(NEW, data_format=2), OLD, is_unfinished=True)}, naming(Code.DATA_FORMAT_NEWER)),
@@ -89,7 +91,3 @@ def test_the_machines_of_a_rollback(machines: dict[str, History], planned: list[
 )
 def test_refused_rollbacks(machines: dict[str, History], problem: str) -> None:
     assert re.match(problem, plan_rollback(machines))
-
-
-def test_code_without_a_data_format_is_too_old_for_an_upgrade() -> None:
-    assert "deploy that commit first" in str(check_version("m", Release(NEW.version, 0, "d p"), NEW))

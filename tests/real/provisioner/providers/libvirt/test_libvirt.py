@@ -405,13 +405,3 @@ def test_a_lab_whose_host_never_responded_can_be_given_up(lab: Lab) -> None:
     provider.recover()
     assert provider.list_existing() == []
     provider.tear_down()
-
-
-def test_a_machine_of_an_earlier_release_can_be_resized(lab: Lab) -> None:
-    home = define(lab()).home
-    (home.path / created.FOLDER / "master-1.json").unlink()
-    with LabRecord.locked(home) as record:
-        record.made_with |= {"memory_mb": "512", "cpus": "1", "image": ""}
-    larger = lab(memory_mb=640)
-    larger.check_changes()
-    assert larger.describe_resize(larger.spec.machines[0]) == "memory_mb from 512 to 640"
