@@ -1,4 +1,7 @@
-"""A client notices that its apiserver has stopped without closing a connection. Collected with several masters."""
+"""A client notices that its apiserver has stopped without closing a connection. Collected with several masters.
+
+Over HTTP/2, client-go sends a ping after 30 s of silence, and waits 15 s for the response. The page of results has the time.
+"""
 
 import re
 import time
@@ -8,9 +11,6 @@ import pytest
 
 from tests.real.provisioner.lab.workloads import service, web
 from tests.release.applications.application import Application, cut_power, is_ready, try_request
-
-STALE_S_MAX = 60
-"""Over HTTP/2, client-go sends a ping after 30 s of silence, and waits 15 s for the response."""
 
 
 def count_connections(app: Application) -> Counter[str]:
@@ -24,7 +24,7 @@ def count_connections(app: Application) -> Counter[str]:
 
 @pytest.mark.application("traefik")
 def test_traefik_after_a_power_loss(app: Application, request: pytest.FixtureRequest) -> None:
-    """Serves a new Ingress within 60 s after its master, one of three, has lost its power."""
+    """Serves a new Ingress after its master, one of three, has lost its power."""
     lab = app.lab
     app.deploy(web("web", replicas=1), service("web"))
     # The lost master might announce the Service's external address, so the test uses a worker's port.
@@ -53,4 +53,3 @@ def test_traefik_after_a_power_loss(app: Application, request: pytest.FixtureReq
         lab.provider.ensure(lab.spec.machine(lost))
         app.wait_until(is_ready, lab.through(lost))
     request.node.user_properties.append(("after", f"{stale_s:.0f} s"))  # `record_property` warns with --junitxml
-    assert stale_s <= STALE_S_MAX

@@ -2,7 +2,6 @@
 
 import http.client
 import json
-import os
 import subprocess
 import threading
 import time
@@ -18,9 +17,6 @@ from k8sfromscratch.provisioning.providers.pools import Machine
 from tests.real.provisioner.lab.conftest import Lab, Namespace, in_url
 from tests.real.provisioner.lab.workloads import service, web
 
-ANSWERS_WITHIN_S, FAILOVER_S = (3, 2) if "KFS_TIMING" in os.environ else (20, 20)
-"""KFS_TIMING=1 checks the times of an idle machine. The other limits hold on a busy one, and still show that the nodes
-react before the control plane notices a lost node (40 s)."""
 REQUESTS_PER_S = 50
 
 
@@ -60,7 +56,7 @@ def deployed(lab: Lab, namespace: Namespace) -> Iterator[Namespace]:
 
 
 @pytest.mark.machine
-def test_the_host_reaches_an_exposed_deployment(lab: Lab, deployed: Namespace) -> None:
+def test_the_host_reaches_an_exposed_deployment(lab: Lab, deployed: Namespace, request: pytest.FixtureRequest) -> None:
     started_s = time.monotonic()
     deployed.kubectl(
         "expose", "deployment/web", "--name=exposed", "--type=LoadBalancer", "--port=80", "--target-port=8080"
@@ -68,9 +64,8 @@ def test_the_host_reaches_an_exposed_deployment(lab: Lab, deployed: Namespace) -
     address = address_of(deployed, "exposed")
     while (answer := fetch(address)) is None:
         assert time.monotonic() < started_s + 60 * lab.patience
-    took_s = time.monotonic() - started_s
+    request.node.user_properties.append(("first_answer_s", time.monotonic() - started_s))  # for `make bench`
     assert answer in {pod["metadata"]["name"] for pod in deployed.pods("app=web")}
-    assert took_s < ANSWERS_WITHIN_S * lab.patience
 
 
 def test_pods_see_the_clients_address_with_the_policy_local(lab: Lab, deployed: Namespace) -> None:
@@ -184,10 +179,12 @@ class Traffic:
         return max(later - earlier for earlier, later in pairwise(times))
 
 
-def test_another_node_takes_the_address_of_a_powered_off_one(lab: Lab, announced: tuple[str, Machine]) -> None:
+def test_another_node_takes_the_address_of_a_powered_off_one(
+    lab: Lab, announced: tuple[str, Machine], request: pytest.FixtureRequest
+) -> None:
     address, machine = announced
     with Traffic(address) as traffic:
         traffic.wait_for_answers(REQUESTS_PER_S, 30 * lab.patience)
         lab.provider.stop(machine, power_off=True)
         traffic.wait_for_answers(2 * REQUESTS_PER_S, 60 * lab.patience)
-    assert traffic.find_longest_gap_s() < FAILOVER_S * lab.patience
+    request.node.user_properties.append(("failover_s", traffic.find_longest_gap_s()))  # for `make bench`

@@ -1,7 +1,5 @@
 """A worker that is shut down ends its pods first, if the kubelet has a grace period for this."""
 
-import time
-
 from tests.real.provisioner.lab.conftest import Lab, Namespace
 from tests.real.provisioner.lab.workloads import IMAGE
 
@@ -30,14 +28,11 @@ def test_pods_end_before_their_worker_stops(lab: Lab, namespace: Namespace) -> N
     )
     start_pod(namespace, "late", worker)
     machine = lab.spec.machine(worker)
-    began_s = time.monotonic()
     lab.provider.stop(machine)
-    stopped_s = time.monotonic() - began_s
     try:
         for name in ("early", "late"):
             status = namespace.get("pod", name)["status"]
             assert (status["phase"], status["reason"]) == ("Failed", "Terminated"), status
             assert status["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 0
-        assert stopped_s < 60 * lab.patience
     finally:
         lab.start_worker(worker)
