@@ -40,7 +40,7 @@ BUILD_CONSOLE := $(BIN)/python tools/build_console.py || echo "All commands exce
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test test-lowest e2e check fix box nightly soak apps conformance bench docs release
+.PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test test-lowest e2e check fix box long-test-tools nightly soak apps conformance bench docs version gate release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
@@ -149,15 +149,15 @@ box: $(FOR_LABS) ## build a box for Vagrant, if none can be downloaded
 	@tools/system-packages $(VM_PACKAGES)
 	@$(BIN)/python -m k8sfromscratch.provisioning.providers.libvirt.box
 
-nightly: $(FOR_TESTS) clients ## run the end-to-end tests on virtual machines, or continue an interrupted run; report in .nightly
-	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools
-	@$(MAKE) --no-print-directory libvirt-python
-	@$(BIN)/python -m tests.runners.nightly
-
-soak: $(VENV)/ready clients console ## run all other long tests, or continue an interrupted run; report in .soak
+long-test-tools: $(VENV)/ready clients console # install what the gate, `make nightly` and `make soak` need
 	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf qemu-user-static
 	@$(MAKE) --no-print-directory libvirt-python
-	@$(BIN)/python -m tests.runners.soak
+
+nightly: long-test-tools ## run the tests on virtual machines, or the group PART=pools; report in .nightly
+	@$(BIN)/python -m tests.runners.nightly $(PART)
+
+soak: long-test-tools ## search for faults with today's part of the long tests, or with PART=labs; report in .soak
+	@$(BIN)/python -m tests.runners.soak $(PART)
 
 apps: $(FOR_TESTS) clients lab ## run real applications on the lab, and write docs/applications.md; needs micromamba and npm
 	@$(BIN)/python -m pytest tests/release/applications --verbose --timeout=1800 $(TEST_FLAGS); status=$$?; \
@@ -175,5 +175,11 @@ bench: $(FOR_TESTS) $(call parts,browser) clients ## measure what this commit ha
 	@PYTHONPATH=$(CURDIR):$(CURDIR)/benchmarks $(BIN)/python -m reporting.run $(ONLY); status=$$?; \
 		PYTHONPATH=benchmarks:.cache/plots $(BIN)/python -m reporting.page && exit $$status
 
-release: $(call parts,release) ## build, check and tag the next version, or VERSION=0.37.4; the files are in dist
-	@$(BIN)/python tools/release.py $(VERSION)
+version: $(call parts,release) ## commit the next version, or VERSION=0.37.4, with its section of the changelog
+	@$(BIN)/python tools/release.py version $(VERSION)
+
+gate: $(FOR_LABS) $(call parts,release) ## test the last commit in a fresh clone, as a release requires; needs root; report in .gate
+	@$(BIN)/python -m tests.runners.gate
+
+release: $(call parts,release) ## build and tag the commit of `make version` if it has passed the gate; the files are in dist
+	@$(BIN)/python tools/release.py tag

@@ -9,7 +9,7 @@ permissions:
 jobs:
   nightly:
     runs-on: [self-hosted, linux, libvirt]
-    timeout-minutes: 960
+    timeout-minutes: 720
     steps:
       - uses: actions/checkout@v4
         with:
@@ -23,6 +23,5 @@ jobs:
           include-hidden-files: true
           # The other folders can contain the keys of a lab.
           path: |
-            .nightly/index.html
-            .nightly/junit
+            .nightly/report.md
             .nightly/logs

@@ -1,21 +1,28 @@
-# Runs the other long tests once a week. It needs a self-hosted runner with libvirt.
+# Each night, runs the next part of the search for faults. It needs a self-hosted runner with libvirt.
 name: soak
 on:
   schedule:
-    - cron: "0 6 * * 6"
+    - cron: "30 18 * * *"
   workflow_dispatch:
+    inputs:
+      part:
+        description: A part or a group of `python -m tests.runners.soak --help`. By default, the date selects it.
 permissions:
   contents: read
 jobs:
   soak:
     runs-on: [self-hosted, linux, libvirt]
-    timeout-minutes: 1200
+    timeout-minutes: 720
     steps:
       - uses: actions/checkout@v4
         with:
           # The cache and the last report belong to root, so the action could not delete them.
           clean: false
-      - run: sudo make soak
+          # Tests of upgrades take the last release from the history.
+          fetch-depth: 0
+      - run: sudo make soak PART="$PART"
+        env:
+          PART: ${{ inputs.part }}
       - uses: actions/upload-artifact@v4
         if: always()
         with:
@@ -23,6 +30,5 @@ jobs:
           include-hidden-files: true
           # The other folders can contain the keys of a lab.
           path: |
-            .soak/index.html
-            .soak/junit
+            .soak/report.md
             .soak/logs

@@ -15,6 +15,7 @@ import sys
 from tests.support.fake_machines.caches import use_caches
 from tests.support.fake_machines.damage import SHAPES, STATES, play
 from tests.support.fake_machines.operator import COMMANDS
+from tests.support.seeds import FIRST_SEED
 
 
 def play_random(seed: int) -> None:
@@ -25,7 +26,7 @@ def play_random(seed: int) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--first", type=int, default=0)
+    parser.add_argument("--first", type=int, default=FIRST_SEED)
     parser.add_argument("--count", type=int, default=5000)
     options = parser.parse_args()
     failed = 0

@@ -1,51 +1,81 @@
-"""Builds the steps that `make nightly` and `make soak` share: a lab's creation and removal, and runs of pytest."""
+"""Builds the steps that the gate, `make nightly` and `make soak` share: runs of pytest, and labs."""
 
-import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
-from tests.runners.steps import Step
+from tests.runners.steps import PYTHON, Group, Step
 
+LAB_TESTS = ("tests/real/provisioner/lab",)
 KILLED = "tests/real/provisioner/lab/test_lab_killed.py"
-SLOW_CLUSTERS = {
-    key: f"tests/vm/test_vm_{key.replace('-', '_')}.py" for key in ("fresh-host", "arm64", "day-two", "tiny")
-}
-"""Each takes half an hour or more on emulated machines, which is too long for `make nightly`."""
+"""It creates its own machines."""
 EMULATED = "machine and not workers"
 """Selects the tests whose result depends on the machine's kernel, disk or network, and that need only one worker. An
 emulated machine would need hours for the others, which have the same result on nspawn machines.
 """
-_LAB = (sys.executable, "-m", "k8sfromscratch.provisioning.providers")
+LAB_DOWN = Step("make lab-down", ("make", "lab-down"), 1, "clean up")
+
+_NFS = "tests/real/provisioner/lab/storage/test_lab_nfs.py"
+"""It installs packages, for which emulated machines need over ten minutes. `make soak` runs it on libvirt."""
+_BOX = "k8sfromscratch.provisioning.providers.libvirt.box"
 
 
-def build_lab_variables(provider: str, name: str, cidr: str, directory: Path) -> Mapping[str, str]:
+def run_pytest(
+    name: str, minutes: float, *paths: str, ignored: Sequence[str] = (), options: Sequence[str] = ()
+) -> Step:
+    """A test without a limit of its own may need three times the usual time of the whole step."""
+    command = (PYTHON, "-m", "pytest", "--verbose", "--durations=10", f"--timeout={minutes * 180:.0f}", *options)
+    return Step(name, command, minutes, paths=paths, ignored=tuple(ignored))
+
+
+def run_module(name: str, minutes: float, module: str, *words: str) -> Step:
+    return Step(name, (PYTHON, "-m", module, *words), minutes)
+
+
+def build_lab_variables(provider: str, name: str, cidr: str, checkout: Path) -> dict[str, str]:
+    """Returns the variables of a lab that can exist beside the checkout's own one."""
+    directory = checkout / ".cache" / "labs" / name
     return {"LAB_PROVIDER": provider, "LAB_NAME": name, "LAB_MACHINE_CIDR": cidr, "KFS_LAB_DIR": str(directory)}
 
 
-def run_in_lab(tests: Step, directory: Path, up_s: float = 1200, *, after: Sequence[Step] = ()) -> tuple[Step, ...]:
-    """Returns the steps that create a lab, run the tests and the steps `after`, and remove it."""
-    return (
-        Step("make lab", (*_LAB, "up"), up_s, deploys=True, phases=directory / "logs" / "phases.json"),
-        tests,
-        *after,
-        Step("make lab-down", (*_LAB, "down"), 300, cleans_up=True),
-    )
+def run_in_lab(*tests: Step, up_minutes: float = 3) -> tuple[Step, ...]:
+    """Returns the steps that create a lab, run the tests, and remove it."""
+    return (Step("make lab", ("make", "lab"), up_minutes, "prepare"), *tests, LAB_DOWN)
 
 
-def run_pytest(name: str, timeout_s: float, *words: str) -> Step:
-    return Step(name, (sys.executable, "-m", "pytest", "-v", *words), timeout_s, junit=True)
+def run_lab_tests(minutes: float = 25, *, ignored: Sequence[str] = (), options: Sequence[str] = ()) -> Step:
+    return run_pytest("the lab's tests", minutes, *LAB_TESTS, ignored=(KILLED, *ignored), options=options)
 
 
-def run_lab_tests(timeout_s: float, *words: str) -> Step:
-    # The ignored test creates its own machines. It has a group of its own.
-    return run_pytest("the lab's tests", timeout_s, "tests/real/provisioner/lab", f"--ignore={KILLED}", *words)
-
-
-def run_vm_lab_tests(driver: str, *emulated_words: str) -> Step:
+def run_vm_lab_tests(driver: str, *, ignored_if_emulated: Sequence[str] = ()) -> Step:
     """`driver` is that of libvirt's domains: `kvm` if it works, otherwise `qemu`."""
-    return run_lab_tests(5400, "--timeout=2700", *(() if driver == "kvm" else (f"-m={EMULATED}", *emulated_words)))
+    if driver == "kvm":
+        return run_lab_tests(20)
+    return run_lab_tests(20, ignored=ignored_if_emulated, options=("-m", EMULATED))
 
 
-def build_vm_sizes(driver: str) -> Mapping[str, str]:
+def build_vm_variables(driver: str) -> dict[str, str]:
     """QEMU emulates one processor more efficiently than two, and a busy master then leaves a core to the worker."""
-    return {"LAB_WORKERS": "2"} if driver == "kvm" else {"LAB_WORKERS": "1", "LAB_CPUS": "1"}
+    sizes = {"LAB_WORKERS": "2"} if driver == "kvm" else {"LAB_WORKERS": "1", "LAB_CPUS": "1"}
+    return {"LAB_DRIVER": driver, **sizes}
+
+
+def build_vagrant_group(driver: str, checkout: Path) -> Group:
+    """Returns the group that runs `vagrant up` with our box, and tests its cluster."""
+    steps = (
+        Step("vagrant up", ("vagrant", "up", "--provider=libvirt"), 12, "prepare"),
+        run_vm_lab_tests(driver, ignored_if_emulated=[_NFS]),
+        Step("vagrant provision", ("vagrant", "provision"), 2),
+        Step("vagrant destroy", ("vagrant", "destroy", "-f"), 1, "clean up"),
+        Step("remove the box", (PYTHON, "-m", _BOX, "remove"), 1, "clean up"),
+    )
+    variables = {
+        **build_vm_variables(driver),
+        "LAB_PROVIDER": "vagrant",
+        "LAB_NAME": "kfsm",
+        "LAB_MACHINE_CIDR": "10.84.0.0/24",
+        "LAB_MANAGEMENT_CIDR": "10.84.1.0/24",
+        "VAGRANT_HOME": str(checkout / ".cache" / "vagrant" / "home"),
+        "VAGRANT_DOTFILE_PATH": str(checkout / ".cache" / "vagrant" / "state"),
+        "VAGRANT_CHECKPOINT_DISABLE": "1",
+    }
+    return Group("vagrant", steps, variables, needs_libvirt=True)

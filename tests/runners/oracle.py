@@ -20,6 +20,7 @@ from tests.support.oracle.generated.case import Case
 from tests.support.oracle.generated.search import Search, generate, select_smallest
 from tests.support.oracle.results import Result, read_results, write_results
 from tests.support.oracle.upstream import run_theirs
+from tests.support.seeds import FIRST_SEED
 
 CASES_PER_CONTROL_PLANE = 250
 """The objects of earlier cases stay, and slow down upstream's programs."""
@@ -92,7 +93,7 @@ def main(argv: Sequence[str]) -> int:
     for command, parallel in ((recording, 12), (generating, 40)):
         command.add_argument("--parallel", type=int, default=parallel, help="number of scenarios at the same time")
         command.add_argument("--patience", type=float, default=1.0, help="multiplies waiting times, for a busy machine")
-    generating.add_argument("--first", type=int, default=0, help="first seed")
+    generating.add_argument("--first", type=int, default=FIRST_SEED, help="first seed")
     generating.add_argument("--count", type=int, default=2000, help="number of seeds")
     generating.add_argument("--prefix", default="", help="run only cases whose names begin with it, such as job")
     generating.add_argument("--repetitions", type=int, default=4, help="further runs of a case that differs")

@@ -23,6 +23,7 @@ from tests.support.rights import judge
 from tests.support.rights.player import Outcome, play
 from tests.support.rights.requests import Attempt, generate
 from tests.support.rights.servers import OURS, find_upstream, run_server
+from tests.support.seeds import FIRST_SEED
 
 
 def ask_upstream(attempts: Sequence[Attempt], settle_s: float) -> list[Outcome]:
@@ -51,7 +52,7 @@ def compare(attempts: Sequence[Attempt], python: str) -> list[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--first", type=int, default=0)
+    parser.add_argument("--first", type=int, default=FIRST_SEED)
     parser.add_argument("--count", type=int, default=100_000)
     parser.add_argument("--record", action="store_true")
     parser.add_argument("--python", default=sys.executable, help="the Python of another commit, to test its apiserver")

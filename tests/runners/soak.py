@@ -1,368 +1,237 @@
-"""Runs the long tests that `make nightly` omits (`make soak`): variants of the lab, simulations and fuzzing.
+"""The parts of `make soak`, a search for faults. Each night runs the next part, with `tests.runners.long_run`.
 
-`tests.runners.long_run` runs the groups, continues an interrupted run and writes the report.
+The groups `other-…` run the files below tests/search that no other group names, so a new file needs no entry here.
 """
 
 import os
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import replace
+from datetime import UTC, date, datetime
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.runners import long_run
 from tests.runners.lab_steps import (
     KILLED,
-    SLOW_CLUSTERS,
     build_lab_variables,
-    build_vm_sizes,
+    build_vm_variables,
     run_in_lab,
     run_lab_tests,
+    run_module,
     run_pytest,
     run_vm_lab_tests,
 )
-from tests.runners.steps import Group, Step
+from tests.runners.long_run import Parts, Search, list_groups
+from tests.runners.nightly import SLOW_FILES
+from tests.runners.steps import PYTHON, Group, Step
 from tests.support.docker_host import DockerHost
-from tests.support.programs import libvirtd
 
-DIRECTORY = ROOT / ".soak"
-_TENANT = (sys.executable, "-m", "tests.runners.hostile_tenant")
-_SAMPLE = ("--match=^(?!combination|many)", "--once", "--every=13")
-"""Lasts long enough for a 99th percentile of the neighbor's pods. Below 100 of them, it would be the maximum."""
-_COMBINATIONS = ("--match=^combination", "--rounds=3")
-"""One round gives only about 50 of the neighbor's pods."""
-_UNUSED_RIGHTS = Step("unused rights of add-ons", (sys.executable, "-m", "tests.runners.unused_rights"), 300)
-_SLOW = (sys.executable, "-m", "tests.runners.slow_clients")
-_NODE = (sys.executable, "-m", "tests.runners.hostile_node")
-_WITHOUT_ROOT = "tests/search/provisioner/newcomers/test_without_root.py"
-_CLUSTER_TESTS = {
-    "releases": "test_releases.py test_life.py",
-    "upgrades": "test_upgrade.py",
-    "keys": "test_keys.py",
-    "backups": "test_backup.py test_backup_bucket.py test_external_etcd.py test_snapshots.py",
-    "plans": "test_plan.py test_members.py",
-    "installations": "test_from_the_wheel.py test_bundle.py test_arm64.py",
-    "repairs": "damaged/test_repairs.py damaged/test_interrupted.py",
-    "checks": "damaged/test_check.py",
-    "dead-machines": "damaged/test_dead_machines.py damaged/test_lost_masters.py damaged/test_volumes.py",
-    "settings": "settings daily_work",
-    "upstream": "upstream",
-}
-"""Groups with parts of tests/search/provisioner/clusters, because the whole folder takes hours. The group `clusters` has the rest."""
+_CLUSTER = "tests/search/cluster"
+_PROVISIONER = "tests/search/provisioner"
+_MANY_CASES = {"KFS_FUZZ": "all"}
 
 
-def plan(driver: str = "qemu") -> tuple[Group, ...]:
-    """Returns all groups. `driver` is that of libvirt's domains."""
-    directory = DIRECTORY / "libvirt"
-    variables = {**build_lab_variables("libvirt", "kfsn", "10.83.0.0/24", directory), **build_vm_sizes(driver)}
-    steps = run_in_lab(run_vm_lab_tests(driver), directory, up_s=3600)
-    return (*_labs(), Group("libvirt", "A lab on libvirt", steps, variables), *_SLOW_TESTS)
+def plan(driver: str) -> Parts:
+    """Returns the groups of each part. A part takes about two hours."""
+    parts = {
+        "labs": (_plan_three_masters(), _plan_lab("compact", 72, LAB_CONTROL_PLANE="compact"), _plan_lab_in_docker()),
+        "models": _plan_models(),
+        "upgrades": (
+            _plan_clusters("life", 20, "test_life.py", "test_releases.py"),
+            _plan_clusters("rollouts", 37, "test_upgrade.py"),
+            _plan_clusters("keys", 19, "test_keys.py"),
+            _plan_clusters("plans", 35, "test_plan.py", "test_members.py"),
+        ),
+        "generated": _plan_generated_input(),
+        "runtimes": _plan_runtimes(),
+        "upstream": _plan_comparisons(),
+        "damage": (
+            _plan_clusters("repairs", 28, "damaged/test_repairs.py", "damaged/test_interrupted.py"),
+            _plan_clusters("checks", 10, "damaged/test_check.py"),
+            _plan_clusters("dead-machines", 20, "damaged/test_dead_machines.py", "damaged/test_lost_masters.py"),
+            _plan_clusters("backups", 28, "test_backup.py", "test_backup_bucket.py", "test_external_etcd.py"),
+            Group("killed", (run_pytest("20 seeds", 21, KILLED),), {"KFS_KILL_SEEDS": "20"}),
+        ),
+        "hostile": _plan_hostile_clients(),
+        "networks": (
+            _plan_lab("dual", 80, LAB_IP_FAMILIES="ipv4,ipv6"),
+            _plan_lab("ipv6", 79, LAB_IP_FAMILIES="ipv6"),
+            _plan_lab("trixie", 74, LAB_DEBIAN="trixie"),
+            _plan_lab_on_libvirt(driver),
+        ),
+        "fakes": _plan_fake_machines(),
+        "newcomers": (
+            Group("first-steps", (run_pytest("on new machines", 70, f"{_PROVISIONER}/newcomers"),)),
+            _plan_clusters("installations", 36, "test_from_the_wheel.py", "test_bundle.py", "test_arm64.py"),
+        ),
+        "virtual-machines": tuple(
+            Group(name, (run_pytest("a cluster", minutes, file),)) for name, (file, minutes) in SLOW_FILES.items()
+        ),
+    }
+    named = list_groups(parts)
+    return {
+        **parts,
+        "other-cluster": (_plan_remaining("cluster-tests", 90, _CLUSTER, named),),
+        "other-provisioner": (_plan_remaining("provisioner-tests", 90, _PROVISIONER, named),),
+    }
 
 
-def _labs() -> tuple[Group, ...]:
-    masters, docker, newer = DIRECTORY / "masters", DIRECTORY / "docker", DIRECTORY / "containerd2"
+def choose_part(parts: Parts, today: date) -> str:
+    return list(parts)[today.toordinal() % len(parts)]
+
+
+def _plan_remaining(name: str, minutes: float, folder: str, groups: Sequence[Group]) -> Group:
+    named = [path for group in groups for step in group.steps for path in step.paths if path.startswith(f"{folder}/")]
+    return Group(name, (run_pytest("all other files", minutes, folder, ignored=named),), _MANY_CASES)
+
+
+def _plan_clusters(name: str, minutes: float, *files: str) -> Group:
+    return Group(name, (run_pytest("kfs cluster", minutes, *(f"{_PROVISIONER}/clusters/{file}" for file in files)),))
+
+
+def _build_variables(number: int, provider: str = "nspawn") -> dict[str, str]:
+    """The number distinguishes the name and the addresses of a lab."""
+    return build_lab_variables(provider, f"kfs{number}", f"10.{number}.0.0/24", ROOT)
+
+
+def _plan_lab(name: str, number: int, **variables: str) -> Group:
+    return Group(name, run_in_lab(run_lab_tests()), _build_variables(number) | variables)
+
+
+def _plan_three_masters() -> Group:
+    tests = replace(run_lab_tests(31), role="prepare")  # the next step reads their audit log
+    rights = run_module("unused rights of add-ons", 1, "tests.runners.unused_rights")
+    variables = {
+        **_build_variables(82),
+        "LAB_MASTERS": "3",
+        "LAB_WORKERS": "2",
+        "LAB_MONITORING": "1",
+        "LAB_LOG_ENDPOINT": "http://10.82.0.1:3182/loki/api/v1/push",
+        "KFS_POWER_OFFS": "3",
+        "KFS_PRESSURE": "1",
+    }
+    return Group("masters", run_in_lab(tests, rights), variables)
+
+
+def _plan_lab_on_libvirt(driver: str) -> Group:
+    variables = _build_variables(83, "libvirt") | build_vm_variables(driver)
+    return Group("libvirt", run_in_lab(run_vm_lab_tests(driver), up_minutes=10), variables, needs_libvirt=True)
+
+
+def _plan_lab_in_docker() -> Group:
+    host = DockerHost(ROOT / ".soak" / "docker-host", 73)
+    program = (PYTHON, "-m", "tests.support.docker_host")
+    arguments = (str(host.directory), str(host.number))
+    steps = (
+        Step("start Docker", (*program, "start", *arguments), 1, "prepare"),
+        *(replace(step, command=(*host.prefix, *step.command)) for step in run_in_lab(run_lab_tests())),
+        Step("stop Docker", (*program, "stop", *arguments), 1, "clean up"),
+    )
+    return Group("in-docker", steps, _build_variables(73, "docker") | {"DOCKER_HOST": host.url})
+
+
+def _plan_runtimes() -> tuple[Group, ...]:
     containers = run_pytest(
         "the tests with containers",
-        3600,
-        "tests/real/cluster/node_interfaces/cri",
+        22,
+        "tests/real/cluster/node_interfaces",
         "tests/real/cluster/components/kubelet",
         "tests/real/cluster/components/apiserver/nodes",
         "tests/real/cluster/kubectl/containers",
     )
+    newer = ROOT / ".soak" / "containerd2"
+    download = Step("download", ("tools/containerd-2", str(newer)), 1, "prepare")
+    with_newer = {"PATH": f"{newer / 'bin'}{os.pathsep}{os.environ['PATH']}", "KFS_RUNTIME_FEATURES": "all"}
     return (
-        Group(
-            "masters",
-            "A lab of three masters",
-            run_in_lab(run_lab_tests(3600), masters, after=[_UNUSED_RIGHTS]),
-            {
-                **build_lab_variables("nspawn", "kfs3", "10.82.0.0/24", masters),
-                "LAB_MASTERS": "3",
-                "LAB_WORKERS": "2",
-                "LAB_MONITORING": "1",
-                "LAB_LOG_ENDPOINT": "http://10.82.0.1:3182/loki/api/v1/push",
-                "KFS_POWER_OFFS": "3",
-                "KFS_PRESSURE": "1",
-                "KFS_TIMING": "1",
-            },
-        ),
-        Group(
-            "docker",
-            "Pods with Docker",
-            (containers, *run_in_lab(run_lab_tests(3600), docker)),
-            {
-                **build_lab_variables("nspawn", "kfsd", "10.81.0.0/24", docker),
-                "LAB_RUNTIME": "docker",
-                "KFS_RUNTIME": "docker",
-            },
-        ),
-        Group(
-            "native",
-            "Pods without a container daemon",
-            (containers,),
-            {"KFS_RUNTIME": "native"},
-        ),
-        Group(
-            "containerd2",
-            "Pods with containerd 2",
-            (Step("download", (str(ROOT / "tools" / "containerd-2"), str(newer)), 600), containers),
-            {"PATH": f"{newer / 'bin'}{os.pathsep}{os.environ['PATH']}", "KFS_RUNTIME_FEATURES": "all"},
-        ),
-        _lab_with_families("dual", "A dual-stack lab", "ipv4,ipv6", "kfs46", "10.80.0.0/24"),
-        _lab_with_families("ipv6", "An IPv6-only lab", "ipv6", "kfs6", "10.79.0.0/24"),
-        Group(
-            "trixie",
-            "A lab of Debian 13",
-            run_in_lab(run_lab_tests(3600), DIRECTORY / "trixie"),
-            {**build_lab_variables("nspawn", "kfs13", "10.74.0.0/24", DIRECTORY / "trixie"), "LAB_DEBIAN": "trixie"},
-        ),
-        _lab_in_docker(),
-        Group(
-            "compact",
-            "A lab with the compact layout",
-            run_in_lab(run_lab_tests(3600), DIRECTORY / "compact"),
-            {
-                **build_lab_variables("nspawn", "kfsco", "10.72.0.0/24", DIRECTORY / "compact"),
-                "LAB_CONTROL_PLANE": "compact",
-            },
-        ),
-        _lab_with_applications(),
+        Group("docker", (containers,), {"KFS_RUNTIME": "docker"}),
+        _plan_lab("docker-lab", 81, LAB_RUNTIME="docker", KFS_RUNTIME="docker"),
+        Group("native", (containers,), {"KFS_RUNTIME": "native"}),
+        Group("containerd2", (download, containers), with_newer),
     )
 
 
-def _lab_with_applications() -> Group:
-    directory, tests = (
-        DIRECTORY / "apps",
-        run_pytest("their tasks", 7200, "tests/release/applications", "--timeout=1800"),
+def _plan_models() -> tuple[Group, ...]:
+    simulation = run_pytest("Raft, growth and outages", 80, f"{_CLUSTER}/simulation")
+    sizes = {"KFS_SEEDS": "10000", "KFS_MUTANTS": "all", "KFS_APPLICATIONS": "15", "KFS_NODES": "1500"}
+    faults = run_pytest("3 rounds of 5 seeds", 9, f"{_CLUSTER}/etcd_under_faults")
+    leader = run_pytest(
+        "20, 65 and 300 s", 7, "tests/fast/cluster/components/controller_manager/test_paused_leader_process.py"
     )
-    variables = {**build_lab_variables("nspawn", "kfsap", "10.70.0.0/24", directory), "LAB_MASTERS": "3"}
-    return Group("apps", "Real applications", run_in_lab(tests, directory), variables)
-
-
-def _lab_in_docker() -> Group:
-    directory, host = DIRECTORY / "in-docker", DockerHost(DIRECTORY / "docker-host", 73)
-    start, stop = (
-        (sys.executable, "-m", "tests.support.docker_host", action, str(host.directory), str(host.number))
-        for action in ("start", "stop")
+    churn = (
+        run_module("memory in two hours", 6, "tests.runners.churn"),
+        run_pytest("entries after 30 rounds", 6, f"{_CLUSTER}/embedded/test_churn.py"),
     )
-    inside = (
-        replace(step, command=(*host.prefix, *step.command)) for step in run_in_lab(run_lab_tests(3600), directory)
-    )
-    return Group(
-        "in-docker",
-        "A lab of machines in Docker",
-        (Step("start Docker", start, 300), *inside, Step("stop Docker", stop, 300, cleans_up=True)),
-        {**build_lab_variables("docker", "kfsid", "10.73.0.0/24", directory), "DOCKER_HOST": host.url},
+    return (
+        Group("simulation", (simulation,), sizes | _MANY_CASES),
+        Group("etcd-faults", (faults,), {"KFS_CHECKER_ROUNDS": "3", "KFS_CHECKER_SEEDS": "5"}),
+        Group("leader", (leader,), {"KFS_PAUSES_S": "20,65,300"}),
+        Group("churn", churn, {"KFS_CHURN_ROUNDS": "30"}),
     )
 
 
-def _lab_with_families(name: str, title: str, families: str, lab: str, cidr: str) -> Group:
-    directory = DIRECTORY / name
-    variables = {**build_lab_variables("nspawn", lab, cidr, directory), "LAB_IP_FAMILIES": families}
-    return Group(name, title, run_in_lab(run_lab_tests(3600), directory), variables)
+def _plan_generated_input() -> tuple[Group, ...]:
+    fuzz = run_pytest("every operation and patch", 30, f"{_CLUSTER}/fuzz")
+    odd = run_pytest("odd values at every place", 20, f"{_CLUSTER}/components/apiserver/test_odd_objects.py")
+    fast = run_pytest("make test with many cases", 45, "tests/fast", options=("--numprocesses=2", "--dist=loadfile"))
+    return (
+        Group("fuzz", (fuzz, odd), {"KFS_ODD_VALUES": "all", **_MANY_CASES}),
+        Group("fast-tests", (fast,), {"KFS_WATCH_SEEDS": "300", **_MANY_CASES}),
+        Group("rights", (run_module("100,000 requests", 43, "tests.runners.rights"),)),
+    )
 
 
-def _divide_cluster_tests() -> Iterator[Group]:
-    folder = "tests/search/provisioner/clusters"
-    parts = {key: [f"{folder}/{name}" for name in names.split()] for key, names in _CLUSTER_TESTS.items()}
-    for key, paths in parts.items():
-        yield Group(key, f"kfs cluster: {key.replace('-', ' ')}", (run_pytest("tests", 7200, *paths),))
-    ignored = (f"--ignore={path}" for paths in parts.values() for path in paths)
-    yield Group("clusters", "kfs cluster: all other tests", (run_pytest("tests", 7200, folder, *ignored),))
+def _plan_comparisons() -> tuple[Group, ...]:
+    histories = run_pytest("10,000 histories", 33, f"{_CLUSTER}/etcd_beside_upstream")
+    kubelet = (
+        run_module("pod scenarios", 6, "tests.runners.pod_scenarios", "compare"),
+        run_module("generated pods", 10, "tests.runners.pod_scenarios.generated"),
+    )
+    kubectl = run_pytest("kubectl 1.34 to 1.37", 13, "tests/real/cluster/kubectl")
+    return (
+        Group("etcd", (histories,), {"KFS_HISTORIES": "10000", **_MANY_CASES}),
+        Group("kubelet", kubelet),
+        Group("controllers", (run_module("2,000 scenarios", 40, "tests.runners.oracle", "generate"),)),
+        Group("kubectl", (kubectl,), {"KFS_KUBECTL": "1.34,1.35,1.36,1.37"}),
+        Group("clients", (run_module("Helm and the Python clients", 2, "tests.runners.client_releases"),)),
+    )
 
 
-_SLOW_TESTS = (
-    Group(
-        "killed",
-        "The provisioner killed",
-        (run_pytest("20 seeds", 7200, KILLED, "--timeout=7000"),),
-        {"KFS_KILL_SEEDS": "20"},
-    ),
-    Group(
-        "procedures",
-        "The provisioner's procedures on fake machines",
-        (
-            run_pytest("interruptions of all shapes", 1800, "tests/search/provisioner/on_fakes", "--timeout=900"),
-            Step("5,000 sequences of damage", (sys.executable, "-m", "tests.runners.damage"), 7200),
-        ),
-        {"KFS_INTERRUPTIONS": "all"},
-    ),
-    Group(
-        "mutants",
-        "Small changes of the procedures, which their tests must notice",
-        (Step("mutants", (sys.executable, "-m", "tests.runners.mutants", "--tests-s=10"), 14400),),
-    ),
-    *_divide_cluster_tests(),
-    Group(
-        "newcomers",
-        "README, a tutorial and guides on new machines",
-        (
-            run_pytest(
-                "first steps",
-                10800,
-                "tests/search/provisioner/newcomers",
-                f"--ignore={_WITHOUT_ROOT}",
-                "--timeout=3600",
-            ),
-        ),
-    ),
-    Group(
-        "without-root",
-        "README's test command on new machines",
-        (run_pytest("as a user", 7200, _WITHOUT_ROOT, "--timeout=3600"),),
-    ),
-    *(
-        Group(key, f"Virtual machines: {key}", (run_pytest("a cluster", 9000, file),))
-        for key, file in SLOW_CLUSTERS.items()
-    ),
-    Group(
-        "simulation",
-        "Simulation",
-        (
-            run_pytest(
-                "10,000 seeds of Raft", 7200, "tests/search/cluster/simulation/test_raft_seeds.py", "--timeout=7000"
-            ),
-            run_pytest("every planted bug", 3600, "tests/search/cluster/simulation/test_raft_mutants.py"),
-            run_pytest(
-                "growth and outages",
-                7200,
-                "tests/search/cluster/simulation/test_growth.py",
-                "tests/search/cluster/simulation/test_outages.py",
-                "--timeout=3600",
-            ),
-            run_pytest(
-                "300 seeds of watches", 3600, "tests/fast/cluster/components/apiserver/store/test_random_watches.py"
-            ),
-        ),
-        {
-            "KFS_WATCH_SEEDS": "300",
-            "KFS_SEEDS": "10000",
-            "KFS_MUTANTS": "all",
-            "KFS_APPLICATIONS": "15",
-            "KFS_NODES": "1500",
-        },
-    ),
-    Group(
-        "differential",
-        "etcd beside upstream's",
-        (run_pytest("10,000 histories", 7200, "tests/search/cluster/etcd_beside_upstream", "--timeout=7000"),),
-        {"KFS_HISTORIES": "10000"},
-    ),
-    Group(
-        "kubelet",
-        "Our kubelet beside the record of upstream's",
-        (
-            Step("pod scenarios", (sys.executable, "-m", "tests.runners.pod_scenarios", "compare"), 3600),
-            Step("generated pods", (sys.executable, "-m", "tests.runners.pod_scenarios.generated"), 3600),
-        ),
-    ),
-    Group(
-        "oracle",
-        "Controllers and scheduler beside upstream's",
-        (Step("2,000 generated scenarios", (sys.executable, "-m", "tests.runners.oracle", "generate"), 14400),),
-    ),
-    Group(
-        "rights",
-        "Rights beside upstream's",
-        (Step("100,000 generated requests", (sys.executable, "-m", "tests.runners.rights"), 7200),),
-    ),
-    Group(
-        "checker",
-        "etcd's members under faults",
-        (run_pytest("3 rounds of 5 seeds", 7200, "tests/search/cluster/etcd_under_faults", "--timeout=7000"),),
-        {"KFS_CHECKER_ROUNDS": "3", "KFS_CHECKER_SEEDS": "5"},
-    ),
-    Group(
-        "kubectl",
-        "kubectl 1.34 to 1.37",
-        (run_pytest("the tests of kubectl", 3600, "tests/real/cluster/kubectl"),),
-        {"KFS_KUBECTL": "1.34,1.35,1.36,1.37"},
-    ),
-    Group(
-        "clients",
-        "Releases of Helm and the Python clients",
-        (Step("7 releases", (sys.executable, "-m", "tests.runners.client_releases"), 1800),),
-    ),
-    Group(
-        "leader",
-        "A leader that is paused",
-        (
-            run_pytest(
-                "20, 65 and 300 s",
-                1800,
-                "tests/fast/cluster/components/controller_manager/test_paused_leader_process.py",
-                "--timeout=900",
-            ),
-        ),
-        {"KFS_PAUSES_S": "20,65,300"},
-    ),
-    Group(
-        "tenant",
-        "A hostile tenant's requests",
-        (
-            Step("each field with 64 KiB", (*_TENANT, "--bytes=65536", "--once"), 3600),
-            # A thread does not help within one call of orjson, pydantic-core or the garbage collector.
-            Step("combinations with 256 KiB", (*_TENANT, "--bytes=262144", *_COMBINATIONS, "--turn-s=1"), 1800),
-            # With 2.5 MB, such a call can take 0.3 s or more, and the second tenant waits for it.
-            Step("a sample with 2.5 MB", (*_TENANT, "--bytes=2500000", *_SAMPLE, "--turn-s=1", "--wait-s=0.3"), 3600),
-        ),
-    ),
-    Group(
-        "hostile-node",
-        "A hostile tenant's input to nodes",
-        (
-            Step("each image, answer, log and packet with 64 KiB", (*_NODE, "--bytes=65536"), 7200),
-            Step("each image, answer, log and packet with 1 MiB", (*_NODE, "--bytes=1048576"), 14400),
-        ),
-    ),
-    Group(
-        "slow-clients",
-        "Clients that are slow or abort",
-        (
-            Step("500 of each kind", _SLOW, 1800),
-            *run_in_lab(Step("on a master with 2 GB", (*_SLOW, "--lab"), 1800), DIRECTORY / "slow"),
-        ),
-        {**build_lab_variables("nspawn", "kfssl", "10.71.0.0/24", DIRECTORY / "slow"), "LAB_MEMORY_MB": "2048"},
-    ),
-    Group(
-        "churn",
-        "Tenants that come and go",
-        (
-            Step("memory in two hours", (sys.executable, "-m", "tests.runners.churn"), 7200),
-            run_pytest(
-                "entries after 30 rounds", 3600, "tests/search/cluster/embedded/test_churn.py", "--timeout=3500"
-            ),
-        ),
-        {"KFS_CHURN_ROUNDS": "30"},
-    ),
-    Group(
-        "fuzz",
-        "Fuzzing",
-        (
-            run_pytest("every operation and patch", 3600, "tests/search/cluster/fuzz"),
-            run_pytest(
-                "odd values at every place",
-                3600,
-                "tests/search/cluster/components/apiserver/test_odd_objects.py",
-                "--timeout=1800",
-            ),
-        ),
-        {"KFS_FUZZ": "all", "KFS_ODD_VALUES": "all"},
-    ),
-)
+def _plan_hostile_clients() -> tuple[Group, ...]:
+    tenant = "tests.runners.hostile_tenant"
+    # Rounds and samples last long enough for a 99th percentile of the neighbor's pods.
+    combinations = ("--bytes=262144", "--match=^combination", "--rounds=3")
+    sample = ("--bytes=2500000", "--match=^(?!combination|many)", "--once", "--every=13")
+    requests = (
+        run_module("each field with 64 KiB", 20, tenant, "--bytes=65536", "--once"),
+        # A thread does not help within one call of orjson, pydantic-core or the garbage collector.
+        run_module("combinations with 256 KiB", 8, tenant, *combinations, "--turn-s=1"),
+        # With 2.5 MB, such a call can take 0.3 s or more, and the second tenant waits for it.
+        run_module("a sample with 2.5 MB", 16, tenant, *sample, "--turn-s=1", "--wait-s=0.3"),
+    )
+    node_input = (
+        run_module("each input with 64 KiB", 12, "tests.runners.hostile_node", "--bytes=65536"),
+        run_module("each input with 1 MiB", 33, "tests.runners.hostile_node", "--bytes=1048576"),
+    )
+    slow = run_module("500 of each kind", 18, "tests.runners.slow_clients")
+    slow_in_lab = run_module("on a master with 2 GB", 18, "tests.runners.slow_clients", "--lab")
+    return (
+        Group("tenant", requests),
+        Group("hostile-node", node_input),
+        Group("slow-clients", (slow,)),
+        Group("slow-clients-lab", run_in_lab(slow_in_lab), _build_variables(71) | {"LAB_MEMORY_MB": "2048"}),
+    )
 
 
-@contextmanager
-def _prepare(keys: Sequence[str]) -> Iterator[Sequence[Group]]:
-    if "libvirt" not in keys:
-        yield plan()
-        return
-    with libvirtd.running(DIRECTORY / "logs"):
-        yield plan(libvirtd.driver())
-
-
-def main(argv: Sequence[str]) -> int:
-    return long_run.main(argv, "soak", DIRECTORY, [group.key for group in plan()], _prepare)
+def _plan_fake_machines() -> tuple[Group, ...]:
+    procedures = (
+        run_pytest("interruptions of all shapes", 25, f"{_PROVISIONER}/on_fakes"),
+        run_module("5,000 sequences of damage", 55, "tests.runners.damage"),
+    )
+    return (
+        Group("procedures", procedures, {"KFS_INTERRUPTIONS": "all", **_MANY_CASES}),
+        Group("mutants", (run_module("changed procedures", 49, "tests.runners.mutants", "--tests-s=10"),)),
+    )
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    tonight = choose_part(plan("qemu"), datetime.now(UTC).date())
+    sys.exit(Search("soak", plan, tonight).main(sys.argv[1:]))

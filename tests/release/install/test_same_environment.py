@@ -5,8 +5,6 @@ import shutil
 import sys
 from pathlib import Path
 
-import pytest
-
 from tests.release.install.test_wheel import ROOT, run
 
 BUILD = """
@@ -21,7 +19,6 @@ def build(folder: Path) -> dict[str, str]:
     return {file.name: hashlib.sha256(file.read_bytes()).hexdigest() for file in folder.glob("cache/shipped/*")}
 
 
-@pytest.mark.timeout(1200)  # it downloads and compiles all packages twice, beside other tests
 def test_two_directories_with_empty_caches_give_the_same_environment(tmp_path: Path) -> None:
     folders = tmp_path / "first", tmp_path / "another" / "place"
     for folder in folders:

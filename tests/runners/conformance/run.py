@@ -10,9 +10,11 @@ that have not passed yet.
 
 import argparse
 import asyncio
+import hashlib
 import os
 import random
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -22,14 +24,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from k8sfromscratch import __version__
 from k8sfromscratch.client.kubeconfig import client_from_kubeconfig
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners.conformance import suite
+from tests.runners.conformance.junit import read_junit
 from tests.runners.conformance.suite import Result
 from tests.runners.conformance.token_secrets import provide_token_secrets
 from tests.runners.conformance.web_proxy import serve_web_proxy
-from tests.runners.long_run import read_version
-from tests.runners.steps import read_junit
 
 DIRECTORY = ROOT / ".conformance"
 MORE_SPECS = ROOT / "tests/runners/conformance/more_specs.txt"
@@ -184,6 +186,21 @@ async def run(runner: Runner, names: Sequence[str], at_once: int, kubeconfig: Pa
     finally:
         await client.close()
     return results
+
+
+def read_version() -> str:
+    """Returns the checkout's commit, followed by a hash of the changes if files differ from it.
+
+    Without git, as in an unpacked archive, changes are unknown. The result then differs in each process.
+    """
+    if not (shutil.which("git") and (ROOT / ".git").exists()):
+        return f"{__version__}+{os.getpid()}"
+
+    def git(*words: str) -> bytes:
+        return subprocess.run(["git", *words], cwd=ROOT, capture_output=True, check=False).stdout
+
+    commit, changes = git("rev-parse", "--short", "HEAD").decode().strip(), git("diff", "HEAD")
+    return f"{commit}+{hashlib.sha256(changes).hexdigest()[:8]}" if changes else commit
 
 
 def main(argv: Sequence[str]) -> int:

@@ -9,7 +9,7 @@ import re
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import asdict, dataclass
 
-from tests.runners.steps import Case
+from tests.runners.conformance.junit import Case
 
 CONFORMANCE = "[Conformance]"
 _ALONE = ("[Serial]", "[Disruptive]")

@@ -14,11 +14,10 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.runners.conformance import suite
-from tests.runners.conformance.run import MORE_SPECS, Program, Runner, main
+from tests.runners.conformance.junit import Case, read_junit
+from tests.runners.conformance.run import MORE_SPECS, Program, Runner, main, read_version
 from tests.runners.conformance.suite import Result
 from tests.runners.conformance.web_proxy import serve_web_proxy
-from tests.runners.long_run import read_version
-from tests.runners.steps import Case, read_junit
 
 E2E_TEST = os.environ.get("KFS_E2E_TEST", "")
 """Path of a real `e2e.test`. The test that needs it exists only if it is set."""

@@ -25,6 +25,7 @@ from k8sfromscratch.linux.cgroups import list_hierarchies
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.nspawn import cgroups
 from tests.conftest import skip_or_fail
+from tests.support.seeds import list_seeds
 
 SEEDS = int(os.environ.get("KFS_KILL_SEEDS", "3"))
 NAME = "kfskill"
@@ -199,7 +200,7 @@ def make_lab(needs: Callable[..., None], usual: dict[str, float]) -> Iterator[Ca
 
 
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", list_seeds(SEEDS))
 def test_the_next_run_completes_a_killed_one(make_lab: Callable[[int], KilledLab], seed: int) -> None:
     lab = make_lab(0)
     chance = random.Random(seed)

@@ -19,10 +19,11 @@ from tests.runners.pod_scenarios.generated.pods import CONFIG_MAP, SECRET, SERVI
 from tests.runners.pod_scenarios.isolation import run_isolated
 from tests.runners.pod_scenarios.summary import apply_rules
 from tests.support.oracle.upstream import find_programs
+from tests.support.seeds import list_seeds
 
 RESULTS = Path(__file__).parents[4] / ".cache" / "generated-pods"
 DIFFERENCES = Path(__file__).with_name("differences.yaml")
-SEEDS = range(230)
+SEEDS = list_seeds(230)
 """These pods have about 800 probes and hooks."""
 RUNNING_MAX = 20
 """A pod waits for its probes most of the time."""

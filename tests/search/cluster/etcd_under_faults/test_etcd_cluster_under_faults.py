@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.linux.processes import open_pidfd
+from tests.support.seeds import list_seeds
 
 ROUNDS = os.environ.get("KFS_CHECKER_ROUNDS", "1")
 SEEDS = int(os.environ.get("KFS_CHECKER_SEEDS", "1"))
@@ -33,7 +34,7 @@ def check(needs: Callable[..., None], tmp_path: Path) -> Callable[..., subproces
     return run
 
 
-@pytest.mark.parametrize("seed", range(1, SEEDS + 1))
+@pytest.mark.parametrize("seed", [seed + 1 for seed in list_seeds(SEEDS)])
 @pytest.mark.parametrize("server", SERVERS)
 def test_the_cluster_stays_consistent_under_faults(
     check: Callable[..., subprocess.CompletedProcess[str]], server: str, seed: int

@@ -6,12 +6,13 @@
 import os
 
 from tests.support.raftsim.run import run
+from tests.support.seeds import list_seeds
 
 SEEDS = int(os.environ.get("KFS_SEEDS", "200"))
 
 
 def test_invariants_hold_for_each_seed() -> None:
-    for seed in range(SEEDS):
+    for seed in list_seeds(SEEDS):
         try:
             run(seed)
         except AssertionError as error:

@@ -1,4 +1,4 @@
-"""One life of a cluster under load, from its creation by an earlier release to its restore on new masters."""
+"""One life of a cluster under load, from its creation by the last release to its restore on new masters."""
 
 import time
 from collections.abc import Iterator
@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.search.provisioner.clusters.conftest import Clusters
 from tests.search.provisioner.clusters.load import Load, under_load
-from tests.search.provisioner.clusters.versions import BROKEN_KUBELET, NEXT, create_with_earlier_release, using_version
+from tests.search.provisioner.clusters.versions import BROKEN_KUBELET, NEXT, create_with_last_release, using_version
 from tests.search.provisioner.clusters.waiting import wait_until
 
 PLANNED_GAP_S = 2
@@ -38,7 +38,7 @@ class Life:
 
 def test_one_life(clusters: Clusters, tmp_path: Path) -> None:
     cluster = clusters.lab(workers=2)
-    create_with_earlier_release(cluster)
+    create_with_last_release(cluster, tmp_path)
     cluster.kubectl("create", "secret", "generic", "kept", "--from-literal=a=b")
     with under_load(cluster, "worker-1") as load:
         life = Life(load)

@@ -11,7 +11,7 @@ from tests.search.provisioner.clusters.conftest import Cluster, Clusters
 from tests.search.provisioner.clusters.load import under_load
 from tests.search.provisioner.clusters.pods import run_pod
 from tests.search.provisioner.clusters.test_upgrade import list_pods, read_dns_image
-from tests.search.provisioner.clusters.versions import create_with_earlier_release, using_version
+from tests.search.provisioner.clusters.versions import create_with_last_release, using_version
 
 MACHINES = ("master-1", "worker-1")
 STAMP = f"cat {VENV}/project.stamp"
@@ -25,9 +25,9 @@ def run_on_all(cluster: Cluster, command: str) -> set[str]:
     return {cluster.ssh(machine, command).strip() for machine in MACHINES}
 
 
-def test_a_cluster_of_the_oldest_commit_upgrades_and_goes_back(clusters: Clusters) -> None:
+def test_a_cluster_of_the_last_release_upgrades_and_goes_back(clusters: Clusters, tmp_path: Path) -> None:
     cluster = clusters.lab(workers=1)
-    create_with_earlier_release(cluster)
+    create_with_last_release(cluster, tmp_path)
 
     def read_release() -> tuple[set[str], set[str], str]:
         return run_on_all(cluster, STAMP), run_on_all(cluster, KUBELET), read_dns_image(cluster)
@@ -43,7 +43,7 @@ def test_a_cluster_of_the_oldest_commit_upgrades_and_goes_back(clusters: Cluster
         use("earlier")
         cluster.apply()
         assert run_on_all(cluster, STAMP) == {read_project().hash}
-        assert all(old != new for old, new in zip(earlier, read_release(), strict=True))
+        assert read_dns_image(cluster) != earlier[2]
         use("upgraded")
         cluster.kfs("rollback", "--yes")
         assert read_release() == earlier

@@ -1,4 +1,4 @@
-"""Other versions of the project for tests of upgrades: an earlier release, and changed copies of the package."""
+"""Other versions of the project for tests of upgrades: the last release, and changed copies of the package."""
 
 import shutil
 import sys
@@ -9,8 +9,8 @@ from typing import Any
 
 import k8sfromscratch
 from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
-from k8sfromscratch.provisioning.rollout.decisions.rollout import OLDEST_COMMIT
 from tests.search.provisioner.clusters.conftest import run
+from tools.release import clone_commit, find_last_release
 
 NEXT = {"__init__.py": '__version__ = "0.37.99"\n'}
 BROKEN_KUBELET = {"components/kubelet/config.py": 'import os\nassert "KFS_INPUTS" not in os.environ, "it is broken"\n'}
@@ -18,25 +18,22 @@ BROKEN_KUBELET = {"components/kubelet/config.py": 'import os\nassert "KFS_INPUTS
 BROKEN_DNS = {"components/dns/__main__.py": 'raise SystemExit("it is broken")\n'}
 
 
-def create_with_earlier_release(cluster: Any) -> None:
-    """Creates the lab of a cluster file with `make lab` of OLDEST_COMMIT, from this repository's history."""
-    checkout = CACHE_DIR / OLDEST_COMMIT
-    metadata = checkout / ".installed"
-    if not metadata.exists():
-        checkout.mkdir(parents=True, exist_ok=True)
-        run(["sh", "-c", f'git archive {OLDEST_COMMIT} | tar -x -C "$0"', str(checkout)], cwd=ROOT)
-        # pyinfra finds the connectors of that release in its metadata.
-        run([sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", f"--target={metadata}", str(checkout)])
-    variables = {f"LAB_{name.upper()}": str(value) for name, value in cluster.values.items()}
-    variables |= {"KFS_LAB_DIR": str(cluster.directory), "KFS_CACHE_DIR": str(checkout / ".cache")}
-    environment = cluster.environment | variables | {"PYTHONPATH": f"{checkout}:{metadata}"}
-    run([sys.executable, "-m", "k8sfromscratch.provisioning.providers", "up"], cwd=checkout, env=environment)
+def create_with_last_release(cluster: Any, directory: Path) -> None:
+    """Creates the lab of a cluster file with the wheel of the last release, from this repository's history."""
+    checkout = directory / "last-release"
+    clone_commit(ROOT, find_last_release(ROOT), checkout)
+    own_program = cluster.program
+    use_wheel(cluster, directory / "last-release-venv", "provisioner", checkout)
+    try:
+        cluster.apply()
+    finally:
+        cluster.program = own_program
 
 
-def use_wheel(cluster: Any, directory: Path, extras: str) -> None:
-    """Lets `kfs cluster` run from a new environment that has only the wheel and these extras."""
+def use_wheel(cluster: Any, directory: Path, extras: str, checkout: Path = ROOT) -> None:
+    """Lets `kfs cluster` run from a new environment that has only the checkout's wheel and these extras."""
     pip = [sys.executable, "-m", "pip", "--quiet"]
-    run([*pip, "wheel", "--no-deps", f"--wheel-dir={directory}", str(ROOT)])
+    run([*pip, "wheel", "--no-deps", f"--wheel-dir={directory}", str(checkout)])
     run([sys.executable, "-m", "venv", "--without-pip", str(directory)])
     (wheel,) = directory.glob("*.whl")
     run([*pip, f"--python={directory}", "install", "--no-compile", f"{wheel}[{extras}]"])

@@ -20,6 +20,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.provisioning.files import render
 from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
 from tests.support.faults.virtual import run_virtual
+from tests.support.seeds import list_seeds
 
 THINGS = Resource(group="example.org", version="v1", kind="Thing", plural="things", namespaced=True)
 DEFINITION = {
@@ -66,7 +67,7 @@ class Watcher:
             self.periods.append((start, self.version, seen))
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("KFS_WATCH_SEEDS", "2"))))
+@pytest.mark.parametrize("seed", list_seeds(int(os.environ.get("KFS_WATCH_SEEDS", "2"))))
 def test_a_watch_reports_all_writes_up_to_its_last_version(api_server: ServeApi, tmp_path: Path, seed: int) -> None:
     rng, file, keys = random.Random(seed), tmp_path / "encryption.yaml", list[tuple[str, str]]()
     written: dict[Resource, list[int]] = {THINGS: [], SECRETS: []}
