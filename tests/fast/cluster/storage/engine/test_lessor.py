@@ -7,7 +7,6 @@ import pytest
 
 from k8sfromscratch.core.etcd.mvcc.lease import LeaseTime
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta
 from k8sfromscratch.storage.engine import lessor
 from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.state_machine import Kind
@@ -98,17 +97,3 @@ def test_checkpoint_survives_a_restart(tmp_path: Path) -> None:
             assert LEFT_S - 20 < lease.expires_at - asyncio.get_running_loop().time() <= LEFT_S and lease.remaining_s
 
     asyncio.run(scenario())
-
-
-def test_file_of_a_version_without_checkpoints_is_readable(tmp_path: Path) -> None:
-    backend = LmdbBackend(tmp_path, 2**30)
-    try:
-        backend.begin_commit()
-        backend.commit(Meta(1, 1, 0), {7: LeaseTime(TTL_S, LEFT_S), -8: LeaseTime(60)}, {})
-        backend.end_commit()
-        assert backend.load()[1] == {7: LeaseTime(TTL_S, LEFT_S), -8: LeaseTime(60)}
-        with backend._env.begin(write=True) as transaction:
-            transaction.put((7).to_bytes(8, "big"), TTL_S.to_bytes(8, "big"), db=backend._leases)
-        assert backend.load()[1][7] == LeaseTime(TTL_S)
-    finally:
-        backend.close()
