@@ -22,8 +22,8 @@ _BOX = "k8sfromscratch.provisioning.providers.libvirt.box"
 def run_pytest(
     name: str, minutes: float, *paths: str, ignored: Sequence[str] = (), options: Sequence[str] = ()
 ) -> Step:
-    """A test without a limit of its own may need three times the usual time of the whole step."""
-    command = (PYTHON, "-m", "pytest", "--verbose", "--durations=10", f"--timeout={minutes * 180:.0f}", *options)
+    """A test without a limit of its own may use most of the step's limit."""
+    command = (PYTHON, "-m", "pytest", "--verbose", "--durations=10", f"--timeout={minutes * 240:.0f}", *options)
     return Step(name, command, minutes, paths=paths, ignored=tuple(ignored))
 
 

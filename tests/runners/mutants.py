@@ -230,7 +230,7 @@ def main(argv: Sequence[str]) -> int:
     ]
     mutants = list(dict.fromkeys(mutants))
     runner = Runner(mutants, options.tests_s)
-    selection = [str(TESTS), f"--ignore={TESTS / 'test_user_manifests.py'}", "-k", options.k]
+    selection = [*(str(TESTS / folder) for folder in ("on_fakes", *FEATURES)), "-k", options.k]
     selection.append("--assert=plain")  # pyinfra has already imported a plugin of pytest
     if code := pytest.main([*selection, "-qq", "--tb=no", "--capture=no", "-p", "no:cacheprovider"], [runner]):
         return code

@@ -1,21 +1,16 @@
-"""Upgrades that replace the whole Python environment, and their rollbacks. `test_upgrade` replaces only our package."""
+"""An upgrade that replaces the whole Python environment, and its rollback. `test_upgrade` replaces only our package."""
 
 import json
 import re
 from pathlib import Path
 
-from k8sfromscratch.machine_tool.layout import PYTHON, VENV
-from k8sfromscratch.provisioning.artifacts.project import read_project
+from k8sfromscratch.machine_tool.layout import PYTHON
 from k8sfromscratch.provisioning.artifacts.wheelhouse import LOCK
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.load import under_load
-from tests.search.provisioner.clusters.pods import run_pod
-from tests.search.provisioner.clusters.test_upgrade import list_pods, read_dns_image
-from tests.search.provisioner.clusters.versions import create_with_last_release, using_version
+from tests.search.provisioner.clusters.test_upgrade import read_dns_image
+from tests.search.provisioner.clusters.versions import using_version
 
 MACHINES = ("master-1", "worker-1")
-STAMP = f"cat {VENV}/project.stamp"
-KUBELET = "cat /proc/$(systemctl show --value --property=MainPID kubelet)/cmdline"
 STARTED = "systemctl show --property=InvocationID kubelet"
 IDNA = f"{PYTHON} -c 'import idna; print(idna.__version__)'"
 OTHER_IDNA, OTHER_HASH = "3.10", "946d195a0d259cbba61165e88e65941f16e9b36ea6ddb97f00452bae8b1287d3"
@@ -23,34 +18,6 @@ OTHER_IDNA, OTHER_HASH = "3.10", "946d195a0d259cbba61165e88e65941f16e9b36ea6ddb9
 
 def run_on_all(cluster: Cluster, command: str) -> set[str]:
     return {cluster.ssh(machine, command).strip() for machine in MACHINES}
-
-
-def test_a_cluster_of_the_last_release_upgrades_and_goes_back(clusters: Clusters, tmp_path: Path) -> None:
-    cluster = clusters.lab(workers=1)
-    create_with_last_release(cluster, tmp_path)
-
-    def read_release() -> tuple[set[str], set[str], str]:
-        return run_on_all(cluster, STAMP), run_on_all(cluster, KUBELET), read_dns_image(cluster)
-
-    def use(name: str) -> None:
-        cluster.kubectl("create", "secret", "generic", name, "--from-literal=a=b")
-        for kind in ("deployment", "daemonset"):
-            cluster.kubectl("rollout", "status", kind, "--namespace=kube-system", "--timeout=300s")
-        run_pod(cluster, name, "worker-1", "until wget -T 5 -qO- http://web; do sleep 1; done")
-
-    with under_load(cluster, "worker-1") as load:
-        earlier, pods = read_release(), list_pods(cluster)
-        use("earlier")
-        cluster.apply()
-        assert run_on_all(cluster, STAMP) == {read_project().hash}
-        assert read_dns_image(cluster) != earlier[2]
-        use("upgraded")
-        cluster.kfs("rollback", "--yes")
-        assert read_release() == earlier
-        use("back")
-        assert load.take().failed_requests == [] and load.list_lost_writes() == []
-    assert list_pods(cluster) == pods
-    assert [cluster.get("secret", name)["data"] for name in ("earlier", "upgraded", "back")] == [{"a": "Yg=="}] * 3
 
 
 def test_a_changed_pin_shows_in_the_plan_and_reaches_the_nodes(clusters: Clusters, tmp_path: Path) -> None:

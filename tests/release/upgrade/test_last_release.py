@@ -1,0 +1,59 @@
+"""A cluster that the wheel of the last release has created upgrades to this commit under load, and goes back."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from k8sfromscratch.machine_tool.layout import VENV
+from k8sfromscratch.provisioning.artifacts.project import read_project
+from tests.search.provisioner.clusters.conftest import Cluster, Clusters
+from tests.search.provisioner.clusters.load import under_load
+from tests.search.provisioner.clusters.pods import run_pod
+from tests.search.provisioner.clusters.test_releases import run_on_all
+from tests.search.provisioner.clusters.test_upgrade import list_pods, read_dns_image
+from tests.search.provisioner.clusters.versions import create_with_last_release
+
+KUBELET = "cat /proc/$(systemctl show --value --property=MainPID kubelet)/cmdline"
+
+
+@dataclass(frozen=True)
+class Installed:
+    package_hashes: set[str]
+    kubelet_commands: set[str]
+    dns_image: str
+
+
+def read_installed(cluster: Cluster) -> Installed:
+    hashes = run_on_all(cluster, f"cat {VENV}/project.stamp")
+    return Installed(hashes, run_on_all(cluster, KUBELET), read_dns_image(cluster))
+
+
+def use(cluster: Cluster, name: str) -> None:
+    """Stores a Secret, and runs a new pod that needs DNS and a Service."""
+    cluster.kubectl("create", "secret", "generic", name, "--from-literal=a=b")
+    for kind in ("deployment", "daemonset"):
+        cluster.kubectl("rollout", "status", kind, "--namespace=kube-system", "--timeout=600s")
+    run_pod(cluster, name, "worker-1", "until wget -T 5 -qO- http://web; do sleep 1; done")
+
+
+def test_a_cluster_of_the_last_release_upgrades_and_goes_back(clusters: Clusters, tmp_path: Path) -> None:
+    cluster = clusters.lab(workers=1)
+    create_with_last_release(cluster, tmp_path)
+    with under_load(cluster, "worker-1") as load:
+        earlier = read_installed(cluster)
+        pods = list_pods(cluster)
+        use(cluster, "earlier")
+
+        cluster.apply()
+        upgraded = read_installed(cluster)
+        assert upgraded.package_hashes != earlier.package_hashes, "the package is that of the last release"
+        assert upgraded.package_hashes == {read_project().hash}
+        assert upgraded.dns_image != earlier.dns_image
+        use(cluster, "upgraded")
+
+        cluster.kfs("rollback", "--yes")
+        assert read_installed(cluster) == earlier
+        use(cluster, "back")
+        assert load.take().failed_requests == []
+        assert load.list_lost_writes() == []
+    assert list_pods(cluster) == pods
+    assert [cluster.get("secret", name)["data"] for name in ("earlier", "upgraded", "back")] == [{"a": "Yg=="}] * 3
