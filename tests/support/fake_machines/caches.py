@@ -18,7 +18,7 @@ from jinja2 import Environment
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.core.lifecycle import renewal
 from k8sfromscratch.provisioning import files
-from k8sfromscratch.provisioning.cluster import deployment, pki
+from k8sfromscratch.provisioning.cluster import deployment
 from k8sfromscratch.provisioning.operations import files as file_operations
 from k8sfromscratch.provisioning.operations.units import Service
 from k8sfromscratch.roles import addons
@@ -108,7 +108,6 @@ _REPLACEMENTS: list[tuple[object, str, object]] = [
     (Service, "command", _cache_by_text(vars(Service)["command"])),
     (Service, "inputs", _cache_by_text(vars(Service)["inputs"])),
     (renewal, "hash_without_dates", _cached(renewal.hash_without_dates)),
-    (pki, "convert_key", _cached(pki.convert_key)),
     (Flags, "__init__", lambda flags, **values: vars(flags).update(_check_flags(type(flags), values))),
     (Flags, "argv", _get_argv),
     (Flags, "parse", classmethod(_remember(vars(Flags)["parse"].__func__))),
