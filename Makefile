@@ -13,8 +13,9 @@ BENCH_PACKAGES := $(LAB_PACKAGES) etcd-server nghttp2-client wrk conntrack nginx
 LIBVIRT_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils libvirt-daemon-system libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables
 VM_PACKAGES := $(LIBVIRT_PACKAGES) vagrant vagrant-libvirt
 VM_TEST_PACKAGES := $(VM_PACKAGES) qemu-system-arm qemu-efi-aarch64 ovmf
+CLUSTER_FILE := $(or $(KFS_LAB_FILE),inventories/lab.yaml)
 # What `make lab` installs for each provider. Docker needs nothing.
-PROVIDER := $(or $(LAB_PROVIDER),$(shell sed -n 's/^provider: *\([a-z]*\).*/\1/p' inventories/lab.yaml),nspawn)
+PROVIDER := $(or $(LAB_PROVIDER),$(shell sed -n 's/^provider: *\([a-z]*\).*/\1/p' "$(CLUSTER_FILE)"),nspawn)
 PACKAGES_nspawn := $(LAB_PACKAGES)
 PACKAGES_libvirt := $(LIBVIRT_PACKAGES)
 PACKAGES_vagrant := $(VM_PACKAGES)
@@ -103,11 +104,11 @@ up: $(call parts,node) ## run a cluster in this process, with simulated nodes, u
 	@$(BUILD_CONSOLE)
 	@exec $(BIN)/kfs up
 
-lab: tools ## create and start a local cluster, or apply a changed configuration
-	@$(BIN)/python -m k8sfromscratch.provisioning.providers up $(if $(filter yes,$(DISCARD_VOLUMES)),--discard-volumes)
+lab: tools ## create or change a local cluster; PRUNE=yes agrees to remove what has left its settings
+	@$(BIN)/kfs cluster apply --file "$(CLUSTER_FILE)" $(if $(filter yes,$(PRUNE)),--prune) $(if $(filter yes,$(DISCARD_VOLUMES)),--discard-volumes)
 
 lab-down: $(FOR_LABS) ## remove the local cluster with its machines, bridge and firewall rules
-	@$(BIN)/python -m k8sfromscratch.provisioning.providers down
+	@$(BIN)/kfs cluster destroy --file "$(CLUSTER_FILE)" --yes --if-exists
 
 test: $(FOR_TESTS) ## run the tests of all components; needs only Python
 	$(PYTEST) tests/fast --numprocesses=3 $(TEST_FLAGS)
@@ -147,7 +148,7 @@ docs: $(call parts,$(EXTRAS) docs) ## build the documentation in build/docs; war
 
 box: $(FOR_LABS) ## build a box for Vagrant, if none can be downloaded
 	@tools/system-packages $(VM_PACKAGES)
-	@$(BIN)/python -m k8sfromscratch.provisioning.providers.libvirt.box
+	@$(BIN)/kfs cluster box
 
 long-test-tools: $(VENV)/ready clients console # install what the gate, `make nightly` and `make soak` need
 	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf qemu-user-static

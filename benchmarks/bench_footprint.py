@@ -34,8 +34,8 @@ from reporting.table import Row, drop_goals, fill, format_number, report
 from k8sfromscratch.machine_tool.layout import VENV
 from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
 from k8sfromscratch.provisioning.providers.base import Access
+from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.nspawn import cgroups
-from k8sfromscratch.provisioning.providers.spec import load_spec
 from k8sfromscratch.provisioning.shell import run
 from tests.support.programs import clients
 from tests.support.programs.upstream_kubelet import PREPARE_CONTAINER
@@ -145,10 +145,10 @@ def measure(name: str, lab: Lab) -> Figures:
     began_s = time.monotonic()
     if command := PREPARATIONS.get(name):
         for machine in MACHINES:
-            lab.command("start", machine)
+            lab.command("boot", machine)
             ssh(lab, machine, command)
     if name != "floor":
-        lab.command("up")
+        lab.apply()
     totals, budget = {"start_s": time.monotonic() - began_s}, {"start_cpu_s": read_times_s()}
     time.sleep(SETTLE_S)
     before = read_times_s()
@@ -221,9 +221,9 @@ def main() -> int:
                 if name:
                     runs[name].append(measure(name, lab))
                 else:
-                    lab.command("start", "master-1")
+                    lab.command("boot", "master-1")
             finally:
-                lab.command("down")
+                lab.destroy()
     return int(not compare({name: medians_of(each) for name, each in runs.items()}))
 
 

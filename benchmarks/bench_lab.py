@@ -76,9 +76,10 @@ class Lab:
             "KFS_STATE_DIR": str(directory.parents[1]),
         }
 
-    def command(self, *words: str, module: str = "k8sfromscratch.provisioning.providers") -> None:
+    def command(self, *words: str) -> None:
+        """Runs `kfs cluster` on the lab's file."""
         subprocess.run(
-            [self.python, "-m", module, *words],
+            [self.python, "-m", "k8sfromscratch.cli", "cluster", *words, "--file=inventories/lab.yaml"],
             cwd=self.checkout,
             env=self.environment,
             stdin=subprocess.DEVNULL,
@@ -87,8 +88,13 @@ class Lab:
         )
 
     def snapshot(self, action: str) -> None:
-        name = OWN["LAB_NAME"]
-        self.command("cluster", "snapshot", action, "bench", f"--name={name}", module="k8sfromscratch.cli")
+        self.command("snapshot", action, "bench")
+
+    def apply(self) -> None:
+        self.command("apply", "--prune")
+
+    def destroy(self) -> None:
+        self.command("destroy", "--yes", "--if-exists")
 
     def up(self, what: str) -> Run:
         children, machines = os.times(), self._machines_cpu_s()
@@ -96,7 +102,7 @@ class Lab:
         if what == "restored":
             self.snapshot("restore")
         else:
-            self.command("up")
+            self.apply()
         took_s = time.monotonic() - began_s
         after = os.times()
         host_cpu_s = after.children_user + after.children_system - children.children_user - children.children_system
@@ -149,7 +155,7 @@ def measure(directory: Path, arguments: argparse.Namespace, console: Console) ->
         for prefix, lab in labs.items():
             try:
                 if number == 0:
-                    lab.command("up")
+                    lab.apply()
                     if arguments.baseline:
                         console.print(f"{prefix}round trips without changes: {lab.count_round_trips()}")
                     if not prefix:
@@ -158,17 +164,17 @@ def measure(directory: Path, arguments: argparse.Namespace, console: Console) ->
                     for what in (f"{prefix}first", f"{prefix}again"):
                         runs[what].append(lab.up(what))
                     if not prefix:
-                        lab.command("down")
+                        lab.destroy()
                         runs["restored"].append(lab.up("restored"))
             finally:
-                lab.command("down")
+                lab.destroy()
     if arguments.many_workers:
         lab = Lab(directory / "lab", arguments.many_workers)
         try:
-            lab.command("up")
+            lab.apply()
             runs["many again"] = [lab.up(f"again with {arguments.many_workers} workers") for _ in range(arguments.runs)]
         finally:
-            lab.command("down")
+            lab.destroy()
     return runs
 
 

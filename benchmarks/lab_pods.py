@@ -85,7 +85,7 @@ def run_in_lab(kubeconfig: Path | None, measure: Callable[[Path], Coroutine[Any,
     with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:
         lab = Lab(Path(directory) / "clusters" / OWN["LAB_NAME"], 2)
         try:
-            lab.command("up")
+            lab.apply()
             return run_in_lab(lab.directory / "admin.kubeconfig", measure)
         finally:
-            lab.command("down")
+            lab.destroy()

@@ -4,6 +4,6 @@
 """
 
 from k8sfromscratch.provisioning.cluster.inventory import load_groups
-from k8sfromscratch.provisioning.providers.table import open_lab
+from k8sfromscratch.provisioning.providers.inventory import open_lab
 
 masters, workers = load_groups(open_lab)

@@ -16,7 +16,6 @@ LAB_DOWN = Step("make lab-down", ("make", "lab-down"), 1, "clean up")
 
 _NFS = "tests/real/provisioner/lab/storage/test_lab_nfs.py"
 """It installs packages, for which emulated machines need over ten minutes. `make soak` runs it on libvirt."""
-_BOX = "k8sfromscratch.provisioning.providers.libvirt.box"
 
 
 def run_pytest(
@@ -66,7 +65,7 @@ def build_vagrant_group(driver: str, checkout: Path) -> Group:
         run_vm_lab_tests(driver, ignored_if_emulated=[_NFS]),
         Step("vagrant provision", ("vagrant", "provision"), 2),
         Step("vagrant destroy", ("vagrant", "destroy", "-f"), 1, "clean up"),
-        Step("remove the box", (PYTHON, "-m", _BOX, "remove"), 1, "clean up"),
+        Step("remove the box", (PYTHON, "-m", "k8sfromscratch.cli", "cluster", "box", "--remove"), 1, "clean up"),
     )
     variables = {
         **build_vm_variables(driver),

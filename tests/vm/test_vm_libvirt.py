@@ -7,7 +7,6 @@ Further tests cover killed runs, missing disk space, and machines with other key
 import os
 import signal
 import subprocess
-import sys
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -17,6 +16,7 @@ import pytest
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.libvirt.box import Box
 from tests.support.programs import libvirtd
+from tests.support.programs.lab_commands import DOWN, build_lab_command
 from tests.support.programs.libvirtd import virsh
 from tests.vm.qemu import run_ssh
 
@@ -43,7 +43,7 @@ class Lab:
         }
 
     def result(self, *words: str, **more: str) -> subprocess.CompletedProcess[str]:
-        command = [sys.executable, "-m", "k8sfromscratch.provisioning.providers", *words]
+        command = build_lab_command(*words)
         return subprocess.run(
             command,
             cwd=ROOT,
@@ -58,7 +58,7 @@ class Lab:
         """Sends SIGKILL to the command and its child processes as soon as a condition is true. Returns False if the
         command ended before.
         """
-        command = [sys.executable, "-m", "k8sfromscratch.provisioning.providers", *words]
+        command = build_lab_command(*words)
         quiet = subprocess.DEVNULL
         with subprocess.Popen(
             command, cwd=ROOT, env=self.environment, stdin=quiet, stdout=quiet, stderr=quiet, start_new_session=True
@@ -90,45 +90,45 @@ def lab(built_box: Box, needs: Callable[..., None], tmp_path_factory: pytest.Tem
         try:
             yield made
         finally:
-            made("down")
+            made(*DOWN)
         assert libvirtd.things("kfsv-", "kfsw-") == before
-        assert "No lab exists" in made("down")
+        assert "does not exist" in made(*DOWN)
 
 
 def test_a_run_continues_after_killed_ones(lab: Lab) -> None:
     assert lab.killed_when(
-        lambda: "kfsv-machines" in virsh("net-list", "--all", "--name").stdout.split(), "start", "master-1"
+        lambda: "kfsv-machines" in virsh("net-list", "--all", "--name").stdout.split(), "boot", "master-1"
     )
     assert lab.killed_when(
-        lambda: "disk-" in virsh("vol-list", "kfsv-machines", check=False).stdout, "start", "master-1"
+        lambda: "disk-" in virsh("vol-list", "kfsv-machines", check=False).stdout, "boot", "master-1"
     )
     assert lab.killed_when(
-        lambda: "master-1.seed" in virsh("vol-list", "kfsv-machines", check=False).stdout, "start", "master-1"
+        lambda: "master-1.seed" in virsh("vol-list", "kfsv-machines", check=False).stdout, "boot", "master-1"
     )
     assert lab.killed_when(
-        lambda: "kfsv-master-1" in virsh("list", "--all", "--name").stdout.split(), "start", "master-1"
+        lambda: "kfsv-master-1" in virsh("list", "--all", "--name").stdout.split(), "boot", "master-1"
     )
-    lab("start", "master-1")
+    lab("boot", "master-1")
     assert lab.ssh("hostname") == "master-1\n"
     assert ".incomplete" not in virsh("vol-list", "kfsv-machines").stdout
 
 
 def test_a_machine_starts_with_its_configuration_and_keeps_its_disk(lab: Lab) -> None:
-    lab("start", "master-1")
+    lab("boot", "master-1")
     name, controllers = lab.ssh(
         "hostname; cat /sys/fs/cgroup/cgroup.controllers; echo kept >/root/kept; sync"
     ).splitlines()
     assert name == "master-1" and {"cpu", "memory"} <= set(controllers.split())
-    lab("start", "master-1")
-    assert lab("status") == f"master-1\trunning\t{ADDRESS}\n"
-    lab("stop", "master-1")
-    assert lab("status") == f"master-1\tstopped\t{ADDRESS}\n"
-    lab("start", "master-1")
+    lab("boot", "master-1")
+    assert "kfsv-master-1" in virsh("list", "--name").stdout.split()
+    lab("stop", "--power-off", "master-1")
+    assert "kfsv-master-1" in virsh("list", "--inactive", "--name").stdout.split()
+    lab("boot", "master-1")
     assert lab.ssh("cat /root/kept") == "kept\n"
 
 
 def test_a_new_machine_has_unpacked_images_and_bytecode(lab: Lab) -> None:
-    lab("start", "master-1")
+    lab("boot", "master-1")
     assert "pause" in lab.ssh("systemctl start containerd && ctr --namespace k8s.io images list --quiet")
     assert "Committed" in lab.ssh("ctr --namespace k8s.io snapshots list")
     assert lab.ssh("find /opt -path '*/components/kubelet/__pycache__/app.*.pyc'")
@@ -136,7 +136,7 @@ def test_a_new_machine_has_unpacked_images_and_bytecode(lab: Lab) -> None:
 
 def test_a_libvirt_that_does_not_respond_is_named(lab: Lab, tmp_path: Path) -> None:
     refused = lab.result(
-        "start", "master-1", LAB_LIBVIRT_URI="qemu+unix:///system?socket=/nonexistent", KFS_LAB_DIR=str(tmp_path)
+        "boot", "master-1", LAB_LIBVIRT_URI="qemu+unix:///system?socket=/nonexistent", KFS_LAB_DIR=str(tmp_path)
     )
     assert (
         refused.returncode != 0
@@ -147,8 +147,8 @@ def test_a_libvirt_that_does_not_respond_is_named(lab: Lab, tmp_path: Path) -> N
 
 def test_a_running_machine_with_other_keys_is_reported_with_a_remedy(lab: Lab, tmp_path: Path) -> None:
     """Simulates a lost lab directory: the machine has another host key and does not accept the lab's key."""
-    lab("start", "master-1")
-    refused = lab.result("start", "master-1", KFS_LAB_DIR=str(tmp_path))
+    lab("boot", "master-1")
+    refused = lab.result("boot", "master-1", KFS_LAB_DIR=str(tmp_path))
     assert (
         refused.returncode != 0
         and f"machine master-1 is running at {ADDRESS}, but with other keys than this lab's" in refused.stderr
@@ -168,12 +168,12 @@ def test_missing_disk_space_is_reported_before_the_upload(lab: Lab, tmp_path: Pa
     }
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=32m", "tmpfs", images], check=True)
     try:
-        refused = lab.result("start", "master-1", **other)
+        refused = lab.result("boot", "master-1", **other)
         assert (
             refused.returncode != 0 and " MB free, and " in refused.stderr and "`libvirt_images`" in refused.stderr
         ), refused.stderr
         assert list((images / "kfsu-machines").iterdir()) == []
-        gone = lab.result("down", **other)
+        gone = lab.result(*DOWN, **other)
         assert gone.returncode == 0, gone.stderr
     finally:
         subprocess.run(["umount", images], check=True)

@@ -4,12 +4,15 @@
          └► lines     ("workers", "0", "name") → 7
 
 Paths in the file are relative to its directory. A copy from `save` has a link to the original next to it, so that its
-paths keep their meaning.
+paths keep their meaning. If variables override fields, the copy has their values, and its first line names these fields.
 """
 
+import atexit
 import re
+import shutil
+import tempfile
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Self
@@ -17,16 +20,20 @@ from typing import Any, Self
 import yaml
 
 from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.provisioning.cluster.home import FILE_NAME
 from k8sfromscratch.provisioning.cluster.settings import describe_problem
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.permissions import write_private
 from k8sfromscratch.provisioning.plan import hide_secrets
 
 OWN_PROVIDER = "ssh"
 """The value of `provider` for the user's own machines."""
+LAB_FILE = ROOT / "inventories" / "lab.yaml"
 RECORDED_HEADER = """# Do not edit: `make lab`, Vagrant and pyinfra write this file again with each deployment.
 # Change your inventory or inventories/lab.yaml instead. Checksum: """
-"""The beginning of a file that `recording` writes."""
+"""The beginning of a file that `recording` writes. Existing files and backups are recognized by this text."""
+OVERRIDES_HEADER = "# These fields are not those of the original file: "
 
 Location = tuple[str, ...]
 """The keys and indexes that lead to a value."""
@@ -40,6 +47,8 @@ class ClusterFile:
     lines: Mapping[Location, int] = field(default_factory=dict)
     word_lines: Mapping[str, int] = field(default_factory=dict)
     """The last line of each scalar value, and the line of each field."""
+    origins: Mapping[str, str] = field(default_factory=dict)
+    """The fields whose values do not come from the text, each with its source, such as `LAB_WORKERS`."""
 
     @classmethod
     def read(cls, path: Path) -> Self:
@@ -64,7 +73,8 @@ class ClusterFile:
         _index(path, yaml_limits.compose(text), (), lines, word_lines)
         word_lines |= {str(key): lines[key,] for key in values if key != "name" and (key,) in lines}
         if "cluster" in values:
-            line = lines["name",] = lines.get(("cluster",), 1)
+            line = lines.get(("cluster",), 1)
+            lines["name",] = line
             if "name" in values:
                 raise SpecError(f"{path}:{line}: cluster: this is an earlier spelling of `name`: remove one of them")
             values["name"] = values.pop("cluster")
@@ -83,13 +93,58 @@ class ClusterFile:
         link = _build_link_path(self.path)
         return link.readlink() if link.is_symlink() else self.path.absolute()
 
+    @property
+    def directories(self) -> list[Path]:
+        """The directories in which a relative path is searched."""
+        directories = [self.original.parent]
+        if self.original.resolve() == LAB_FILE:
+            directories.append(ROOT)
+        if self.origins:
+            directories.append(Path())
+        return directories
+
+    @property
+    def saved_overrides(self) -> dict[str, Any]:
+        """The values of a copy that were overrides when it was saved."""
+        first_line = self.text.partition("\n")[0]
+        if not first_line.startswith(OVERRIDES_HEADER):
+            return {}
+        names = first_line.removeprefix(OVERRIDES_HEADER).split(", ")
+        return {name: self.values[name] for name in names if name in self.values}
+
+    def override(self, values: Mapping[str, Any], origin: str) -> Self:
+        origins = {**self.origins, **dict.fromkeys(values, origin)}
+        return replace(self, values={**self.values, **values}, origins=origins)
+
     def save(self, path: Path, values: Mapping[str, Any] | None = None) -> None:
         """Writes a copy, with other `values` if there are any."""
-        original, link = self.original, _build_link_path(path)
+        original = self.original
+        link = _build_link_path(path)
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         link.unlink(missing_ok=True)
         link.symlink_to(original)
-        write_private(path, self.text if values is None else yaml.safe_dump(dict(values), sort_keys=False))
+        write_private(path, self._dump(values))
+
+    def _dump(self, values: Mapping[str, Any] | None) -> str:
+        if values is None and not self.origins:
+            return self.text
+        header = f"{OVERRIDES_HEADER}{', '.join(sorted(self.origins))}\n" if self.origins else ""
+        return header + yaml.safe_dump(dict(self.values if values is None else values), sort_keys=False)
+
+    def save_temporarily(self, values: Mapping[str, Any] | None = None) -> Path:
+        """Returns a copy that is deleted when this process ends."""
+        directory = Path(tempfile.mkdtemp(prefix="kfs-"))
+        atexit.register(shutil.rmtree, directory, ignore_errors=True)
+        self.save(directory / FILE_NAME, values)
+        return directory / FILE_NAME
+
+    def save_for_programs(self) -> Path:
+        """Returns a file from which another process reads these values, without the variables."""
+        return self.save_temporarily() if self.origins else self.path.absolute()
+
+    def locate_field(self, name: str) -> str:
+        """Returns `FILE:LINE`, or the variable that overrides the field."""
+        return self.origins.get(name) or self.locate({"loc": [name]})
 
     def locate(self, problem: Any) -> str:
         """Returns `FILE:LINE` for an error of pydantic.
@@ -109,6 +164,11 @@ class ClusterFile:
         `fields` are the valid fields of the file.
         """
         hint = describe_input(problem)
+        if problem["loc"] and problem["loc"][0] in self.origins:
+            value = hide_secrets(repr(problem["input"]))
+            return f"{describe_problem(problem)} (got {value}, from {self.origins[problem['loc'][0]]})"
+        if not problem["loc"] and self.origins:
+            hint = f" (with values from {', '.join(dict.fromkeys(self.origins.values()))})"
         if problem["type"] == "extra_forbidden" and len(problem["loc"]) == 1:
             close = get_close_matches(str(problem["loc"][0]), fields, 1, 0.75)
             hint = f": do you mean {close[0]}?" if close else ": this provider has no such field"
@@ -131,7 +191,8 @@ def _index(path: Path, node: yaml.Node, at: Location, lines: dict[Location, int]
     """Adds the lines of all values below `node`. PyYAML would silently drop the first of two equal keys."""
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
-            location, line = (*at, str(key.value)), key.start_mark.line + 1
+            location = (*at, str(key.value))
+            line = key.start_mark.line + 1
             if location in lines:
                 raise SpecError(f"{path}:{line}: {key.value} is already set in line {lines[location]}")
             lines[location] = line

@@ -9,6 +9,7 @@
 a checkout, has a symbolic link there. `kfs --help` imports this module, so it loads no library at first.
 """
 
+import fcntl
 import os
 import shutil
 from collections.abc import Iterator, Mapping
@@ -27,7 +28,7 @@ IS_MANAGED = "is_managed"
 KEEPS_STOPPED = "keeps_machines_stopped"
 """Host data with which a lab's machine that does not run counts as unreachable. Otherwise, connecting starts it."""
 LAB_DATA = "lab_record"
-"""Host data of a lab's machines: the lab's `home`, and the `values` of its cluster file."""
+"""Host data of a lab's machines: the path of the lab's home."""
 
 
 @dataclass(frozen=True)
@@ -48,6 +49,11 @@ class ClusterHome:
     def of_lab(cls, environ: Mapping[str, str] = os.environ) -> "ClusterHome":
         """Returns the home of the lab that `make lab` and `inventories/lab.py` use."""
         return cls(Path(environ.get(LAB_VARIABLE) or paths.ROOT / ".lab").absolute())
+
+    @classmethod
+    def of_vagrant(cls, environ: Mapping[str, str] = os.environ) -> "ClusterHome":
+        """Returns the home of the cluster that `vagrant up` creates."""
+        return cls(Path(environ.get("VAGRANT_DOTFILE_PATH", paths.ROOT / ".vagrant"), "cluster").absolute())
 
     @property
     def applied_file(self) -> Path:
@@ -88,6 +94,11 @@ class ClusterHome:
         """The command that removes this lab, for messages."""
         return f"kfs cluster destroy --name {self.path.name}" if self.is_in_state_directory else "make lab-down"
 
+    def advise_on_conflict(self) -> str:
+        """Returns the remedy for a file that cannot describe the existing cluster."""
+        second = "another name" if self.is_in_state_directory else "its own directory in KFS_LAB_DIR"
+        return f"restore it or run `{self.destroy_command}`; a second cluster needs {second}"
+
     def register(self, name: str) -> None:
         """Lets `kfs cluster` find this home. Raises ProvisioningError if another cluster has the name, and OSError."""
         found = self.find(name)
@@ -100,23 +111,26 @@ class ClusterHome:
 
     def remove(self) -> None:
         """Deletes the directory and its link. Its machines must be removed before."""
-        links = [each for each in paths.CLUSTERS_DIR.glob("*") if each.is_symlink() and each.readlink() == self.path]
+        links = [link for link in paths.CLUSTERS_DIR.glob("*") if link.is_symlink() and link.readlink() == self.path]
         shutil.rmtree(self.path)
         for link in links:
             link.unlink(missing_ok=True)
 
     @contextmanager
-    def lock(self) -> Iterator[None]:
-        """Ensures that only one process creates, stops or removes the machines. The lock ends with the process."""
-        from filelock import lock_descriptor
+    def lock(self, *, is_shared: bool = False) -> Iterator[None]:
+        """Ensures that only one process creates, stops or removes the machines. The lock ends with the process.
 
+        Commands for single machines share the lock with each other.
+        """
         self.path.mkdir(parents=True, exist_ok=True)
         with (self.path / "up.lock").open("w") as handle:
-            if not lock_descriptor(handle.fileno(), blocking=False):
-                raise ProvisioningError("another command is running for this lab: wait until it has ended")
+            try:
+                fcntl.flock(handle, (fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX) | fcntl.LOCK_NB)
+            except BlockingIOError:
+                raise ProvisioningError("another command is running for this lab: wait until it has ended") from None
             yield
 
 
 def list_names() -> list[str]:
     """Returns the names of the user's clusters on machines."""
-    return sorted(each.name for each in paths.CLUSTERS_DIR.glob("*") if os.path.exists(each / FILE_NAME))
+    return sorted(entry.name for entry in paths.CLUSTERS_DIR.glob("*") if os.path.exists(entry / FILE_NAME))

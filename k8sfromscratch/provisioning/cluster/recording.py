@@ -1,11 +1,11 @@
 """Writes the cluster file of a deployment that `kfs cluster` did not start, so that `kfs cluster` can manage the cluster.
 
-    a lab          its configuration, and --data ─► cluster.yaml in its home, and a link in the state directory
-    other hosts    their data ─► cluster.yaml with the provider ssh, in the state directory
+    a lab          its file, LAB_* and --data ─► a copy in its home, as `kfs cluster apply` writes it
+    other hosts    their data ─► a recorded file with the provider ssh, in the state directory
 
-A recorded file is its own original (`ClusterFile.original`), and each deployment replaces it. The copy of a user's file
-is never replaced. `kfs cluster apply` must deploy the same cluster from a recorded file, so the file is converted back
-to host data and compared before it is written.
+A recorded file is its own original (`ClusterFile.original`), and each deployment replaces it. It never replaces the copy
+of a user's file. `kfs cluster apply` must deploy the same cluster from a recorded file, so the file is converted back to
+host data and compared before it is written.
 """
 
 import hashlib
@@ -52,11 +52,11 @@ def record_cluster(hosts: Sequence[Host]) -> None:
 
 
 def _record_lab(host: Host) -> None:
-    lab, overrides = host.data.get(LAB_DATA), host.inventory.override_data
-    home = ClusterHome(Path(lab["home"]))
-    if not _has_users_file(home):
-        overridden = {name: value for name, value in overrides.items() if name in ClusterSettings.model_fields}
-        _save(home.applied_file, lab["values"] | overridden)
+    home = ClusterHome(Path(host.data.get(LAB_DATA)))
+    file = ClusterFile.read(Path(host.data.cluster_file))
+    data = host.inventory.override_data
+    settings = {name: value for name, value in data.items() if name in ClusterSettings.model_fields}
+    file.override(file.saved_overrides | settings, "this deployment").save(home.applied_file)
     home.register(host.data.cluster_name)
 
 

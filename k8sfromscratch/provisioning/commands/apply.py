@@ -6,17 +6,15 @@ deploy ─► the roles report removals ─► ask ─► deploy again with `pru
 import argparse
 from typing import Any
 
-from k8sfromscratch.provisioning.commands import selection, sources
+from k8sfromscratch.provisioning.commands import selection
+from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
 from k8sfromscratch.provisioning.plan import Plan
+from k8sfromscratch.provisioning.providers import loader
 
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    if (other := sources.find_other_file(cluster.source)) and not selection.confirm(
-        f"The cluster {cluster.name} was last applied from another file, {other}. A second cluster needs another"
-        f" `name`.\nChange the existing cluster so that it matches {cluster.source.path}?",
-        arguments,
-    ):
+    if not _confirm_file(cluster, arguments):
         if arguments.json:
             selection.print_json({"name": cluster.name, "succeeded": False})
         return selection.NOT_CONFIRMED
@@ -41,7 +39,24 @@ def run(arguments: argparse.Namespace) -> int:
             cluster.describe_outcome() | {"succeeded": status == 0, "kubeconfig": str(cluster.kubeconfig)}
         )
     elif status == selection.NOT_CONFIRMED:
-        print("The other changes are applied. `kfs cluster apply --prune` removes the rest.")
+        print(f"The other changes are applied. {_advise_on_pruning(cluster)}")
     elif status == 0:
         print(cluster.describe_success())
     return status
+
+
+def _confirm_file(cluster: ManagedCluster, arguments: argparse.Namespace) -> bool:
+    """Asks the user if the cluster was last applied from another file."""
+    other = loader.find_other_file(cluster.source, cluster.home)
+    return other is None or selection.confirm(
+        f"The cluster {cluster.name} was last applied from another file, {other}. A second cluster needs another"
+        f" `name`.\nChange the existing cluster so that it matches {cluster.source.path}?",
+        arguments,
+    )
+
+
+def _advise_on_pruning(cluster: ManagedCluster) -> str:
+    if loader.is_lab_file(cluster.source.path):
+        provider = " LAB_PROVIDER=vagrant" if cluster.spec.provider == "vagrant" else ""
+        return f"`make lab PRUNE=yes{provider}` removes the rest."
+    return "`kfs cluster apply --prune` removes the rest."

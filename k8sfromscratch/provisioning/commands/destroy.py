@@ -1,16 +1,35 @@
 """`kfs cluster destroy`: removes the cluster, its keys, and its context in the user's kubeconfig."""
 
 import argparse
+from typing import TYPE_CHECKING
 
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster
 from k8sfromscratch.provisioning.managed import contexts
 
+if TYPE_CHECKING:
+    from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
+
 
 def run(arguments: argparse.Namespace) -> int:
+    if arguments.if_exists and arguments.name and arguments.name not in sources.list_all_names():
+        return _report_absence(arguments, arguments.name)
     cluster = selection.select_any(arguments)
     if arguments.name is None:
-        sources.refuse_namesake(sources.read(arguments.file))
+        sources.refuse_namesake(arguments.file)
+    if arguments.if_exists and not isinstance(cluster, ProcessCluster) and not cluster.exists:
+        if cluster.home.path.exists():  # it has the logs of a first run that has failed
+            with cluster.home.lock():
+                cluster.home.remove()
+        return _report_absence(arguments, cluster.name)
+    return _destroy(cluster, arguments)
+
+
+def _report_absence(arguments: argparse.Namespace, name: str) -> int:
+    return selection.report(arguments, f"The cluster {name} does not exist.", name=name)
+
+
+def _destroy(cluster: "ManagedCluster | ProcessCluster", arguments: argparse.Namespace) -> int:
     kubeconfigs = contexts.find_files_with_context(cluster)
     place = "" if isinstance(cluster, ProcessCluster) else f" on {', '.join(cluster.machine_names)}"
     question = f"Destroy the cluster {cluster.name}{place}, with its keys, objects and volumes?"

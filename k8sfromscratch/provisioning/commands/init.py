@@ -11,11 +11,12 @@ from typing import Any
 import yaml
 
 from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
-from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
-from k8sfromscratch.provisioning.commands import processes, selection, sources
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.commands.schema import build_schema
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
+from k8sfromscratch.provisioning.providers import loader
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.traits import select_provider
 
 SCHEMA_FILE = "cluster.schema.json"
@@ -29,7 +30,7 @@ def run(arguments: argparse.Namespace) -> int:
     file: Path = arguments.file
     if file.exists() and not arguments.force:
         raise ProvisioningError(f"{file} exists: change it, name another file with -f, or replace it with --force")
-    taken = [*sources.list_names(), *processes.list_names()]
+    taken = sources.list_all_names()
     candidates = (f"kfs{number if number > 1 else ''}" for number in itertools.count(1))
     is_own = arguments.provider == OWN_PROVIDER or not (arguments.provider or (arguments.masters or "1").isdecimal())
     values = {
@@ -39,8 +40,8 @@ def run(arguments: argparse.Namespace) -> int:
     }
     draft = ClusterFile(file, values=values)
     try:
-        sources.read_provider(draft)
-        parse_machines(draft) if is_own else parse_spec(draft, {})
+        loader.read_provider(draft)
+        loader.parse_file(draft)
     except SpecError as error:
         raise SpecError(re.sub(rf"(?m)^{re.escape(str(file))}:1: ", "", str(error))) from error
     file.with_name(SCHEMA_FILE).write_text(json.dumps(build_schema(), indent=2) + "\n")
@@ -66,7 +67,7 @@ def _list_machines(arguments: argparse.Namespace) -> dict[str, Any]:
         if listed.isdecimal():
             raise SpecError(f"--{group}: your own machines need addresses, such as {example}, and not a number")
         addresses = filter(None, map(str.strip, listed.split(",")))
-        values[group] = [{"name": f"{group[:-1]}-{n}", "address": each} for n, each in enumerate(addresses, 1)]
+        values[group] = [{"name": f"{group[:-1]}-{n}", "address": address} for n, address in enumerate(addresses, 1)]
     ssh = {"user": arguments.ssh_user, "key": arguments.ssh_key and str(arguments.ssh_key.absolute())}
     return values | ({"ssh": {name: value for name, value in ssh.items() if value}} if any(ssh.values()) else {})
 
@@ -80,8 +81,8 @@ def _count_machines(arguments: argparse.Namespace) -> dict[str, Any]:
     for group in ("masters", "workers"):
         count = getattr(arguments, group) or str(fields[group].default)
         values[group] = int(count) if count.isdecimal() else count
-    copies = filter(None, map(sources.read_copy, sources.list_names()))
+    copies = [ClusterFile.read(ClusterHome.find(name).applied_file) for name in sources.list_names()]
     default = fields["machine_cidr"].default
     taken = {str(copy.values.get("machine_cidr", default)) for copy in copies if not copy.lists_own_machines}
     ranges = (f"{default.network_address + 256 * number}/24" for number in itertools.count())
-    return values | {"machine_cidr": next(each for each in ranges if each not in taken)}
+    return values | {"machine_cidr": next(cidr for cidr in ranges if cidr not in taken)}

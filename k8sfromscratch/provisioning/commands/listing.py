@@ -8,11 +8,12 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from k8sfromscratch.client.kubeconfig_files import read_kubeconfig
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.cluster.own_machines import parse_machines
+from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.commands import processes, selection, sources
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
+from k8sfromscratch.provisioning.providers import loader
 
 CONNECT_TIMEOUT_S = 2
 COLUMNS = ("name", "provider", "masters", "workers", "status", "file")
@@ -21,7 +22,7 @@ COLUMNS = ("name", "provider", "masters", "workers", "status", "file")
 def run(arguments: argparse.Namespace) -> int:
     with ThreadPoolExecutor() as pool:
         clusters = list(pool.map(_describe, sources.list_names()))
-    clusters = sorted([*clusters, *map(_describe_process, processes.list_names())], key=lambda each: each["name"])
+    clusters = sorted([*clusters, *map(_describe_process, processes.list_names())], key=lambda row: row["name"])
     if arguments.json:
         selection.print_json(clusters)
     elif not clusters:
@@ -32,21 +33,21 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _describe(name: str) -> dict[str, Any]:
-    home = ClusterHome.find(name).path
+    home = ClusterHome.find(name)
     try:
-        file = sources.build_applied(sources.read(home / selection.FILE_NAME), name)
-        if file.lists_own_machines:
-            own = parse_machines(file)
-            masters, workers = len(own.masters), len(own.workers)
-            kubeconfigs = list(own.find_directory().glob("admin.kubeconfig"))
+        file = sources.build_applied(ClusterFile.read(home.applied_file), home)
+        spec = loader.parse_file(file)
+        if isinstance(spec, OwnMachines):
+            masters = len(spec.masters)
+            workers = len(spec.workers)
+            kubeconfigs = list(spec.find_directory().glob("admin.kubeconfig"))
         else:
-            masters, workers = (file.values.get(key, ClusterSpec.model_fields[key].default) for key in COLUMNS[2:4])
-            if "pools" in file.values:
-                workers = sum(machine.role == "worker" for machine in parse_spec(file, {}).machines)
-            kubeconfigs = [*home.glob("admin.kubeconfig"), *home.glob("*/cluster/admin.kubeconfig")]
+            masters = spec.masters
+            workers = len(spec.machines) - masters
+            kubeconfigs = [*home.path.glob("admin.kubeconfig"), *home.path.glob("*/cluster/admin.kubeconfig")]
         return {
             "name": name,
-            "provider": sources.read_provider(file),
+            "provider": spec.provider,
             "masters": masters,
             "workers": workers,
             "status": _probe(kubeconfigs[0]) if kubeconfigs else "incomplete",

@@ -23,11 +23,10 @@ class OwnCluster(ManagedCluster):
     spec: OwnMachines
     inventory = PACKAGE / "provisioning/providers/files/inventory.py"
 
-    def __init__(self, source: ClusterFile, name: str) -> None:
-        super().__init__(
-            source, name, ClusterHome.find(name), {**os.environ, MACHINES_VARIABLE: str(source.path.absolute())}
-        )
+    def __init__(self, source: ClusterFile, home: ClusterHome) -> None:
         self.spec = parse_machines(source)
+        variables = {**os.environ, MACHINES_VARIABLE: str(source.path.absolute())}
+        super().__init__(source, self.spec.name, home, variables)
 
     @property
     def directory(self) -> Path:
@@ -49,7 +48,7 @@ class OwnCluster(ManagedCluster):
 
     def _build_login(self, machine: str, *, is_interactive: bool) -> list[str]:
         self.check_host()
-        (listed,) = (each for each in (*self.spec.masters, *self.spec.workers) if each.name == machine)
+        (listed,) = (entry for entry in (*self.spec.masters, *self.spec.workers) if entry.name == machine)
         ssh = self.spec.ssh_of(listed)
         destination = ssh.host or str(listed.address)
         options = select_options(ssh.user, ssh.port, ssh.key, ssh.known_hosts)

@@ -1,13 +1,37 @@
-"""`kfs cluster start` and `stop`, for the machines of a lab or the process of `kfs up`."""
+"""`kfs cluster start` and `stop`, for the machines of a lab or the process of `kfs up`, and `boot` for bare machines."""
 
 import argparse
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster, find_process
 from k8sfromscratch.provisioning.errors import SpecError
 
 CHECKS = "k8sfromscratch.tasks.wait_until_ready"
+
+
+def boot(arguments: argparse.Namespace) -> int:
+    """Creates and starts machines of a lab, and prints how SSH reaches them."""
+    from k8sfromscratch.provisioning.providers.cluster import require_lab
+
+    cluster = require_lab(selection.select(arguments))
+    rows = []
+    for machine in cluster.boot(arguments.nodes):
+        access = cluster.provider.access(machine)
+        row = {
+            "name": machine.name,
+            "address": str(machine.address),
+            "ssh": f"{access.user}@{access.address}:{access.port}",
+            "key": str(access.key),
+            "known_hosts": str(access.known_hosts),
+        }
+        rows.append(row)
+    if arguments.json:
+        selection.print_json({"name": cluster.name, "succeeded": True, "machines": rows})
+    else:
+        selection.print_table(rows, list(rows[0]))
+    return 0
 
 
 def start(arguments: argparse.Namespace) -> int:
@@ -22,7 +46,8 @@ def start(arguments: argparse.Namespace) -> int:
     from k8sfromscratch.provisioning.runner.run import build_call
 
     provider, machines = find_machines(cluster, arguments.nodes)
-    names, status = [machine.name for machine in machines], 0
+    names = [machine.name for machine in machines]
+    status = 0
     with provider.home.lock():
         with ThreadPoolExecutor() as pool:
             list(pool.map(provider.ensure, machines))
@@ -36,6 +61,8 @@ def start(arguments: argparse.Namespace) -> int:
 
 def stop(arguments: argparse.Namespace) -> int:
     if process := _select_process(arguments):
+        if arguments.power_off:
+            raise SpecError(f"--power-off: the cluster {process.name} is one process, and has no machines")
         process.stop()
         message = f"The cluster {process.name} is stopped. `kfs cluster start --name {process.name}` starts it again."
         return selection.report(arguments, message, name=process.name)
@@ -43,16 +70,19 @@ def stop(arguments: argparse.Namespace) -> int:
     from k8sfromscratch.provisioning.providers.cluster import find_machines
 
     provider, machines = find_machines(cluster, arguments.nodes)
-    with provider.home.lock(), ThreadPoolExecutor() as pool:
+    with provider.home.lock(is_shared=arguments.power_off), ThreadPoolExecutor() as pool:
         # The kubelets of the workers report to the masters until their end.
         stops: list[Future[None]] = []
         for role in ("worker", "master"):
-            stops += [pool.submit(provider.stop, machine) for machine in machines if machine.role == role]
+            chosen = [machine for machine in machines if machine.role == role]
+            stops += [pool.submit(provider.stop, machine, power_off=arguments.power_off) for machine in chosen]
             wait(stops)
-    for each in stops:
-        each.result()  # only now, so that one unreachable host does not keep the others' machines running
+    for future in stops:
+        future.result()  # only now, so that one unreachable host does not keep the others' machines running
     names = [machine.name for machine in machines]
-    command = " ".join(("kfs cluster start --name", cluster.name, *arguments.nodes))
+    is_found_by_name = ClusterHome.find(cluster.name) == cluster.home
+    option = f"--name {cluster.name}" if is_found_by_name else f"-f {cluster.source.original}"
+    command = " ".join(("kfs cluster start", option, *arguments.nodes))
     message = f"Stopped: {', '.join(names)}. `{command}` starts the machines again."
     return selection.report(arguments, message, name=cluster.name, stopped=names)
 

@@ -20,8 +20,11 @@ from k8sfromscratch.provisioning.errors import SpecError
 if TYPE_CHECKING:
     from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
 
-FAILED, INVALID, NOT_CONFIRMED, INTERRUPTED = 1, 2, 3, 130
-"""Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C."""
+# Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C.
+FAILED = 1
+INVALID = 2
+NOT_CONFIRMED = 3
+INTERRUPTED = 130
 HAS_CHANGES = 4
 """Exit code of `plan --exit-code`."""
 
@@ -95,21 +98,24 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> "Manag
     """
     from k8sfromscratch.provisioning.commands import sources
 
-    source = sources.read(arguments.file) if arguments.name is None else sources.find_by_name(arguments.name)
-    name = sources.read_name(source)
-    refuse_process(name)
+    if arguments.name is None:
+        source, home = sources.find_by_path(arguments.file, is_existing=as_applied)
+    else:
+        source, home = sources.find_by_name(arguments.name)
+    if home.is_in_state_directory:
+        refuse_process(home.path.name)
     require_provisioner()
     if as_applied:
-        source = sources.build_applied(source, name)
+        source = sources.build_applied(source, home)
     else:
-        sources.check_provider(source, name)
+        sources.check_provider(source, home)
     if source.lists_own_machines:
         from k8sfromscratch.provisioning.commands.own import OwnCluster
 
-        return OwnCluster(source, name)
+        return OwnCluster(source, home)
     from k8sfromscratch.provisioning.providers.cluster import LabCluster
 
-    return LabCluster.from_file(source, name, as_applied=as_applied)
+    return LabCluster.from_file(source, home, as_applied=as_applied)
 
 
 def refuse_process(name: str | None) -> None:

@@ -6,10 +6,12 @@ import time
 from pathlib import Path
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
 from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
+from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.cluster import LabCluster, find_machines
 from k8sfromscratch.provisioning.providers.pools import move_counts
 from k8sfromscratch.provisioning.providers.snapshots import archive, operations
@@ -38,17 +40,19 @@ def save(arguments: argparse.Namespace) -> int:
 
 
 def restore(arguments: argparse.Namespace) -> int:
-    began_s, name = time.monotonic(), arguments.snapshot
+    began_s = time.monotonic()
+    name = arguments.snapshot
     # A file does not hide a snapshot of the same name, unless its path has a slash.
     is_file = "/" in name or (Path(name).is_file() and not _has_snapshot(arguments, name))
     description = archive.read_description(Path(name)) if is_file else None
-    catalog, source = _find_catalog(arguments, description.settings.get("name", "") if description else "")
-    cluster = catalog.directory.name
+    cluster, home, source = _find_cluster(arguments, description.settings.get("name", "") if description else "")
+    selection.refuse_process(cluster)
+    catalog = Catalog(SNAPSHOTS_DIR / cluster)
     # Another file can have the name of an existing cluster, whose keys the restore would replace.
-    if any(each and each.lists_own_machines for each in (source, sources.read_copy(cluster))):
+    if any(file and file.lists_own_machines for file in (source, loader.read_copy(home))):
         raise ProvisioningError(f"the cluster {cluster} runs on your own machines: choose another name with --name")
     saved = description or catalog.get(name).description
-    provider = operations.build_target(saved, cluster, None if source is None else source.values)
+    provider = operations.build_target(saved, cluster, home, None if source is None else source.values)
     question = f"Replace the cluster {cluster}, with its keys, objects and volumes, by the snapshot {saved.name}?"
     if provider.names() and not selection.confirm(question, arguments):
         return selection.report_refusal(arguments)
@@ -59,7 +63,9 @@ def restore(arguments: argparse.Namespace) -> int:
         provider.get_store().check(snapshot.directory)
         _write_applied_file(snapshot, provider.spec, source, provider.directory)
         operations.restore(provider, snapshot)
-    refresh_contexts(selection.select(argparse.Namespace(name=cluster, file=None), as_applied=True))
+    restored = LabCluster.from_file(ClusterFile.read(home.applied_file), home, as_applied=True)
+    restored.register()
+    refresh_contexts(restored)
     took_s = round(time.monotonic() - began_s, 1)
     message = (
         f"The cluster {cluster} has the state of the snapshot {name} after {took_s} s. Use it with:\n\n"
@@ -75,12 +81,12 @@ def _write_applied_file(snapshot: Snapshot, spec: ClusterSpec, source: ClusterFi
     values = move_counts(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
     values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
     values |= spec.model_dump(mode="json", include={"pools"}, exclude_defaults=True)
-    original = source.original if source is not None else Path(selection.FILE_NAME).absolute()
-    ClusterFile(original).save(home / selection.FILE_NAME, values)
+    target = source or ClusterFile(Path(selection.FILE_NAME))
+    target.save(home / selection.FILE_NAME, values)
 
 
 def export(arguments: argparse.Namespace) -> int:
-    catalog, _ = _find_catalog(arguments)
+    catalog = _find_catalog(arguments)
     catalog.get(name := arguments.snapshot)
     file: Path = arguments.output
     if file.is_dir() or not file.parent.is_dir():
@@ -94,7 +100,7 @@ def export(arguments: argparse.Namespace) -> int:
 
 
 def show_list(arguments: argparse.Namespace) -> int:
-    catalog, _ = _find_catalog(arguments)
+    catalog = _find_catalog(arguments)
     rows = [
         {
             "name": name,
@@ -114,7 +120,7 @@ def show_list(arguments: argparse.Namespace) -> int:
 
 
 def delete(arguments: argparse.Namespace) -> int:
-    catalog, _ = _find_catalog(arguments)
+    catalog = _find_catalog(arguments)
     catalog.get(name := arguments.snapshot)
     if not selection.confirm(f"Delete the snapshot {name}?", arguments):
         return selection.report_refusal(arguments)
@@ -123,23 +129,26 @@ def delete(arguments: argparse.Namespace) -> int:
 
 
 def _has_snapshot(arguments: argparse.Namespace, name: str) -> bool:
-    cluster, _ = _find_cluster(arguments, "unknown")
+    cluster, _, _ = _find_cluster(arguments, "unknown")
     return (SNAPSHOTS_DIR / cluster / name).is_symlink()
 
 
-def _find_cluster(arguments: argparse.Namespace, default: str) -> tuple[str, ClusterFile | None]:
-    """Returns the cluster's name, and its file if it has one. The cluster need not exist.
+def _find_cluster(arguments: argparse.Namespace, default: str) -> tuple[str, ClusterHome, ClusterFile | None]:
+    """Returns the cluster's name and home, and its file if it has one. The cluster need not exist.
 
     `default` is the name if there is neither a file nor `--name`.
     """
     if not arguments.name and (arguments.file or not default or Path(selection.FILE_NAME).exists()):
-        source = sources.read(arguments.file)
-        return sources.read_name(source), source
-    name = sources.read_name(ClusterFile(Path("--name"), values={"name": arguments.name or default}))
-    return name, sources.find_by_name(name) if name in sources.list_names() else None
+        source, home = sources.find_by_path(arguments.file)
+        return loader.read_name(source), home, source
+    name = loader.read_name(ClusterFile(Path("--name"), values={"name": arguments.name or default}))
+    if name not in sources.list_names():
+        return name, ClusterHome.find(name), None
+    source, home = sources.find_by_name(name)
+    return name, home, source
 
 
-def _find_catalog(arguments: argparse.Namespace, default: str = "") -> tuple[Catalog, ClusterFile | None]:
-    name, source = _find_cluster(arguments, default)
+def _find_catalog(arguments: argparse.Namespace) -> Catalog:
+    name, _, _ = _find_cluster(arguments, "")
     selection.refuse_process(name)
-    return Catalog(SNAPSHOTS_DIR / name), source
+    return Catalog(SNAPSHOTS_DIR / name)

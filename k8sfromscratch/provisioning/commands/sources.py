@@ -1,9 +1,9 @@
-"""Decides which cluster file a subcommand reads: the user's file, the copy of the last applied one, or both."""
+"""Decides which cluster file a subcommand uses: the user's file, the copy of the last applied one, or both.
 
-import atexit
-import re
-import shutil
-import tempfile
+`lab.loader` reads the files. All functions raise SpecError.
+"""
+
+import os
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -11,77 +11,79 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import FILE_NAME, ClusterHome
 from k8sfromscratch.provisioning.cluster.home import list_names as list_names
-from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.commands import processes
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR, paths_relative_to
+from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.pools import ROLES, move_counts
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
-from k8sfromscratch.provisioning.providers.traits import DEFAULT_PROVIDER, PROVIDERS
+
+GROUPS = ("masters", "workers")
 
 
-def read(file: Path | None) -> ClusterFile:
-    if file is None and not Path(FILE_NAME).exists():
-        names = sorted([*list_names(), *processes.list_names()])
+def list_all_names() -> list[str]:
+    """Returns the names of the clusters on machines, and of those of `kfs up`."""
+    return sorted([*list_names(), *processes.list_names()])
+
+
+def read(path: Path | None) -> ClusterFile:
+    """Returns the file of `-f`, or the one in the working directory."""
+    if path is None and not Path(FILE_NAME).exists():
+        names = list_all_names()
         others = f", or choose a cluster with --name: {', '.join(names)}" if names else ""
         raise SpecError(f"there is no {FILE_NAME} here: write one with `kfs cluster init`, name one with -f{others}")
-    if file is not None and file.exists() and not file.is_file():
-        raise SpecError(f"{file} is not a regular file: the deployment and later commands read the cluster file again")
-    return ClusterFile.read(file or Path(FILE_NAME))
+    return loader.load_file(path or Path(FILE_NAME), os.environ)
 
 
-def read_copy(name: str) -> ClusterFile | None:
-    copy = ClusterHome.find(name).applied_file
-    return ClusterFile.read(copy) if copy.exists() else None
+def find_by_path(path: Path | None, *, is_existing: bool = False) -> tuple[ClusterFile, ClusterHome]:
+    """Returns the file of `-f` with the home of its cluster.
+
+    `is_existing` is for commands that only need existing machines. They find the checkout's lab also if its file or a
+    variable is invalid.
+    """
+    try:
+        file = read(path)
+        return file, loader.find_home(file, os.environ)
+    except SpecError:
+        home = ClusterHome.of_lab(os.environ)
+        if is_existing and path is not None and loader.is_lab_file(path, os.environ) and home.is_lab:
+            return ClusterFile(path), home
+        raise
 
 
-def find_by_name(name: str) -> ClusterFile:
-    """Returns the file from which the cluster was applied, or its copy if it no longer describes this cluster."""
-    copy = read_copy(name) if name in list_names() else None
-    if copy is None:
+def find_by_name(name: str) -> tuple[ClusterFile, ClusterHome]:
+    """Returns the file from which the cluster of `--name` was applied, and its home.
+
+    The overrides of the last deployment apply, and then the variables, unless LAB_NAME assigns them to another lab.
+    """
+    if name not in list_names():
         raise SpecError(
             f"there is no cluster {name!r} in {CLUSTERS_DIR}: `kfs cluster list` shows the clusters. If the"
             " directory was lost, name the cluster's file with -f"
         )
-    try:
-        original = ClusterFile.read(copy.original)
-        return original if read_name(original) == name else copy
-    except SpecError:
-        return copy
+    home = ClusterHome.find(name)
+    file = loader.read_last_applied(ClusterFile.read(home.applied_file))
+    if os.environ.get("LAB_NAME", name) == name:
+        file = loader.apply_variables(file, os.environ)
+    return file, home
 
 
-def find_other_file(file: ClusterFile) -> Path | None:
-    """Returns the file from which a cluster with this file's name was applied, if that is another one that still exists.
+def refuse_namesake(path: Path | None) -> None:
+    """Refuses a file if its cluster was applied from another file with other values.
 
-    Two projects can have the same name by accident. A command for the second would then change the first cluster.
+    The lab's file is exempt: it selects its home by a path, so an equal name cannot select another project's cluster.
     """
-    if (name := read_name(file)) not in list_names():
-        return None
-    found = find_by_name(name)
-    is_gone = found.path.resolve() != found.original.resolve()
-    # A deployment with plain pyinfra may have read this file, and recorded another one.
-    is_recorded = found.path.resolve() == ClusterHome.find(name).applied_file.resolve()
-    has_same_masters = is_recorded and _list_addresses(found) & _list_addresses(file)
-    return (
-        None if is_gone or has_same_masters or found.path.resolve() == file.original.resolve() else found.path.resolve()
-    )
-
-
-def _list_addresses(file: ClusterFile) -> set[str]:
-    """Returns the addresses of the masters that the file lists. The file may be invalid."""
-    masters = file.values.get("masters")
-    listed = masters if isinstance(masters, list) else []
-    return {str(each.get("address")) for each in listed if isinstance(each, dict)}
-
-
-def refuse_namesake(file: ClusterFile) -> None:
-    """Raises SpecError if the cluster with this file's name was applied from another file with other values."""
-    name = read_name(file)
-    if (other := find_other_file(file)) and (copy := read_copy(name)) and copy.values != file.values:
+    if path is not None and loader.is_lab_file(path, os.environ):
+        return
+    file, home = find_by_path(path)
+    other = loader.find_other_file(file, home, os.environ)
+    copy = loader.read_copy(home)
+    if other and copy and copy.values != file.values:
+        name = loader.read_name(copy)
         raise SpecError(
             f"the cluster {name} was applied from another file, {other}, which differs from {file.path}: to select that"
             f" cluster, use --name {name}"
@@ -94,59 +96,57 @@ def is_applied(file: Path) -> bool:
     return file.exists() and any(copy.original.resolve() == file.resolve() for copy in copies)
 
 
-def read_provider(file: ClusterFile) -> str:
-    provider = file.values.get("provider", OWN_PROVIDER if file.lists_own_machines else DEFAULT_PROVIDER)
-    if provider not in (known := [*PROVIDERS, OWN_PROVIDER]):
-        raise SpecError(f"{file.locate({'loc': ['provider']})}: provider: {provider!r} is none of {', '.join(known)}")
-    return str(provider)
-
-
-def read_name(file: ClusterFile) -> str:
-    """Returns the cluster's name, which is safe as the name of a folder. The other fields may be invalid."""
-    name = file.values.get("name", _get_model(file).model_fields["name"].default)
-    if not isinstance(name, str) or not re.fullmatch(r"[a-z0-9][-a-z0-9]{0,62}", name):
-        place = file.locate({"loc": ["name"]})
-        raise SpecError(f"{place}: name: must be a text of lowercase letters and digits (got {name!r})")
-    return name
-
-
-def check_provider(file: ClusterFile, name: str) -> None:
-    """Raises SpecError if a cluster of this name exists with another provider. Both would use the same keys."""
-    provider, copy = read_provider(file), read_copy(name)
-    if copy is not None and read_provider(copy) != provider:
+def check_provider(file: ClusterFile, home: ClusterHome) -> None:
+    """Refuses a file if its cluster exists with another provider. Both would use the same keys."""
+    provider = loader.read_provider(file)
+    copy = loader.read_copy(home)
+    if copy is not None and loader.read_provider(copy) != provider:
         raise SpecError(
-            f"{file.locate({'loc': ['provider']})}: provider: the cluster {name} exists with {read_provider(copy)}:"
-            f" choose another name, or run `kfs cluster destroy --name {name}`"
+            f"{file.locate_field('provider')}: provider: the cluster {loader.read_name(copy)} exists with"
+            f" {loader.read_provider(copy)}: {home.advise_on_conflict()}"
         )
 
 
-def build_applied(file: ClusterFile, name: str) -> ClusterFile:
+def build_applied(file: ClusterFile, home: ClusterHome) -> ClusterFile:
     """Returns a temporary file for the cluster as it exists, which may differ from the user's file.
 
     It has the last applied settings, without those that are no longer valid: a deleted manifest must not prevent
     `destroy`. It has the machines of both files, because a deployment may have ended after it added some.
     """
-    copy = read_copy(name)
+    copy = loader.read_copy(home)
     base = copy or file
+    provider = loader.read_provider(base)
     values = move_counts(base.values)
-    if copy is not None and read_provider(copy) == read_provider(file):
-        merged = values | _merge_machines(copy, file)
-        values = merged if not _find_invalid_fields(base, merged) - ClusterSettings.model_fields.keys() else values
-    read_provider(base)
+    if copy is not None and loader.read_provider(file) == provider:
+        merged = values | (_merge_own_machines(copy, file) if copy.lists_own_machines else _merge_counts(copy, file))
+        if _find_invalid_fields(base, merged) <= ClusterSettings.model_fields.keys():
+            values = merged
     for field in _find_invalid_fields(base, values) & ClusterSettings.model_fields.keys():
         del values[field]
     if _find_invalid_fields(base, values):
         return replace(base, values=values)  # its validation reports the lines
-    directory = Path(tempfile.mkdtemp(prefix="kfs-"))
-    atexit.register(shutil.rmtree, directory, ignore_errors=True)
-    base.save(directory / FILE_NAME, values)
-    return ClusterFile.read(directory / FILE_NAME)
+    temporary = ClusterFile.read(base.save_temporarily(values))
+    return replace(temporary, origins=base.origins)
+
+
+def _merge_counts(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
+    """Returns the fields of a lab with the larger number of machines of both files."""
+    merged: dict[str, Any] = {}
+    for group in GROUPS:
+        default = ClusterSpec.model_fields[group].default
+        counts = [str(move_counts(source.values).get(group, default)) for source in (copy, file)]
+        if all(count.isdecimal() for count in counts):
+            merged[group] = max(map(int, counts))
+    return merged | _merge_pools(copy, file)
 
 
 def _merge_pools(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
     """Returns the field `pools` with the further machines of the user's file, if it has any."""
+    if "pools" not in file.values:
+        return {}
     try:
-        old, new = (parse_spec(each, {}).pools for each in (copy, file)) if "pools" in file.values else ({}, {})
+        old = parse_spec(copy).pools
+        new = parse_spec(file).pools
     except SpecError:
         return {}
     larger = {
@@ -158,51 +158,36 @@ def _merge_pools(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
     return {"pools": pools} if larger else {}
 
 
-def _merge_machines(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
+def _merge_own_machines(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
     """Returns the fields for the machines of both files. The user's file has the current way to reach them."""
-    if not copy.lists_own_machines:
-        counts = {
-            group: [
-                move_counts(each.values).get(group, ClusterSpec.model_fields[group].default) for each in (copy, file)
-            ]
-            for group in ("masters", "workers")
-        }
-        merged = {group: max(both) for group, both in counts.items() if all(isinstance(each, int) for each in both)}
-        return merged | _merge_pools(copy, file)
-    if file.original.resolve() != copy.original.resolve() or _find_invalid_fields(file, dict(file.values)) & {
-        "masters",
-        "workers",
-        "",
-    }:
+    if file.original.resolve() != copy.original.resolve():
         return {}
-    machines = {group: list(file.values.get(group, ())) for group in ("masters", "workers")}
-    listed = [machine for group in machines.values() for machine in group]
-    for machine in (*copy.values["masters"], *copy.values.get("workers", ())):
-        if not any(machine["name"] == each["name"] or machine["address"] == each["address"] for each in listed):
-            machines["workers"].append(machine)
+    if _find_invalid_fields(file, file.values) & {*GROUPS, ""}:
+        return {}
+    machines = {group: list(file.values.get(group, ())) for group in GROUPS}
+    listed = [*machines["masters"], *machines["workers"]]
+    for earlier in (*copy.values["masters"], *copy.values.get("workers", ())):
+        if not any(earlier["name"] == entry["name"] or earlier["address"] == entry["address"] for entry in listed):
+            machines["workers"].append(earlier)
     return {**machines, "ssh": file.values.get("ssh", {})}
 
 
 def refuse_unknown_fields(file: ClusterFile) -> None:
-    """Raises SpecError for a misspelled field. The values may be invalid."""
+    """Refuses a misspelled field. The values may be invalid."""
     for problem in _list_problems(file, file.values):
         if problem["type"] == "extra_forbidden":
-            raise SpecError(file.explain(problem, _get_model(file).model_fields))
+            raise SpecError(file.explain(problem, loader.get_model(file).model_fields))
 
 
-def _find_invalid_fields(file: ClusterFile, values: dict[str, Any]) -> set[str]:
+def _find_invalid_fields(file: ClusterFile, values: Mapping[str, Any]) -> set[str]:
     """Returns the fields with errors. An error that concerns several fields counts as the field ""."""
     return {str(problem["loc"][0]) if problem["loc"] else "" for problem in _list_problems(file, values)}
 
 
 def _list_problems(file: ClusterFile, values: Mapping[str, Any]) -> list[Any]:
     try:
-        with paths_relative_to(file.original.parent):
-            _get_model(file).model_validate(values)
+        with paths_relative_to(*file.directories):
+            loader.get_model(file).model_validate(values)
     except ValidationError as error:
         return error.errors()
     return []
-
-
-def _get_model(file: ClusterFile) -> type[ClusterSettings]:
-    return OwnMachines if file.lists_own_machines else ClusterSpec

@@ -78,8 +78,7 @@ def _add_deployment(group: Any) -> None:
     check.add_argument("--junit", type=Path, metavar="FILE", help="also write the result as JUnit XML")
 
     summary = "drain and reboot one machine at a time"
-    reboot = _add(group, "reboot", "commands.maintenance:reboot", summary, add_cluster, _add_yes, _add_json)
-    reboot.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
+    reboot = _add(group, "reboot", "commands.maintenance:reboot", summary, add_cluster, _add_yes, _add_json, _add_nodes)
     reboot.add_argument("--update", action="store_true", help="install the system's updates before each reboot")
 
     summary = "return to the version before the last upgrade"
@@ -94,17 +93,29 @@ def _add_deployment(group: Any) -> None:
         action="store_true",
         help="continue if own machines or libvirt hosts cannot be reached; they keep the software and their keys",
     )
+    destroy.add_argument(
+        "--if-exists",
+        action="store_true",
+        help="succeed if this host has no state of the cluster, instead of searching for its machines",
+    )
 
 
 def _add_power(group: Any) -> None:
     summary = "list the clusters of this user, also those of `kfs up --name`"
     _add(group, "list", "commands.listing:run", summary, _add_json, _allow_processes)
-    for name, summary in (
-        ("stop", "shut the machines of a lab down, or end the process of `kfs up`; the data remains"),
-        ("start", "start a stopped cluster, and wait until it is ready"),
-    ):
-        parser = _add(group, name, f"commands.power:{name}", summary, add_cluster, _add_json, _allow_processes)
-        parser.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
+
+    summary = "shut the machines of a lab down, or end the process of `kfs up`; the data remains"
+    stop = _add(group, "stop", "commands.power:stop", summary, add_cluster, _add_json, _allow_processes, _add_nodes)
+    stop.add_argument("--power-off", action="store_true", help="stop the machines at once, as a power failure does")
+
+    summary = "start a stopped cluster, and wait until it is ready"
+    _add(group, "start", "commands.power:start", summary, add_cluster, _add_json, _allow_processes, _add_nodes)
+
+    summary = "create and start machines of a lab, without deploying a cluster to them"
+    _add(group, "boot", "commands.power:boot", summary, add_cluster, _add_json, _add_nodes)
+
+    box = _add(group, "box", "commands.box:run", "build a box for Vagrant from Debian's packages, and print its name")
+    box.add_argument("--remove", action="store_true", help="remove all such boxes instead, after `vagrant destroy`")
 
 
 def _add_snapshot(group: Any) -> None:
@@ -258,8 +269,7 @@ def _add_files(group: Any) -> None:
     support.add_argument("archive", type=Path, nargs="?", metavar="FILE", help="default: CLUSTER-support-TIME.tar.gz")
 
     summary = "list the packages and images that the machines have"
-    packages = _add(group, "packages", "commands.packages:run", summary, add_cluster, _add_json)
-    packages.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
+    packages = _add(group, "packages", "commands.packages:run", summary, add_cluster, _add_json, _add_nodes)
     packages.add_argument("--cyclonedx", action="store_true", help="print a software bill of materials instead")
 
     summary = "write a file with all packages and images, for networks without internet access"
@@ -313,6 +323,10 @@ def _parse_name(text: str) -> str:
 def _allow_processes(parser: Parser) -> None:
     """The subcommand also works with the clusters of `kfs up --name`, for which it does not need the provisioner."""
     parser.set_defaults(needs_machines=False)
+
+
+def _add_nodes(parser: Parser) -> None:
+    parser.add_argument("nodes", nargs="*", metavar="NODE", help="names of machines (default: all)")
 
 
 def _add_downgrade(parser: Parser) -> None:

@@ -33,7 +33,10 @@ class ManagedCluster(ABC):
 
     def __init__(self, source: ClusterFile, name: str, home: ClusterHome, variables: Mapping[str, str]) -> None:
         """`variables` is the environment in which pyinfra's inventory finds this cluster."""
-        self.source, self.name, self.home, self.variables = source, name, home, dict(variables)
+        self.source = source
+        self.name = name
+        self.home = home
+        self.variables = dict(variables)
         self.context = f"kfs-{name}"
         """The name of the cluster in the user's kubeconfig."""
 
@@ -45,6 +48,11 @@ class ManagedCluster(ABC):
     @property
     def kubeconfig(self) -> Path:
         return self.directory / "admin.kubeconfig"
+
+    @property
+    def exists(self) -> bool:
+        """Whether this host has keys or records of the cluster."""
+        return self.home.path.exists() or (self.directory / "pki").exists()
 
     @abstractmethod
     def build_host_data(self) -> dict[str, Any]:
@@ -96,13 +104,13 @@ class ManagedCluster(ABC):
         """
         cwd = next(directory for directory in self.source.original.parents if directory.is_dir())
         console = Console(stderr=True, highlight=False, soft_wrap=True)
-        options = [f"--data=cluster_file={self.source.path.absolute()}", f"--data={IS_MANAGED}=true"]
-        options += [f"--limit={each}" for each in self._match_hosts(limit)]
+        options = [f"--data=cluster_file={self.source.save_for_programs()}", f"--data={IS_MANAGED}=true"]
+        options += [f"--limit={host}" for host in self._match_hosts(limit)]
         return Pyinfra(self.inventory, cwd, self.home.logs, console, options, self.variables)
 
     def _match_hosts(self, patterns: Sequence[str]) -> list[str]:
         hosts = []
-        for pattern in (part for each in patterns for part in each.split(",")):
+        for pattern in (part for option in patterns for part in option.split(",")):
             if pattern in ("masters", "workers"):
                 hosts.append(pattern)
             elif names := filter_names(self.machine_names, pattern):

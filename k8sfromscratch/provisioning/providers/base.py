@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
-from k8sfromscratch.provisioning.cluster.home import LAB_DATA, ClusterHome
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers import created, fixed_fields, keys
@@ -163,11 +163,7 @@ class Provider(ABC):
             patience=self.patience,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
             shares_disk=self.shares_disk(),
-        ) | {"is_lab": True, "published_api_ports": self.get_api_ports(), LAB_DATA: self.describe_lab()}
-
-    def describe_lab(self) -> dict[str, Any]:
-        """Returns the lab's home and the values of its cluster file, for `provisioning.cluster.recording`."""
-        return {"home": str(self.home.path), "values": self.spec.model_dump(mode="json", exclude_unset=True)}
+        ) | {"is_lab": True, "published_api_ports": self.get_api_ports()}
 
     def get_api_ports(self) -> dict[str, int]:
         """Returns the port of this host's loopback address that leads to each master's apiserver, if there are any."""

@@ -1,26 +1,25 @@
-"""A cluster whose machines a provider creates on this host. `kfs cluster` and `make lab` both use this code."""
+"""A cluster whose machines a provider creates on this host."""
 
 import os
+import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from rich.console import Console
-
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import LAB_VARIABLE, MACHINES_VARIABLE, ClusterHome
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.managed.cluster import DEPLOY, ManagedCluster
-from k8sfromscratch.provisioning.paths import IS_CHECKOUT, PACKAGE, ROOT
+from k8sfromscratch.provisioning.paths import PACKAGE
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
-from k8sfromscratch.provisioning.providers import created, node_image
+from k8sfromscratch.provisioning.providers import created, loader, node_image
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.pools import Machine
-from k8sfromscratch.provisioning.providers.record import LabRecord
-from k8sfromscratch.provisioning.providers.spec import FILE_VARIABLE, ClusterSpec, parse_spec
-from k8sfromscratch.provisioning.providers.table import load_provider_class, provider_for
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
+from k8sfromscratch.provisioning.providers.table import load_provider_class
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
 from k8sfromscratch.provisioning.shell import require_programs
 
@@ -28,25 +27,33 @@ from k8sfromscratch.provisioning.shell import require_programs
 class LabCluster(ManagedCluster):
     spec: ClusterSpec
     inventory = PACKAGE / "provisioning/providers/files/inventory.py"
-    deploy = DEPLOY
 
     def __init__(self, source: ClusterFile, provider: Provider) -> None:
         super().__init__(source, provider.spec.name, provider.home, provider.variables)
-        self.spec, self.provider = provider.spec, provider
+        self.spec = provider.spec
+        self.provider = provider
 
     @staticmethod
-    def from_file(source: ClusterFile, name: str, *, as_applied: bool = False) -> "LabCluster":
-        """Returns the lab of a cluster file. It ignores LAB_*, which configure the checkout's lab."""
-        home = ClusterHome.find(name)
-        spec = parse_spec(source, {}, LabRecord.load(home).made_with if as_applied else None)
+    def from_file(source: ClusterFile, home: ClusterHome, *, as_applied: bool = False) -> "LabCluster":
+        """Returns the lab of a cluster file. Other programs get a file with its overrides, instead of LAB_*."""
+        if as_applied:
+            spec = loader.parse_existing_spec(source, home)
+        else:
+            spec = parse_spec(source)
+            source = loader.resolve_overrides(source, spec)
         provider_class = load_provider_class(spec)
         variables = {key: value for key, value in os.environ.items() if not key.startswith(("LAB_", MACHINES_VARIABLE))}
-        variables |= {FILE_VARIABLE: str(source.path.absolute()), LAB_VARIABLE: str(home.path)}
+        variables[loader.FILE_VARIABLE] = str(source.save_for_programs())
+        variables[LAB_VARIABLE] = str(home.path)
         return LabCluster(source, provider_class(spec, home, variables | provider_class.build_variables(home)))
 
     @property
     def directory(self) -> Path:
         return self.provider.directory
+
+    @property
+    def exists(self) -> bool:
+        return self.provider.has_state() or (self.directory / "pki").exists()
 
     @property
     def machine_names(self) -> list[str]:
@@ -69,8 +76,8 @@ class LabCluster(ManagedCluster):
     def plan_machines(self, *, prunes: bool) -> tuple[list[Change], bool]:
         self.check_deployment()
         existing = self.provider.names() if self.home.path.exists() else {}
-        absent = [each for each in self.spec.machines if not existing.get(each.name)]
-        changes = [self._describe_absent(each, exists=each.name in existing) for each in absent]
+        absent = [machine for machine in self.spec.machines if not existing.get(machine.name)]
+        changes = [self._describe_absent(machine, exists=machine.name in existing) for machine in absent]
         detail = "with its disk, after a drain" + ("" if prunes else f"; {AFTER_CONFIRMATION}")
         changes += [Change(name, "delete", "machine", detail) for name in self.spec.surplus(existing)]
         return changes, len(absent) < len(self.spec.machines)
@@ -104,9 +111,35 @@ class LabCluster(ManagedCluster):
             if not self.provider.has_state():
                 self.home.applied_file.unlink(missing_ok=True)  # the user may still choose another provider
 
+    def _save_file(self) -> None:
+        super()._save_file()
+        self.register()
+
+    def register(self) -> None:
+        """Lets `--name` find a lab whose home is in another place, such as `.lab`."""
+        try:
+            self.home.register(self.name)
+        except (ProvisioningError, OSError) as error:
+            print(f"Warning: --name cannot select this lab, so use -f {self.source.path}: {error}", file=sys.stderr)
+
+    def boot(self, names: Sequence[str]) -> list[Machine]:
+        """Creates and starts these machines of the file, or all, and deploys nothing. Returns the machines."""
+        machines = [self.spec.machine(name) for name in dict.fromkeys(names or self.machine_names)]
+        self.check_deployment()
+        with self.home.lock(is_shared=True):
+            with ThreadPoolExecutor() as pool:
+                list(pool.map(self.provider.ensure, machines))
+            # This does not register the name, which the user's cluster on these machines may have too.
+            with cache_lock("file", self.home.path):
+                if not self.home.applied_file.exists():
+                    self.source.save(self.home.applied_file)
+        return machines
+
     def _deploy_machines(self, pyinfra: Pyinfra, data: Mapping[str, Any]) -> Outcome:
         """With `prune` in `data`, the deployment removes surplus machines from the cluster. They are then deleted."""
-        spec, console, existing = self.spec, pyinfra.console, self.provider.names()
+        spec = self.spec
+        console = pyinfra.console
+        existing = self.provider.names()
         console.print(
             f"Lab {spec.name!r}: {spec.masters} masters, {len(spec.machines) - spec.masters} workers,"
             f" {spec.provider} machines, {spec.runtime}"
@@ -118,11 +151,12 @@ class LabCluster(ManagedCluster):
         surplus = spec.surplus(existing)
         is_running = all(existing.get(name) for name in self.machine_names)
         data = {**data, "deletes_machines": True} if surplus else data
-        outcome = pyinfra.run([self.deploy], data, None if is_running else self._prepare)
+        outcome = pyinfra.run([DEPLOY], data, None if is_running else self._prepare)
         if outcome.status != 0 or pyinfra.has_limit:
             return outcome
         if not data.get("prune"):
-            outcome.removals += [each for name in surplus if (each := f"machine {name}") not in outcome.removals]
+            subjects = [f"machine {name}" for name in surplus]
+            outcome.removals += [subject for subject in subjects if subject not in outcome.removals]
             return outcome
         if data.get("skip_unreachable"):
             self.provider.forget_unreachable()
@@ -156,38 +190,23 @@ class LabCluster(ManagedCluster):
         return 0
 
 
-class CheckoutLab(LabCluster):
-    """The lab of `make lab`. LAB_* configure it, and it runs the checkout's `deploy.py`, which the user may have changed."""
-
-    deploy = "deploy.py"
-
-    def __init__(self, spec: ClusterSpec, home: ClusterHome) -> None:
-        if commands := spec.traits.own_commands:
-            raise SpecError(f"with the provider {spec.provider}, use {commands}")
-        super().__init__(ClusterFile(home.applied_file), provider_for(spec, home))
-
-    def build_pyinfra(self, *, limit: Sequence[str] = ()) -> Pyinfra:
-        if not IS_CHECKOUT:
-            raise ProvisioningError(
-                "this command needs the project's checkout: use `kfs cluster init` and `kfs cluster apply`"
-            )
-        return Pyinfra(ROOT / self.provider.inventory, ROOT, self.home.logs, Console(highlight=False, soft_wrap=True))
-
-    def _save_file(self) -> None:
-        """No file has all settings of this lab. The deployment writes one (`provisioning.cluster.recording`)."""
-
-
-def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provider, list[Machine]]:
-    """Returns the provider and its existing machines with these names, or all. Raises ProvisioningError for own machines."""
+def require_lab(cluster: ManagedCluster) -> LabCluster:
+    """Raises ProvisioningError for own machines."""
     if not isinstance(cluster, LabCluster):
         raise ProvisioningError(
             f"the cluster {cluster.name} runs on your own machines, which kfs cannot start or stop. Shut them down and"
             " start them as usual: the cluster starts with them"
         )
-    existing = cluster.provider.list_existing()
+    return cluster
+
+
+def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provider, list[Machine]]:
+    """Returns the provider and its existing machines with these names, or all. Raises ProvisioningError for own machines."""
+    provider = require_lab(cluster).provider
+    existing = provider.list_existing()
     if not existing:
         raise ProvisioningError(f"the cluster {cluster.name} has no machines: `kfs cluster apply` creates them")
     if unknown := [name for name in names if name not in existing]:
         raise SpecError(f"the cluster {cluster.name} has no machine {unknown[0]!r}; it has {', '.join(existing)}")
-    machines = map(cluster.provider.find_machine, {*(names or existing)})
-    return cluster.provider, sorted(machines, key=lambda machine: machine.address)
+    machines = map(provider.find_machine, {*(names or existing)})
+    return provider, sorted(machines, key=lambda machine: machine.address)

@@ -25,9 +25,9 @@ from k8sfromscratch.provisioning.cluster.load import check_names
 from k8sfromscratch.provisioning.connections.keepalive import keep_alive
 from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
-from k8sfromscratch.provisioning.providers import fixed_fields
+from k8sfromscratch.provisioning.providers import fixed_fields, loader
 from k8sfromscratch.provisioning.providers.base import Provider
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 
 UNANSWERED_S = 20
@@ -44,12 +44,14 @@ class LabConnector(SSHConnector):
     @staticmethod
     def make_names_data(name: str | None) -> Iterator[tuple[str, dict[str, Any], list[str]]]:
         try:
-            spec = load_spec()
+            file = loader.load_file()
+            spec = parse_spec(file)
+            provider = provider_for(spec, loader.find_home(file))
             machines = [spec.machine(name)] if name else list(spec.machines)
         except ProvisioningError as error:
             raise InventoryError(str(error)) from error
         for machine in machines:
-            data = provider_for(spec, ClusterHome.of_lab()).access(machine).build_host_data() | {
+            data = provider.access(machine).build_host_data() | {
                 "ssh_strict_host_key_checking": "yes",
                 "ssh_look_for_keys": False,
                 "node_name": machine.name,
@@ -65,7 +67,8 @@ class LabConnector(SSHConnector):
             check_names(self.host.data.dict())
         except ValueError as error:
             raise SpecError(str(error)) from None
-        provider = _get_provider(load_spec(overrides=self.host.inventory.override_data))
+        file = loader.apply_host_data(loader.load_file(), self.host.inventory.override_data)
+        provider = _get_provider(parse_spec(file), loader.find_home(file))
         if not self.host.data.get(IS_MANAGED):  # `kfs cluster` has checked the file, or uses an earlier one
             provider.check_changes()
         return provider
@@ -121,6 +124,6 @@ class LabConnector(SSHConnector):
 
 
 @cache
-def _get_provider(spec: ClusterSpec) -> Provider:
+def _get_provider(spec: ClusterSpec, home: ClusterHome) -> Provider:
     """Returns one provider for all hosts of a run, so that it prepares this host only once."""
-    return provider_for(spec, ClusterHome.of_lab())
+    return provider_for(spec, home)

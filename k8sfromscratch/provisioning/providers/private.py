@@ -9,7 +9,7 @@ from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, make_private
 
 PUBLIC = ("record.json", "shared")
-"""Entries of the lab's directory that keep their mode. `status` reads the record, and users share files with pods."""
+"""Entries of the lab's directory that keep their mode. `kfs image` reads the record, and users share files with pods."""
 
 
 def protect_lab(home: ClusterHome) -> None:

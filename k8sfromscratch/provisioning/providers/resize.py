@@ -3,25 +3,26 @@
 The deployment runs it after it has drained the machine (`provisioning.rollout.reboot`).
 """
 
+import os
 import sys
 
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.command import run_command
-from k8sfromscratch.provisioning.providers.record import LabRecord
-from k8sfromscratch.provisioning.providers.spec import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 
 
-def resize(home: ClusterHome, provider_name: str, name: str) -> int:
-    record = LabRecord.load(home)
+def resize(provider_name: str, name: str) -> int:
+    file = loader.load_file(environ={**os.environ, "LAB_PROVIDER": provider_name})
+    home = loader.find_home(file)
     # pyinfra's `--data` may have set some of the fixed fields.
-    fixed = record.made_with if record.provider == provider_name else {"provider": provider_name}
-    provider = provider_for(load_spec(fixed_fields=fixed), home)
+    provider = provider_for(loader.parse_existing_spec(file, home), home)
     provider.check_changes()
-    provider.stop(machine := provider.spec.machine(name))
+    machine = provider.spec.machine(name)
+    provider.stop(machine)
     provider.ensure(machine)
     return 0
 
 
 if __name__ == "__main__":
-    sys.exit(run_command(lambda: resize(ClusterHome.of_lab(), *sys.argv[1:]), ClusterHome.of_lab().path))
+    sys.exit(run_command(lambda: resize(*sys.argv[1:]), ClusterHome.of_lab().path))

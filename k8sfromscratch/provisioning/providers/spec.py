@@ -1,36 +1,24 @@
 """Configuration of the lab: a validated value that the inventory, the providers and the roles read.
 
-It comes from a cluster file, by default `inventories/lab.yaml`. An environment variable `LAB_<FIELD>` overrides a field (LAB_WORKERS=3). An
-invalid value is rejected here with the name of its field, before any machine is changed. The provider checks later
-whether the address ranges overlap with networks of this host (`network.check_ranges`).
+`lab.loader` reads it from a cluster file. An invalid value is rejected here with the name of its field, before any
+machine is changed. The provider checks later whether the address ranges overlap with networks of this host
+(`network.check_ranges`).
 """
 
-import os
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from difflib import get_close_matches
-from pathlib import Path
 from typing import Any
 
 from pydantic import Field, ValidationError, field_validator, model_validator
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
-from k8sfromscratch.provisioning.cluster.sections.section import parse_yaml
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, check_ranges, describe_problem
+from k8sfromscratch.provisioning.cluster.settings import check_ranges
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to
+from k8sfromscratch.provisioning.paths import paths_relative_to
 from k8sfromscratch.provisioning.providers import host_ports
 from k8sfromscratch.provisioning.providers.machine_settings import MachineSettings
-from k8sfromscratch.provisioning.providers.pools import Machine, move_counts
-
-SPEC_FILE = ROOT / "inventories" / "lab.yaml"
-FILE_VARIABLE = "KFS_LAB_FILE"
-"""Names another file than SPEC_FILE."""
+from k8sfromscratch.provisioning.providers.pools import Machine
 
 BALANCER_ADDRESSES = 200, 250
-TYPO_SIMILARITY = 0.8
-"""Similarity of two names, from 0 to 1, at which one is a mistyped other one."""
 
 
 class ClusterSpec(MachineSettings):
@@ -150,76 +138,11 @@ class ClusterSpec(MachineSettings):
         return select_versions(self.ip_families, str(machine.address), str(self.map_to_ipv6(machine.address)))
 
 
-def load_spec(
-    file: Path | None = None,
-    environ: Mapping[str, str] = os.environ,
-    fixed_fields: Mapping[str, str] | None = None,
-    overrides: Mapping[str, Any] | None = None,
-) -> ClusterSpec:
-    """Reads the configuration file. `LAB_*` variables override its values, then pyinfra's `--data` in `overrides`,
-    and then `fixed_fields`.
-
-    Has no side effects. Raises SpecError with a message for each invalid value.
-    """
-    if file is None and environ.get(FILE_VARIABLE):
-        return parse_spec(ClusterFile.read(Path(environ[FILE_VARIABLE])), environ, fixed_fields, (), overrides)
-    file = file or SPEC_FILE
-    source = ClusterFile.read(file) if file.exists() else ClusterFile(file)
-    return parse_spec(source, environ, fixed_fields, (Path(), file.parent), overrides)
-
-
-def parse_spec(
-    file: ClusterFile,
-    environ: Mapping[str, str],
-    fixed_fields: Mapping[str, str] | None = None,
-    directories: Sequence[Path] = (),
-    overrides: Mapping[str, Any] | None = None,
-) -> ClusterSpec:
-    """Does the work of `load_spec`. Paths are relative to `directories`, by default to the file."""
-    _check_names(environ)
-    in_file = move_counts(file.values)
-    values = dict(in_file)
-    origin = {str(field): file.locate({"loc": (field,)}) for field in values}
-    with suppress(ValueError):  # the validation reports it
-        counts = move_counts({"pools": parse_yaml(environ.get("LAB_POOLS"))}).keys() - {"pools"}
-        values = {field: value for field, value in values.items() if field not in counts}
-    for field in ClusterSpec.model_fields:
-        variable = f"LAB_{field.upper()}"
-        if variable in environ:
-            values[field] = environ[variable]
-            origin[field] = variable
-        if overrides and field in overrides:
-            if field not in ClusterSettings.model_fields or field == "ip_families":
-                raise SpecError(f"--data {field}: the inventory needs it to list the machines: set {variable} instead")
-            values[field] = overrides[field]
-            origin[field] = "--data"
-        if fixed_fields and field in fixed_fields:
-            values[field] = fixed_fields[field]
-            origin[field] = "the existing lab"
-
-    def describe(problem: Any) -> str:
-        overridden = [field for field in values if values[field] is not in_file.get(field)]
-        is_in_file = problem["loc"][0] not in overridden if problem["loc"] else not overridden
-        if is_in_file:
-            return file.explain(problem, ClusterSpec.model_fields)
-        field = ".".join(map(str, problem["loc"]))
-        source = f" (got {problem['input']!r}, from {origin.get(field, 'the defaults')})" if field else ""
-        return f"cluster spec: {describe_problem(problem)}{source}"
-
+def parse_spec(file: ClusterFile) -> ClusterSpec:
+    """Validates a lab's file. Raises SpecError with the line or the variable of each error."""
     try:
-        with paths_relative_to(*(directories or [file.original.parent])):
-            return ClusterSpec.model_validate(values)
+        with paths_relative_to(*file.directories):
+            return ClusterSpec.model_validate(file.values)
     except ValidationError as error:
-        raise SpecError("\n".join(map(describe, error.errors()))) from error
-
-
-def _check_names(environ: Mapping[str, str]) -> None:
-    """Raises SpecError for a variable such as LAB_MEMORY, which is almost that of a field. Others belong to other tools."""
-    known = [f"LAB_{field.upper()}" for field in ClusterSpec.model_fields]
-    for name in environ:
-        if (
-            name.startswith("LAB_")
-            and name not in known
-            and (close := get_close_matches(name, known, 1, TYPO_SIMILARITY))
-        ):
-            raise SpecError(f"the variable {name} has no effect: do you mean {close[0]}?")
+        messages = (file.explain(problem, ClusterSpec.model_fields) for problem in error.errors())
+        raise SpecError("\n".join(messages)) from error

@@ -4,7 +4,7 @@ from pkgutil import resolve_name
 
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.providers.base import Provider
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 
 def load_provider_class(spec: ClusterSpec) -> type[Provider]:
@@ -14,8 +14,3 @@ def load_provider_class(spec: ClusterSpec) -> type[Provider]:
 
 def provider_for(spec: ClusterSpec, home: ClusterHome) -> Provider:
     return load_provider_class(spec)(spec, home)
-
-
-def open_lab() -> Provider:
-    """Returns the provider of the lab that the environment selects."""
-    return provider_for(load_spec(), ClusterHome.of_lab())

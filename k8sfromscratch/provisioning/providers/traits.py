@@ -31,8 +31,6 @@ class Traits:
     publishes_ports: bool = False
     """Whether this host reaches the machines only through ports of its loopback address (`provisioning.providers.host_ports`)."""
     has_management_network: bool = False
-    own_commands: str = ""
-    """If another program creates and removes the machines: how to use it. The lab's record does not contain them."""
 
 
 PROVIDERS = {
@@ -67,7 +65,6 @@ PROVIDERS = {
         pool_fields=_VM_POOL_FIELDS,
         is_resizable=True,
         has_management_network=True,
-        own_commands="`vagrant up` to create the cluster and `vagrant destroy -f` to remove it",
     ),
 }
 DEFAULT_PROVIDER = "nspawn"

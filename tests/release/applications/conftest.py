@@ -11,7 +11,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from k8sfromscratch.provisioning.providers.spec import load_spec
+from k8sfromscratch.provisioning.providers.loader import load_spec
 from tests.real.provisioner.lab.conftest import Lab, lab
 from tests.release.applications import page
 from tests.release.applications.application import Application, find_chart

@@ -21,9 +21,10 @@ from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.providers import node_image
+from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.nspawn.provider import NspawnProvider
 from k8sfromscratch.provisioning.providers.pools import Machine
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 PACKAGES = (
     "systemd",

@@ -18,8 +18,8 @@ import orjson
 from k8sfromscratch.machine_tool.api import Api
 from k8sfromscratch.machine_tool.layout import API_PORT
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.nspawn import cgroups
-from k8sfromscratch.provisioning.providers.spec import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from k8sfromscratch.provisioning.shell import run
 from tests.support.programs.installed import install_master

@@ -26,7 +26,7 @@ from k8sfromscratch.provisioning.images.transfer import (
     send_images,
 )
 from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
-from k8sfromscratch.provisioning.providers.fixed_fields import load_existing_spec
+from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.table import provider_for
 
 NATIVE = "kfs up"
@@ -54,7 +54,7 @@ Targets = Mapping[str, Target]
 
 
 @dataclass(frozen=True)
-class Machine:
+class MachineTarget:
     """A machine of a cluster. `command` returns the command line that runs a shell command there."""
 
     command: Command
@@ -99,7 +99,7 @@ class NativeRuntime:
 def list_machines(cluster: ManagedCluster) -> Targets:
     """Raises ProvisioningError if the cluster has no machines."""
     cluster.require_machines()
-    return {name: Machine(partial(cluster.build_root_command, name)) for name in cluster.machine_names}
+    return {name: MachineTarget(partial(cluster.build_root_command, name)) for name in cluster.machine_names}
 
 
 def find_targets(root: Path) -> Targets:
@@ -112,7 +112,7 @@ def find_targets(root: Path) -> Targets:
     except PermissionError:
         native = {}  # only root can use it
     home = ClusterHome.of_lab()
-    provider = provider_for(load_existing_spec(home), home)
+    provider = provider_for(loader.parse_existing_spec(loader.load_file(), home), home)
     running = provider.names()
     if not running and not native:
         raise ProvisioningError(
@@ -121,5 +121,5 @@ def find_targets(root: Path) -> Targets:
         )
     if stopped := [name for name, is_running in running.items() if not is_running]:
         raise ProvisioningError(f"{', '.join(stopped)} must run: `make lab` starts all machines")
-    machines = {name: Machine(provider.access(provider.spec.machine(name)).argv) for name in running}
+    machines = {name: MachineTarget(provider.access(provider.spec.machine(name)).argv) for name in running}
     return {**machines, **native}

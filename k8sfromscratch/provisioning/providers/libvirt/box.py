@@ -16,19 +16,16 @@ import hashlib
 import json
 import os
 import shutil
-import sys
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
 from k8sfromscratch.provisioning.artifacts.project import read_project
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.providers import image_store, node_image, seed
-from k8sfromscratch.provisioning.providers.command import run_command
 from k8sfromscratch.provisioning.providers.libvirt import emulation
 from k8sfromscratch.provisioning.providers.libvirt.host import Host
 from k8sfromscratch.provisioning.providers.libvirt.storage import Pool
@@ -216,24 +213,3 @@ def remove() -> None:
     for volume in pool.list_volumes():
         if volume.startswith(PREFIX):
             pool.remove_volume(volume)
-
-
-def _run(argv: Sequence[str]) -> int:
-    match list(argv):
-        case []:
-            print(f"LAB_BOX={add()}")
-        case ["remove"]:
-            remove()
-        case _:
-            print("usage: python -m k8sfromscratch.provisioning.providers.libvirt.box [remove]", file=sys.stderr)
-            return 2
-    return 0
-
-
-def main(argv: Sequence[str]) -> int:
-    return run_command(lambda: _run(argv), CACHE_DIR)
-
-
-if __name__ == "__main__":
-    raise_on_signals()
-    sys.exit(main(sys.argv[1:]))

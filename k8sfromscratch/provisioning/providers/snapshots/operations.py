@@ -139,7 +139,9 @@ def build_spec(settings: Mapping[str, Any]) -> ClusterSpec:
         raise SpecError(f"the machines of the snapshot: {describe_problem(error.errors()[0])}") from error
 
 
-def build_target(description: Description, name: str, file_values: Mapping[str, Any] | None) -> Provider:
+def build_target(
+    description: Description, name: str, home: ClusterHome, file_values: Mapping[str, Any] | None
+) -> Provider:
     """Returns the provider for the restored cluster. Changes nothing.
 
     `file_values` are those of the user's cluster file, if there is one. Raises ProvisioningError if the snapshot does not fit
@@ -163,7 +165,7 @@ def build_target(description: Description, name: str, file_values: Mapping[str, 
             for pool in pools.keys() & wanted.pools.keys():
                 pools[pool]["libvirt_uri"] = wanted.pools[pool].libvirt_uri
             settings["pools"] = json.dumps(pools)
-    provider = provider_for(build_spec(settings), ClusterHome.find(name))
+    provider = provider_for(build_spec(settings), home)
     if LabRecord.load(provider.home).provider not in ("", provider.spec.provider):
         raise ProvisioningError(
             f"the cluster {name} exists with {LabRecord.load(provider.home).provider} machines, but the snapshot has"

@@ -1,5 +1,5 @@
-"""Hooks that the Vagrantfile runs when machines start and stop. They deploy the cluster, so that `vagrant up` is
-sufficient.
+"""Hooks that the Vagrantfile runs when machines start and stop. They run `kfs cluster apply`, so that `vagrant up`
+is sufficient.
 
     before up, reload or resume       check      checks the host and the configuration, and builds the box
                                       starting   marks the machine as not running
@@ -14,31 +14,33 @@ machine. Each machine must also respond to SSH, because the host may have been r
 """
 
 import os
+import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from rich.console import Console
-
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
-from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers import created
 from k8sfromscratch.provisioning.providers.base import answers_ssh
 from k8sfromscratch.provisioning.providers.command import run_command
+from k8sfromscratch.provisioning.providers.loader import find_lab_file
 from k8sfromscratch.provisioning.providers.pools import Machine
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant import boxes, hypervisor
 from k8sfromscratch.provisioning.providers.vagrant import machines as vagrant
 from k8sfromscratch.provisioning.providers.vagrant.provider import VagrantProvider
-from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
+
+NOT_CONFIRMED = 3
+"""The exit code of `kfs cluster apply` if it has applied everything except removals."""
 
 
-def _deploy(home: ClusterHome) -> Outcome:
-    console = Console(highlight=False, soft_wrap=True)
-    return Pyinfra(ROOT / "inventories/vagrant.py", ROOT, home.logs, console).run(["deploy.py"], {})
+def _apply() -> int:
+    """Runs `kfs cluster apply` on the lab's file, with the terminal for its questions. Returns its exit code."""
+    command = [sys.executable, "-m", "k8sfromscratch.cli", "cluster", "apply", f"--file={find_lab_file()}"]
+    return subprocess.run(command, env={**os.environ, "LAB_PROVIDER": "vagrant"}, check=False).returncode
 
 
 def check(provider: VagrantProvider, hypervisor_name: str, vagrant_home: Path) -> None:
@@ -62,7 +64,8 @@ def check(provider: VagrantProvider, hypervisor_name: str, vagrant_home: Path) -
 
 
 def apply_sizes(provider: VagrantProvider, name: str) -> None:
-    wanted = actual = provider.spec.machine(name)
+    wanted = provider.spec.machine(name)
+    actual = wanted
     if vagrant.is_libvirt_machine(provider.variables, name):
         actual = hypervisor.grow_disks(provider.spec, wanted, vagrant.machine_id(provider.variables, name))
     created.save(provider.directory, actual)
@@ -79,7 +82,7 @@ def deploy_if_all_run(
     name: str,
     spec: ClusterSpec,
     responds: Callable[[str], bool] = lambda address: answers_ssh(address, patience=VagrantProvider.patience),
-    deploy: Callable[[ClusterHome], Outcome] = _deploy,
+    deploy: Callable[[], int] = _apply,
 ) -> int:
     """Returns the exit code of the deployment, or 0 if no deployment was necessary."""
     with _lock_directory() as directory:
@@ -88,16 +91,16 @@ def deploy_if_all_run(
         if missing:
             print(f"{name} is running. Waiting for {', '.join(missing)} before the cluster is deployed")
             return 0
-        run, last = os.environ.get("KFS_VAGRANT_RUN", ""), directory / "deployed-by"
+        run = os.environ.get("KFS_VAGRANT_RUN", "")
+        last = directory / "deployed-by"
         if run and last.exists() and last.read_text() == run:
             return 0
         last.unlink(missing_ok=True)
         print(f"All {len(spec.machines)} machines are running: deploying the cluster", flush=True)
-        outcome = deploy(ClusterHome(directory.absolute()))
-        if outcome.status == 0:
+        status = deploy()
+        if status in (0, NOT_CONFIRMED):  # the hook of the next machine must not repeat the question
             last.write_text(run)
-            print(outcome.describe_success(spec.name, spec.cni, directory.absolute() / "admin.kubeconfig"))
-        return outcome.status
+        return status
 
 
 def remove_machine_files(name: str) -> None:

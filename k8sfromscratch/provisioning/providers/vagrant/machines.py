@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import CommandFailed, NotReady
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
@@ -31,14 +32,14 @@ ASK_TIMEOUT_S = 300
 
 def dotfile(variables: Variables) -> Path:
     """Returns the directory with Vagrant's state."""
-    return Path(variables.get("VAGRANT_DOTFILE_PATH", ROOT / ".vagrant"))
+    return directory(variables).parent
 
 
 def directory(variables: Variables) -> Path:
     """Returns the directory of the cluster on Vagrant's machines: `pki/`, `admin.kubeconfig`, and the state of the
     machines.
     """
-    return dotfile(variables) / "cluster"
+    return ClusterHome.of_vagrant(variables).path
 
 
 def list_running_machines(variables: Variables) -> Mapping[str, Access]:

@@ -19,8 +19,9 @@ from k8sfromscratch.provisioning.providers.base import Access, Provider, answers
 from k8sfromscratch.provisioning.providers.libvirt.guests import list_shortages
 from k8sfromscratch.provisioning.providers.libvirt.host import SYSTEM_URI
 from k8sfromscratch.provisioning.providers.libvirt.storage import read_local_free_bytes
+from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.pools import Machine, Role
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant import hypervisor
 from k8sfromscratch.provisioning.providers.vagrant import machines as vagrant
 from k8sfromscratch.provisioning.shell import run
@@ -43,7 +44,7 @@ class VagrantProvider(Provider):
     @classmethod
     def load(cls) -> "VagrantProvider":
         """Returns the provider of the Vagrantfile, which ignores the field `provider`."""
-        return cls(load_spec(fixed_fields={"provider": "vagrant"}), ClusterHome.of_lab())
+        return cls(load_spec(environ={**os.environ, "LAB_PROVIDER": "vagrant"}), ClusterHome.of_vagrant())
 
     @property
     def directory(self) -> Path:
@@ -56,20 +57,14 @@ class VagrantProvider(Provider):
         return sorted(file.parts[-3] for file in vagrant.dotfile(self.variables).glob("machines/*-[0-9]*/*/id"))
 
     def check_changes(self) -> None:
-        """The home's record may belong to `make lab`."""
-        created.check(
-            {name: self.find_machine(name) for name in self.list_existing()}, self.spec.machines, self.spec.traits
-        )
+        """Vagrant's machines have no record with fixed fields."""
+        existing = {name: self.find_machine(name) for name in self.list_existing()}
+        created.check(existing, self.spec.machines, self.spec.traits)
 
     def list_warnings(self) -> list[str]:
         memory_mb = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 20
         free_bytes = read_local_free_bytes(Path(self.spec.libvirt_images))
         return list(list_shortages("this host", self.spec.machines, memory_mb, free_bytes))
-
-    def describe_lab(self) -> dict[str, Any]:
-        """`vagrant up` ignores the field `provider`. The home of its cluster is in Vagrant's directory."""
-        home = self.home.path if self.directory == self.home.path / "vagrant/cluster" else self.directory.absolute()
-        return {"home": str(home), "values": super().describe_lab()["values"] | {"provider": "vagrant"}}
 
     @classmethod
     def build_variables(cls, home: ClusterHome) -> dict[str, str]:
@@ -85,7 +80,11 @@ class VagrantProvider(Provider):
         """Returns the running machines. Raises NotReady if no machine runs."""
         if not (running := vagrant.list_running_machines(self.variables)):
             raise NotReady("Vagrant has no running machine: run `vagrant up` or `kfs cluster apply` first")
-        return [self._build_host(each) for each in self.spec.machines if each.role == role and each.name in running]
+        return [
+            self._build_host(machine)
+            for machine in self.spec.machines
+            if machine.role == role and machine.name in running
+        ]
 
     def _build_host(self, machine: Machine) -> tuple[str, dict[str, Any]]:
         data = {

@@ -9,7 +9,8 @@ from k8sfromscratch.components.backup.archive import create_identity
 from k8sfromscratch.provisioning.cluster.load import load_settings
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.providers.loader import apply_host_data, load_file, load_spec
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
 
 VARIANTS = [
     {},
@@ -37,8 +38,8 @@ def test_a_wrong_value_has_the_same_error_from_each_source(tmp_path: Path) -> No
     file.write_text("monitoring: maybe")
     for load in (
         lambda: load_spec(file, {}),
-        lambda: load_spec(tmp_path / "absent", {"LAB_MONITORING": "maybe"}),
-        lambda: load_spec(tmp_path / "absent", {}, overrides={"monitoring": "maybe"}),
+        lambda: load_spec(environ={"LAB_MONITORING": "maybe"}),
+        lambda: parse_spec(apply_host_data(load_file(), {"monitoring": "maybe"})),
         lambda: load_settings({"monitoring": "maybe"}),
     ):
         with pytest.raises((SpecError, ValueError), match=error):
@@ -47,7 +48,7 @@ def test_a_wrong_value_has_the_same_error_from_each_source(tmp_path: Path) -> No
 
 def test_data_cannot_change_the_machines_of_a_lab(tmp_path: Path) -> None:
     with pytest.raises(SpecError, match="set LAB_WORKERS instead"):
-        load_spec(tmp_path / "absent", {}, overrides={"workers": 3})
+        apply_host_data(load_file(), {"workers": 3})
 
 
 @pytest.mark.parametrize("name", ["bakend", "runtmie", "Monitoring", "pod-cidr", "backup"])

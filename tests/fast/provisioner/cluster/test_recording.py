@@ -13,10 +13,10 @@ from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome, list_names
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-from k8sfromscratch.provisioning.commands import selection, sources
+from k8sfromscratch.provisioning.commands import selection
+from k8sfromscratch.provisioning.providers.inventory import open_lab
+from k8sfromscratch.provisioning.providers.loader import find_other_file
 from k8sfromscratch.provisioning.providers.record import LabRecord
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec
-from k8sfromscratch.provisioning.providers.table import provider_for
 from k8sfromscratch.provisioning.providers.vagrant.provider import VagrantProvider
 
 USERS_FILE = "name: mine\nmasters: [{name: other, address: 192.0.2.9}]\n"
@@ -114,29 +114,34 @@ def test_only_a_file_with_its_masters_selects_a_recorded_cluster(tmp_path: Path,
     file = ClusterFile(
         tmp_path / "cluster.yaml", values={"name": "mine", "masters": [{"name": "m", "address": address}]}
     )
-    assert sources.find_other_file(file) == (ClusterHome.find("mine").applied_file if is_other else None)
+    assert find_other_file(file, ClusterHome.find("mine")) == (
+        ClusterHome.find("mine").applied_file if is_other else None
+    )
 
 
 def test_the_name_of_another_cluster_stays_with_it(tmp_path: Path, notices: list[str]) -> None:
     (tmp_path / "first/pki").mkdir(parents=True)
     record_plain(tmp_path / "first")
     record_plain(tmp_path / "second")
-    record(provider_for(ClusterSpec(name="mine"), ClusterHome(tmp_path / "lab")).list_hosts("master"), [])
+    record(open_lab({"LAB_NAME": "mine", "KFS_LAB_DIR": str(tmp_path / "lab")}).list_hosts("master"), [])
     assert select().directory == tmp_path / "first"
     assert ["the name mine belongs to" in notice for notice in notices] == [True, True]
 
 
 def test_a_lab_is_recorded_with_the_data_of_the_command_line(tmp_path: Path) -> None:
-    provider = provider_for(ClusterSpec(name="mine", workers=0), ClusterHome(tmp_path / ".lab"))
-    record(provider.list_hosts("master"), [], history_minutes=9, prune=True)
+    lab = open_lab({"LAB_NAME": "mine", "LAB_WORKERS": "0", "KFS_LAB_DIR": str(tmp_path / ".lab")})
+    record(lab.list_hosts("master"), [], history_minutes=9, prune=True)
     cluster = select()
     assert (cluster.directory, cluster.spec.workers, cluster.spec.history_minutes) == (tmp_path / ".lab", 0, 9)
 
 
-def test_the_cluster_of_vagrant_up_keeps_vagrants_directory(tmp_path: Path) -> None:
+def test_the_cluster_of_vagrant_up_keeps_vagrants_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     variables = {"VAGRANT_DOTFILE_PATH": str(tmp_path / ".vagrant")}
-    provider = VagrantProvider(ClusterSpec(name="mine"), ClusterHome(tmp_path / ".lab"), variables)
-    record([("@own/master-1", provider.build_host_data())], [])
+    lab = open_lab(variables | {"LAB_NAME": "mine", "LAB_PROVIDER": "vagrant", "KFS_LAB_DIR": str(tmp_path / ".lab")})
+    provider = lab.provider
+    provider.variables = variables
+    monkeypatch.setattr(provider, "list_hosts", lambda _role: [("@own/master-1", provider.build_host_data())])
+    record(lab.list_hosts("master"), [])
     cluster = select()
     assert isinstance(cluster.provider, VagrantProvider) and cluster.provider.has_state()
     assert cluster.kubeconfig == provider.kubeconfig and variables.items() <= cluster.variables.items()

@@ -8,12 +8,12 @@ import jsonschema_rs
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE, ClusterFile
 from k8sfromscratch.provisioning.cluster.own_machines import load_machines, parse_machines
 from k8sfromscratch.provisioning.commands.schema import build_schema
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.provisioning.providers.spec import SPEC_FILE, load_spec, parse_spec
+from k8sfromscratch.provisioning.providers.loader import load_file, load_spec, parse_file
 from k8sfromscratch.provisioning.providers.traits import PROVIDERS
 
 OWN = "name: mine\nmasters:\n  - name: first\n    address: 192.0.2.1\n"
@@ -22,8 +22,7 @@ SCHEDULER = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConf
 
 def parse(path: Path, text: str | bytes) -> Any:
     path.write_bytes(text if isinstance(text, bytes) else text.encode())
-    file = ClusterFile.read(path)
-    return parse_machines(file) if file.lists_own_machines else parse_spec(file, {})
+    return parse_file(load_file(path, {}))
 
 
 @pytest.mark.parametrize(
@@ -87,7 +86,7 @@ def test_a_file_and_the_variables_give_the_same_lab(tmp_path: Path, provider: st
     variables = {f"LAB_{name.upper()}": str(value) for name, value in fields.items()}
     assert (
         parse(tmp_path / "cluster.yaml", yaml.safe_dump(fields)).model_dump()
-        == load_spec(SPEC_FILE, variables).model_dump()
+        == load_spec(LAB_FILE, variables).model_dump()
     )
 
 
@@ -99,7 +98,7 @@ def test_the_published_schema_is_current() -> None:
 @pytest.mark.parametrize(
     ("text", "is_valid"),
     [
-        (SPEC_FILE.read_text(), True),
+        (LAB_FILE.read_text(), True),
         ((ROOT / "inventories" / "example_ssh.yaml").read_text(), True),
         *((f"provider: {provider}", True) for provider in PROVIDERS),
         (OWN + "provider: ssh\nssh: {user: admin, port: 2222}", True),

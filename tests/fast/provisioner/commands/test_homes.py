@@ -11,6 +11,7 @@ from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome, list_names
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning.providers.spec import parse_spec
 
@@ -18,7 +19,6 @@ from k8sfromscratch.provisioning.providers.spec import parse_spec
 @pytest.fixture(autouse=True)
 def _state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(paths, "CLUSTERS_DIR", tmp_path / "clusters")
-    monkeypatch.setenv("LAB_WORKERS", "7")
 
 
 def create(home: ClusterHome, name: str, machine: str = "master-1") -> ClusterHome:
@@ -35,7 +35,7 @@ def test_one_process_manages_two_clusters(tmp_path: Path) -> None:
     assert [list(vars(each)["provider"].names()) for each in clusters] == [["master-1"], ["worker-1"]]
     for cluster, home in zip(clusters, homes, strict=True):
         variables = cluster.build_pyinfra().build_environment()
-        assert ClusterHome.of_lab(variables) == home and "LAB_WORKERS" not in variables
+        assert ClusterHome.of_lab(variables) == home
     assert os.environ == before
     homes[1].remove()
     assert os.listdir(paths.CLUSTERS_DIR) == ["a"]
@@ -51,9 +51,10 @@ def test_a_name_belongs_to_one_home_until_that_is_gone(tmp_path: Path) -> None:
 
 def test_a_file_with_the_name_of_a_checkouts_lab_does_not_select_it_silently(tmp_path: Path) -> None:
     home = create(ClusterHome(tmp_path / ".lab"), "a")
-    assert sources.find_other_file(sources.find_by_name("a")) is None
-    file = ClusterFile(tmp_path / "cluster.yaml", values={"name": "a"})
-    assert sources.find_other_file(file) == home.applied_file
+    assert loader.find_other_file(*sources.find_by_name("a")) is None
+    file = tmp_path / "cluster.yaml"
+    file.write_text("name: a")
+    assert loader.find_other_file(*sources.find_by_path(file)) == home.applied_file
     with pytest.raises(SpecError, match="use --name a"):
         sources.refuse_namesake(file)
 
@@ -67,6 +68,6 @@ def test_the_applied_cluster_has_the_machines_of_both_files_and_the_old_sizes(tm
     home, old = create(ClusterHome.find("a"), "a"), build_file(more={"count": 1, "cpus": 3}, less={"count": 2}, gone={})
     old.save(home.applied_file, dict(old.values))
     new = build_file(more={"count": 2, "cpus": 4}, less={"count": 1}, new={})
-    cpus = {each.name: each.cpus for each in parse_spec(sources.build_applied(new, "a"), {}).machines}
+    cpus = {each.name: each.cpus for each in parse_spec(sources.build_applied(new, home)).machines}
     assert cpus.keys() == {"master-1", "more-1", "more-2", "less-1", "less-2", "gone-1", "new-1"}
     assert cpus["more-1"] == 3

@@ -14,8 +14,8 @@ from k8sfromscratch.provisioning.cluster.home import KEEPS_STOPPED, ClusterHome
 from k8sfromscratch.provisioning.errors import NotReady
 from k8sfromscratch.provisioning.providers import base, connector
 from k8sfromscratch.provisioning.providers.connector import LabConnector
+from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.record import LabRecord
-from k8sfromscratch.provisioning.providers.spec import load_spec
 from k8sfromscratch.provisioning.providers.table import load_provider_class, provider_for
 
 

@@ -11,7 +11,7 @@ from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.load import load_settings
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.provisioning.providers import created, fixed_fields
+from k8sfromscratch.provisioning.providers import created, fixed_fields, loader
 from k8sfromscratch.provisioning.providers.machine_settings import HOST_LABEL
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
@@ -22,7 +22,9 @@ HOSTS = "libvirt_bridge: br0, libvirt_uri: qemu+ssh://a/system"
 
 def read(text: str, **variables: str) -> ClusterSpec:
     values = {"provider": "libvirt"} | yaml.safe_load(f"{{{text}}}")
-    return parse_spec(ClusterFile(Path("cluster.yaml"), yaml.safe_dump(values), values), variables)
+    return parse_spec(
+        loader.apply_variables(ClusterFile(Path("cluster.yaml"), yaml.safe_dump(values), values), variables)
+    )
 
 
 def test_pools_override_the_sizes_of_the_file() -> None:
@@ -125,5 +127,5 @@ def test_a_lab_whose_ports_name_a_pool_is_found_without_its_file(home: ClusterHo
     spec = read("provider: docker, pools: {web: {}}, ports: '8080:web-1:80'")
     with LabRecord.locked(home) as record:
         fixed_fields.save(spec, record)
-    assert fixed_fields.load_spec_for_removal(home).provider == "docker"
+    assert loader.parse_existing_spec(loader.load_file(), home).provider == "docker"
     assert provider_for(spec, home).find_machine("worker-1") == spec.machine("worker-1")

@@ -1,6 +1,5 @@
 """The lab and your own machines have the same settings, and the roles get the same data from both."""
 
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -9,7 +8,8 @@ from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.providers.base import Provider
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.providers.loader import load_spec
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from k8sfromscratch.provisioning.providers.traits import PROVIDERS
 
@@ -30,18 +30,17 @@ def test_settings_are_defined_once() -> None:
     ],
 )
 def test_both_kinds_of_cluster_give_the_roles_the_same_data(
-    home: ClusterHome, tmp_path: Path, settings: dict[str, Any], expected: dict[str, Any]
+    home: ClusterHome, settings: dict[str, Any], expected: dict[str, Any]
 ) -> None:
     settings = settings | {"load_balancer_addresses": "192.0.2.0/28"}
     variables = {f"LAB_{name.upper()}": str(value) for name, value in settings.items()}
-    provider = provider_for(load_spec(tmp_path / "absent", variables), home)
+    provider = provider_for(load_spec(environ=variables), home)
     own = OwnMachines.model_validate(
         settings | {"cluster": "kfs", "masters": MASTERS, "directory": str(provider.directory)}
     )
     assert provider.build_host_data() | {"shares_disk": False, "bundle": ""} == own.cluster_data() | {
         "is_lab": True,
         "published_api_ports": {},
-        "lab_record": provider.describe_lab(),
     }
     assert expected.items() <= own.cluster_data().items()
 

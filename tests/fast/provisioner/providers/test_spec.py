@@ -7,12 +7,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.providers.spec import SPEC_FILE, ClusterSpec, load_spec
+from k8sfromscratch.provisioning.providers.loader import load_spec
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 
 def test_the_repositorys_configuration_is_the_documented_lab() -> None:
-    spec = load_spec(SPEC_FILE, {})
+    spec = load_spec(LAB_FILE, {})
     assert [(machine.name, machine.role) for machine in spec.machines] == [
         ("master-1", "master"),
         ("worker-1", "worker"),
@@ -98,9 +100,9 @@ def test_machines_that_have_left_the_configuration_are_surplus() -> None:
     assert spec.surplus(["master-1", "master-2", "master-3"]) == ["master-2", "master-3"]
 
 
-def test_a_mistyped_variable_is_an_error(tmp_path):
+def test_a_mistyped_variable_is_an_error() -> None:
     with pytest.raises(SpecError, match=r"LAB_MEMORY has no effect: do you mean LAB_MEMORY_MB\?"):
-        load_spec(tmp_path / "lab.yaml", {"LAB_MEMORY": "4096", "LAB_DIR": "other tools may use such names"})
+        load_spec(LAB_FILE, {"LAB_MEMORY": "4096", "LAB_DIR": "other tools may use such names"})
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,7 @@ from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from k8sfromscratch.provisioning.providers.base import Provider
-from k8sfromscratch.provisioning.providers.spec import load_spec
+from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from tests.conftest import skip_or_fail
 from tests.support.programs import clients

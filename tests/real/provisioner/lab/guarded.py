@@ -6,7 +6,6 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -18,6 +17,7 @@ from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.base import Access
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from tests.real.provisioner.lab.conftest import Lab
+from tests.support.programs.lab_commands import DOWN, build_lab_command
 
 Entry = dict[str, Any]
 """A machine in the user's list."""
@@ -40,6 +40,12 @@ def run_python(*words: str, environment: Mapping[str, str], timeout_s: float = 6
     )
     assert "Traceback" not in done.stdout, done.stdout
     return done.returncode, " ".join(done.stdout.split())
+
+
+def run_on_lab(*words: str, environment: Mapping[str, str]) -> tuple[int, str]:
+    """The same as `run_python`, for `kfs cluster` with the lab's file."""
+    _python, _option, *module_and_words = build_lab_command(*words)
+    return run_python(*module_and_words, environment=environment)
 
 
 def hash_files(directory: Path) -> dict[Path, str]:
@@ -83,19 +89,16 @@ def start_spares(lab: Lab, count: int) -> Iterator[list[Spare]]:
     environment["KFS_LAB_DIR"] = str(directory)
 
     def command(*words: str) -> None:
-        status, said = run_python("k8sfromscratch.provisioning.providers", *words, environment=environment)
+        status, said = run_on_lab(*words, environment=environment)
         assert status == 0, said
 
     if directory.exists():
-        command("down")  # a killed test run has left it
+        command(*DOWN)  # a killed test run has left it
     try:
-        first, *others = (machine.name for machine in spec.machines)
-        command("start", first)  # also creates what the machines share
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda name: command("start", name), others))
+        command("boot")
         yield [Spare(str(machine.address), directory) for machine in spec.machines]
     finally:
-        command("down")
+        command(*DOWN)
 
 
 class Checkout:

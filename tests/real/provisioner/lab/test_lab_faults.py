@@ -8,7 +8,7 @@ from ipaddress import ip_address, ip_network
 
 import pytest
 
-from k8sfromscratch.provisioning.providers.spec import load_spec
+from k8sfromscratch.provisioning.providers.loader import load_spec
 from tests.real.provisioner.lab.conftest import Lab, Namespace, in_url
 from tests.real.provisioner.lab.workloads import PORT, service, web
 

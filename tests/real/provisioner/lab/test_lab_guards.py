@@ -14,7 +14,16 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.keys.fingerprints import IDENTITY
 from tests.real.provisioner.lab.conftest import Lab
-from tests.real.provisioner.lab.guarded import UNREACHABLE, Checkout, Spare, hash_files, run_python, start_spares
+from tests.real.provisioner.lab.guarded import (
+    UNREACHABLE,
+    Checkout,
+    Spare,
+    hash_files,
+    run_on_lab,
+    run_python,
+    start_spares,
+)
+from tests.support.programs.lab_commands import UP
 
 RESTORE_KEYS = "get the keys with `kfs cluster take-over`"
 
@@ -81,7 +90,7 @@ def test_make_lab_without_the_keys_changes_nothing(lab: Lab) -> None:
     before = describe_machines()
     kept = (ClusterHome.of_lab().path / "pki").rename(ClusterHome.of_lab().path / "pki.kept")
     try:
-        status, said = run_python("k8sfromscratch.provisioning.providers", "up", environment={})
+        status, said = run_on_lab(*UP, environment={})
         created = hash_files(ClusterHome.of_lab().path / "pki")
     finally:
         shutil.rmtree(ClusterHome.of_lab().path / "pki", ignore_errors=True)

@@ -13,7 +13,6 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -25,6 +24,7 @@ from k8sfromscratch.linux.cgroups import list_hierarchies
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.nspawn import cgroups
 from tests.conftest import skip_or_fail
+from tests.support.programs.lab_commands import DOWN, UP, build_lab_command
 from tests.support.seeds import list_seeds
 
 SEEDS = int(os.environ.get("KFS_KILL_SEEDS", "3"))
@@ -67,7 +67,7 @@ class KilledLab:
         self.usual_s = dict(USUAL_S)
 
     def start(self) -> subprocess.Popen[bytes]:
-        command = [sys.executable, "-m", "k8sfromscratch.provisioning.providers", "up"]
+        command = build_lab_command(*UP)
         return subprocess.Popen(
             command,
             cwd=ROOT,
@@ -79,7 +79,7 @@ class KilledLab:
         )
 
     def run(self, *words: str) -> tuple[int, str]:
-        command = [sys.executable, "-m", "k8sfromscratch.provisioning.providers", *words]
+        command = build_lab_command(*words)
         done = subprocess.run(
             command,
             cwd=ROOT,
@@ -93,7 +93,7 @@ class KilledLab:
         return done.returncode, done.stdout + done.stderr
 
     def up(self) -> str:
-        status, output = self.run("up")
+        status, output = self.run(*UP)
         assert status == 0, output
         return output
 
@@ -143,7 +143,7 @@ class KilledLab:
 
     def take_down(self) -> None:
         if self.directory.exists():
-            status, output = self.run("down")
+            status, output = self.run(*DOWN)
             assert status == 0, output
 
     def left(self) -> list[str]:

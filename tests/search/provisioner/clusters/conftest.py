@@ -20,7 +20,6 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -32,9 +31,10 @@ import yaml
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.base import Access
-from k8sfromscratch.provisioning.providers.spec import load_spec
+from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from tests.support.programs import clients
+from tests.support.programs.lab_commands import DOWN, build_lab_command
 
 NAME = os.environ.get("LAB_NAME", "kfsc")[:6]
 NETWORK = IPv4Network(os.environ.get("LAB_MACHINE_CIDR", "10.76.0.0/24"))
@@ -83,19 +83,25 @@ class Machines:
         variables = {f"LAB_{field}": str(value) for field, value in fields.items()}
         self.environment = build_environment(variables | {"KFS_LAB_DIR": str(self.directory)})
 
-    def lab(self, *words: str) -> None:
-        """Runs a command of the lab: `stop NAME` powers a machine off, and `start NAME` starts it."""
-        run([sys.executable, "-m", "k8sfromscratch.provisioning.providers", *words], cwd=ROOT, env=self.environment)
+    def _run(self, *words: str) -> None:
+        run(build_lab_command(*words), env=self.environment)
+
+    def start(self, *names: str) -> None:
+        """Creates and starts these machines, or all."""
+        self._run("boot", *names)
+
+    def power_off(self, name: str) -> None:
+        self._run("stop", "--power-off", name)
+
+    def remove(self) -> None:
+        self._run(*DOWN)
 
     def boot(self) -> None:
         if self.release:
             words = ["tests.support.programs.own_machines", "up", self.release, str(self.directory)]
             run([sys.executable, "-m", *words], cwd=ROOT, env=self.environment)
             return
-        first, *others = self.addresses
-        self.lab("start", first)  # also creates what the machines share
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda name: self.lab("start", name), others))
+        self.start()
 
     def listed(self, machine: str, **fields: Any) -> dict[str, Any]:
         """Returns the entry of a machine for a cluster file."""
@@ -210,7 +216,7 @@ class Clusters:
         """Starts bare machines. `masters` must be odd. `variables` are further LAB_*."""
         machines = Machines(*self._allocate(), masters, workers, release)
         machines.environment |= variables
-        self._remove_now_and_later(lambda: machines.lab("down"), machines.directory.exists())
+        self._remove_now_and_later(machines.remove, machines.directory.exists())
         machines.boot()
         return machines
 

@@ -250,7 +250,7 @@ def restore_on_three_masters(cluster: Cluster, machines: Machines) -> None:
 
 def restore_without_quorum_and_state(cluster: Cluster, machines: Machines, tmp_path: Path) -> None:
     """Another computer restores the survivor's data to a master with another name and address."""
-    machines.lab("stop", "master-2")
+    machines.power_off("master-2")
     cluster.ssh("master-3", "systemctl stop etcd")
     done = cluster.kfs("backup", "create", "last.age")
     assert "etcd has no quorum" in done.stdout + done.stderr
@@ -258,7 +258,7 @@ def restore_without_quorum_and_state(cluster: Cluster, machines: Machines, tmp_p
     other.write(masters=[machines.listed("master-3", name="new-master")])
     words = ("restore", "last.age", *RESTORE[2:])
     assert f"the earlier master {machines.addresses['master-1']} still serves" in refuse(other, *words)
-    machines.lab("stop", "master-1")
+    machines.power_off("master-1")
     other.kfs(*words)
     assert [node["metadata"]["name"] for node in other.get("nodes")["items"]] == ["new-master", "worker-1"]
     assert read_password(other) == PASSWORD and other.get("pod", "third")

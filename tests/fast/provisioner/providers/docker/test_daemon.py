@@ -2,13 +2,13 @@
 
 import os
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from k8sfromscratch.provisioning.providers.docker.daemon import find_problem
+from tests.support.programs.lab_commands import UP, build_lab_command
 
 SOCKET = "http+docker://localhost"
 INFO = {"OSType": "linux", "ServerVersion": "20.10.24+dfsg1", "SecurityOptions": ["name=seccomp,profile=default"]}
@@ -18,12 +18,13 @@ def test_a_missing_daemon_is_explained(tmp_path: Path) -> None:
     variables = {
         "DOCKER_HOST": f"unix://{tmp_path}/none",
         "LAB_PROVIDER": "docker",
+        "KFS_STATE_DIR": str(tmp_path / "state"),
         "KFS_LAB_DIR": str(tmp_path / "lab"),
     }
-    command = [sys.executable, "-m", "k8sfromscratch.provisioning.providers", "up"]
+    command = build_lab_command(*UP)
     done = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, check=False)
     assert done.returncode == 1
-    assert done.stderr.startswith("lab: Docker does not respond: install and start it"), done.stderr
+    assert done.stderr.startswith("kfs: Docker does not respond: install and start it"), done.stderr
 
 
 @pytest.mark.parametrize("url", [SOCKET, "http://127.0.0.1:2375"])

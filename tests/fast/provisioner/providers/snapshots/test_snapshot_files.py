@@ -107,7 +107,7 @@ def test_a_damaged_file_is_rejected(snapshot: Snapshot, tmp_path: Path, damage: 
 def test_a_cluster_file_with_other_addresses_is_rejected_with_the_right_values() -> None:
     saved = describe(name="kfs", provider="docker", machine_cidr="10.90.0.0/24", memory_mb="2048", workers="1")
     with pytest.raises(ProvisioningError, match=r"in the file: machine_cidr: 10.90.0.0/24$"):
-        build_target(saved, "other", {"provider": "docker", "memory_mb": 1024, "workers": 5})
+        build_target(saved, "other", ClusterHome.find("other"), {"provider": "docker", "memory_mb": 1024, "workers": 5})
 
 
 def test_a_restore_beside_its_cluster_does_not_advise_other_addresses(
@@ -120,7 +120,7 @@ def test_a_restore_beside_its_cluster_does_not_advise_other_addresses(
     saved = describe(name="kfs", provider="nspawn", machine_cidr="10.90.0.0/24")
     saved = saved.model_copy(update={"architecture": provider.get_store().get_architecture()})
     with pytest.raises(ProvisioningError, match="routes to br7; a snapshot keeps its addresses"):
-        build_target(saved, "other", None)
+        build_target(saved, "other", ClusterHome.find("other"), None)
 
 
 def test_the_kubeconfig_gets_the_new_name_and_ports(home: ClusterHome) -> None:

@@ -4,15 +4,16 @@ deletes the cluster's files.
 
 import os
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE
+from k8sfromscratch.provisioning.commands.selection import NOT_CONFIRMED
 from k8sfromscratch.provisioning.errors import NotReady
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant import hooks as vagrant_hooks
 from k8sfromscratch.provisioning.providers.vagrant import machines as vagrant
-from k8sfromscratch.provisioning.runner.run import Outcome
 
 SPEC = ClusterSpec(workers=2)
 NAMES = [machine.name for machine in SPEC.machines]
@@ -38,9 +39,9 @@ class Vagrant:
         return self.started(name, exit_code)
 
     def started(self, name: str, exit_code: int = 0) -> int:
-        def deploy(_home: ClusterHome) -> Outcome:
+        def deploy() -> int:
             self.deploys.write_text(f"{self.deploys.read_text()}{name} ")
-            return Outcome(exit_code)
+            return exit_code
 
         return vagrant_hooks.deploy_if_all_run(name, SPEC, self.answering.__contains__, deploy)
 
@@ -63,7 +64,23 @@ def test_the_last_machine_that_starts_deploys(made: Vagrant, capfd: pytest.Captu
     assert "master-1 is running. Waiting for worker-1 before the cluster is deployed" in capfd.readouterr().out
     assert made.up("worker-1") == 0
     assert made.deploys.read_text() == "worker-1 "
-    assert f"KUBECONFIG={made.directory}/cluster/admin.kubeconfig" in capfd.readouterr().out
+
+
+def test_the_deployment_is_kfs_cluster_apply_and_asks_its_question_once(
+    made: Vagrant, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    runs = []
+
+    def decline(command: list[str], env: dict[str, str], check: bool) -> SimpleNamespace:
+        runs.append((command[3:], env["LAB_PROVIDER"]))
+        return SimpleNamespace(returncode=NOT_CONFIRMED)
+
+    monkeypatch.setattr(vagrant_hooks.subprocess, "run", decline)
+    for name in NAMES:
+        made.make(name)
+    statuses = [vagrant_hooks.deploy_if_all_run(name, SPEC, made.answering.__contains__) for name in NAMES * 2]
+    assert statuses == [0, 0, NOT_CONFIRMED, 0, 0, 0]
+    assert runs == [(["cluster", "apply", f"--file={LAB_FILE}"], "vagrant")]
 
 
 def test_a_run_of_vagrant_deploys_once_and_the_next_one_again(made: Vagrant, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -82,7 +99,7 @@ def test_a_run_of_vagrant_deploys_once_and_the_next_one_again(made: Vagrant, mon
 def test_a_failed_deployment_is_repeated_by_the_next_machine_or_run(made: Vagrant) -> None:
     for name in NAMES[:-1]:
         made.up(name)
-    assert made.up(NAMES[-1], exit_code=3) == 3
+    assert made.up(NAMES[-1], exit_code=1) == 1
     assert made.up(NAMES[0]) == 0
     assert made.deploys.read_text().split() == [NAMES[-1], NAMES[0]]
 

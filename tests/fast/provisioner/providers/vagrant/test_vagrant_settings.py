@@ -12,7 +12,8 @@ import pytest
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers.libvirt import box
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec, load_spec
+from k8sfromscratch.provisioning.providers.loader import load_spec
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant.hypervisor import check_virtualbox
 from k8sfromscratch.provisioning.providers.vagrant.provider import VagrantProvider
 from k8sfromscratch.provisioning.providers.vagrant.settings import build_settings

@@ -50,7 +50,7 @@ def check_spread(cluster: Cluster) -> None:
 
 def lose(cluster: Cluster, machine: str) -> None:
     """Powers a machine off, and waits until the cluster has noticed it."""
-    cluster.machines.lab("stop", machine)
+    cluster.machines.power_off(machine)
     cluster.kubectl("wait", f"node/{machine}", "--for=condition=Ready=Unknown", "--timeout=300s")
 
 
@@ -84,7 +84,7 @@ def test_a_worker_dies(clusters: Clusters) -> None:
     assert dead not in list_nodes(cluster) and not is_accepted(cluster, credentials)
 
     # If the name is in use again and no apiserver responds, only the record beside the keys has the revocation.
-    machines.lab("start", dead)
+    machines.start(dead)
     cluster.write(workers=[machines.listed(living), machines.listed(dead)])
     cluster.apply()
     cluster.ssh("master-1", "systemctl stop kube-apiserver")

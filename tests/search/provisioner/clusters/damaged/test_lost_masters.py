@@ -11,7 +11,7 @@ def test_the_first_master_dies_and_then_the_quorum(clusters: Clusters) -> None:
     cluster.environment |= {"KFS_BACKUP_PASSPHRASE": "test"}
     cluster.apply()
 
-    machines.lab("stop", "master-1")
+    machines.power_off("master-1")
     require_causes(cluster, "master-1 is down or hangs .* replace it in the file")
     assert "etcd would lose its quorum" in cluster.kfs("reboot", "master-2", "--yes", status=1).stderr
     for command in ("rollback", "rotate"):
@@ -21,7 +21,7 @@ def test_the_first_master_dies_and_then_the_quorum(clusters: Clusters) -> None:
     assert cluster.get("node", "master-3")["metadata"]["labels"]["written"] == "by-master-2"
     cluster.kubectl("create", "configmap", "last-write")
 
-    machines.lab("stop", "master-2")
+    machines.power_off("master-2")
     require_causes(
         cluster, "master-1 is down", "master-2 is down", "etcd has no quorum, because 2 of 3 masters are down"
     )

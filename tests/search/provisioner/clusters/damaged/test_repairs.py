@@ -14,7 +14,7 @@ import pytest
 from k8sfromscratch.machine_tool.layout import PYTHON, VOLUMES
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.providers.spec import load_spec
+from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters, Machines
 from tests.search.provisioner.clusters.damaged.checking import check, require_causes, wait_until_healthy
@@ -145,8 +145,8 @@ def hanging(machines: Machines, name: str) -> Iterator[None]:
     try:
         yield
     finally:
-        machines.lab("stop", name)
-        machines.lab("start", name)
+        machines.power_off(name)
+        machines.start(name)
 
 
 def test_two_administrators_change_the_machines_while_one_hangs(cluster: Cluster, tmp_path: os.PathLike) -> None:
@@ -180,7 +180,7 @@ def starting_again(machines: Machines) -> Iterator[None]:
     def start() -> None:
         while not ended.wait(1):
             for name in (name for name, is_running in provider.names().items() if not is_running):
-                machines.lab("start", name)
+                machines.start(name)
 
     with ThreadPoolExecutor() as pool:
         started = pool.submit(start)

@@ -101,7 +101,7 @@ def test_the_rows_survive(clusters: Clusters, image: Path) -> None:
     assert cluster.ssh(first, f"cat {VOLUMES}/.before-*/pvc-*/pg/PG_VERSION") == "15\n", (
         "the source stays on an own machine"
     )
-    machines.lab("stop", first)
+    machines.power_off(first)
 
     for name in ("live.age", "saved.age"):
         cluster.file.with_name(name).unlink(missing_ok=True)
@@ -112,7 +112,7 @@ def test_the_rows_survive(clusters: Clusters, image: Path) -> None:
     assert read_rows(cluster) == saved
 
     for name in ("master-1", second):
-        machines.lab("stop", name)
+        machines.power_off(name)
     cluster.machines = new = clusters.boot(workers=1)
     ssh = {"user": new.user, "key": str(new.key), "known_hosts": str(new.known_hosts)}
     cluster.write(masters=[new.listed("master-1")], workers=[new.listed("worker-1", name="new")], ssh=ssh)

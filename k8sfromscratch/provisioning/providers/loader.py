@@ -1,0 +1,229 @@
+"""The one loader of the cluster file. `kfs cluster`, the inventories and the Vagrantfile all read the file with it.
+
+    the file ─► `load_file` adds LAB_* ─► `parse_file` ─► `ClusterSpec` (a lab) or `OwnMachines`
+                                      └► `find_home`  ─► the directory with the cluster's keys and records
+
+The variable LAB_<FIELD> overrides a field of a lab's file: LAB_WORKERS=3. A file with the provider `ssh` has no
+overrides, so that the variables for a lab cannot change the user's own machines.
+
+The *lab's file* is the file of `make lab`, `vagrant up` and `inventories/lab.py`. Its cluster has its home in the
+checkout. Nothing here has side effects, because pyinfra evaluates inventories twice. All functions raise SpecError.
+"""
+
+import os
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any
+
+from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE, OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.cluster.home import LAB_VARIABLE, ClusterHome
+from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
+from k8sfromscratch.provisioning.cluster.sections.section import parse_yaml
+from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.providers.pools import move_counts
+from k8sfromscratch.provisioning.providers.record import LabRecord
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
+from k8sfromscratch.provisioning.providers.traits import DEFAULT_PROVIDER, PROVIDERS
+
+FILE_VARIABLE = "KFS_LAB_FILE"
+"""Names another file than LAB_FILE as the lab's file."""
+VARIABLES = {f"LAB_{field.upper()}": field for field in ClusterSpec.model_fields}
+"""The field that each variable overrides."""
+TYPO_SIMILARITY = 0.8
+"""Similarity of two names, from 0 to 1, at which one is a mistyped other one."""
+
+Environment = Mapping[str, str]
+
+
+def find_lab_file(environ: Environment = os.environ) -> Path:
+    return Path(environ.get(FILE_VARIABLE) or LAB_FILE)
+
+
+def is_lab_file(path: Path, environ: Environment = os.environ) -> bool:
+    return path.resolve() == find_lab_file(environ).resolve()
+
+
+def load_file(path: Path | None = None, environ: Environment = os.environ) -> ClusterFile:
+    """Returns a cluster file with its overrides, by default the lab's file. Its values are not validated yet."""
+    path = path or find_lab_file(environ)
+    if path.exists() and not path.is_file():
+        raise SpecError(f"{path} is not a regular file: the deployment and later commands read the cluster file again")
+    is_left_out = path == LAB_FILE and not paths.IS_CHECKOUT  # the wheel has no inventories
+    file = ClusterFile(path) if is_left_out else ClusterFile.read(path)
+    return apply_variables(file, environ)
+
+
+def load_spec(path: Path | None = None, environ: Environment = os.environ) -> ClusterSpec:
+    """Returns the validated settings of a lab."""
+    return parse_spec(load_file(path, environ))
+
+
+def parse_file(file: ClusterFile) -> ClusterSpec | OwnMachines:
+    return parse_machines(file) if file.lists_own_machines else parse_spec(file)
+
+
+def get_model(file: ClusterFile) -> type[ClusterSettings]:
+    return OwnMachines if file.lists_own_machines else ClusterSpec
+
+
+# -- overrides
+
+
+def apply_variables(file: ClusterFile, environ: Environment) -> ClusterFile:
+    if file.lists_own_machines:
+        return file
+    _refuse_typos(environ)
+    values = {field: environ[variable] for variable, field in VARIABLES.items() if variable in environ}
+    if "pools" in values:
+        with suppress(ValueError):  # the validation reports it
+            values["pools"] = parse_yaml(values["pools"])
+    for field, value in move_counts(values).items():
+        variable = f"LAB_{field.upper()}" if field in values else "LAB_POOLS"
+        file = override(file, {field: value}, variable)
+    return file
+
+
+def apply_host_data(file: ClusterFile, data: Mapping[str, Any]) -> ClusterFile:
+    """Adds the settings in pyinfra's `--data`."""
+    settings = {field: value for field, value in data.items() if field in ClusterSpec.model_fields}
+    for field in settings:
+        if field not in ClusterSettings.model_fields or field == "ip_families":
+            raise SpecError(
+                f"--data {field}: the inventory needs it to list the machines: set LAB_{field.upper()} instead"
+            )
+    return override(file, settings, "--data")
+
+
+def override(file: ClusterFile, values: Mapping[str, Any], origin: str) -> ClusterFile:
+    """Returns a lab's file with other values. `origin` names their source in messages.
+
+    `workers` also overrides its other spelling in the file, `pools.worker.count`.
+    """
+    if not values:
+        return file
+    return replace(file, values=move_counts(file.values)).override(values, origin)
+
+
+def resolve_overrides(file: ClusterFile, spec: ClusterSpec) -> ClusterFile:
+    """Replaces the text of each override with its validated value, whose paths are valid in any working directory."""
+    resolved = spec.model_dump(mode="json", include=set(file.origins), exclude_unset=True)
+    return replace(file, values={**file.values, **resolved})
+
+
+def _refuse_typos(environ: Environment) -> None:
+    """Refuses a variable such as LAB_MEMORY, which is almost that of a field. Others belong to other tools."""
+    for name in environ:
+        if name.startswith("LAB_") and name not in VARIABLES:
+            for similar in get_close_matches(name, VARIABLES, 1, TYPO_SIMILARITY):
+                raise SpecError(f"the variable {name} has no effect: do you mean {similar}?")
+
+
+# -- the cluster of a file. Its other fields may be invalid.
+
+
+def read_provider(file: ClusterFile) -> str:
+    provider = file.values.get("provider", OWN_PROVIDER if file.lists_own_machines else DEFAULT_PROVIDER)
+    known = [*PROVIDERS, OWN_PROVIDER]
+    if provider not in known:
+        raise SpecError(f"{file.locate_field('provider')}: provider: {provider!r} is none of {', '.join(known)}")
+    return str(provider)
+
+
+def read_name(file: ClusterFile) -> str:
+    """Returns the cluster's name, which is safe as the name of a folder."""
+    name = file.values.get("name", get_model(file).model_fields["name"].default)
+    if not isinstance(name, str) or not re.fullmatch(r"[a-z0-9][-a-z0-9]{0,62}", name):
+        place = file.locate_field("name")
+        raise SpecError(f"{place}: name: must be a text of lowercase letters and digits (got {name!r})")
+    return name
+
+
+def find_home(file: ClusterFile, environ: Environment = os.environ) -> ClusterHome:
+    """Returns the home of the file's cluster, which need not exist.
+
+    a lab with KFS_LAB_DIR   this directory, except for Vagrant's machines
+    the lab's file           `.lab`, or `.vagrant/cluster` for Vagrant's machines
+    all others               the place of the cluster's name
+    """
+    by_name = ClusterHome.find(read_name(file))
+    if file.lists_own_machines:
+        return by_name
+    uses_vagrant = read_provider(file) == "vagrant"
+    if not is_lab_file(file.path, environ):
+        return ClusterHome.of_lab(environ) if environ.get(LAB_VARIABLE) and not uses_vagrant else by_name
+    in_checkout = ClusterHome.of_vagrant(environ) if uses_vagrant else ClusterHome.of_lab(environ)
+    if environ.get(LAB_VARIABLE) or in_checkout.path.exists():
+        return in_checkout
+    # `kfs cluster apply` has created this cluster before its file became the lab's file.
+    is_applied = ClusterFile(by_name.applied_file).original.resolve() == file.path.resolve()
+    return by_name if is_applied and by_name.is_in_state_directory else in_checkout
+
+
+def parse_existing_spec(file: ClusterFile, home: ClusterHome) -> ClusterSpec:
+    """Returns the settings of an existing lab, with the values of `fixed_fields` that it was created with.
+
+    The record is enough to find the machines, so an invalid file does not keep a lab from its removal.
+    """
+    made_with = LabRecord.load(home).made_with
+    fixed = {field: value for field, value in made_with.items() if field in ClusterSpec.model_fields}
+    try:
+        return parse_spec(override(file, fixed, "the existing lab"))
+    except SpecError:
+        if not fixed:
+            raise
+    # Ports and addresses on a bridge are valid only with the file's pools.
+    unused = ("ports", "_cidr") if fixed.get("libvirt_bridge") else ("ports",)
+    needed = {field: value for field, value in fixed.items() if not field.endswith(unused)}
+    return parse_spec(override(ClusterFile(file.path), needed, "the existing lab"))
+
+
+# -- the file of the last deployment
+
+
+def read_copy(home: ClusterHome) -> ClusterFile | None:
+    return ClusterFile.read(home.applied_file) if home.applied_file.exists() else None
+
+
+def read_last_applied(copy: ClusterFile) -> ClusterFile:
+    """Returns the file from which a cluster was applied, as it is now, and with the overrides of that deployment.
+
+    Returns the values of the copy if that file is gone, or no longer describes this cluster.
+    """
+    origin = "the last deployment"
+    with suppress(SpecError):
+        original = override(ClusterFile.read(copy.original), copy.saved_overrides, origin)
+        if read_name(original) == read_name(copy):
+            return original
+    return override(copy, copy.saved_overrides, origin)
+
+
+def find_other_file(file: ClusterFile, home: ClusterHome, environ: Environment = os.environ) -> Path | None:
+    """Returns the file from which the cluster was applied, if that is another one that still exists.
+
+    Two projects can have the same name by accident. A command for the second would then change the first cluster.
+    """
+    copy = read_copy(home)
+    if copy is None:
+        return None
+    last = read_last_applied(copy)
+    last_path = last.path.resolve()
+    if last_path != last.original.resolve() or last_path == file.original.resolve():
+        return None
+    # Plain pyinfra, and `make lab` of release 0.37.1, write a file of their own instead of a copy.
+    is_recorded = last_path == home.applied_file.resolve()
+    if is_recorded and (is_lab_file(file.path, environ) or _list_addresses(last) & _list_addresses(file)):
+        return None
+    return last_path
+
+
+def _list_addresses(file: ClusterFile) -> set[str]:
+    """Returns the addresses of the masters that the file lists."""
+    masters = file.values.get("masters")
+    listed = masters if isinstance(masters, list) else []
+    return {str(master.get("address")) for master in listed if isinstance(master, dict)}

@@ -1,0 +1,236 @@
+"""`kfs cluster`, `make lab` and pyinfra's inventory read the same lab from a file and LAB_*, and have the same rules.
+
+The machines are entries in the lab's record, and a function replaces pyinfra.
+"""
+
+import io
+import json
+import os
+import shlex
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from k8sfromscratch.cli.main import build_parser
+from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE, RECORDED_HEADER, ClusterFile
+from k8sfromscratch.provisioning.cluster.home import ClusterHome, list_names
+from k8sfromscratch.provisioning.commands import selection
+from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.providers import fixed_fields, loader
+from k8sfromscratch.provisioning.providers.inventory import open_lab
+from k8sfromscratch.provisioning.providers.nspawn.provider import NspawnProvider
+from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
+from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
+
+CHECKOUT = paths.ROOT
+FILE = f"--file={LAB_FILE}"
+DOWN = ("destroy", FILE, "--yes", "--if-exists")
+
+
+class Host:
+    """The control host. `deployed` has the settings that each run of pyinfra has read."""
+
+    def __init__(self, root: Path) -> None:
+        self.lab = ClusterHome(root / ".lab")
+        self.deployed: list[ClusterSpec] = []
+        self.stopped: list[tuple[str, bool]] = []
+
+    def list_machines(self) -> list[str]:
+        return sorted(LabRecord.load(self.lab).machines)
+
+    def deploy(self, pyinfra: Pyinfra) -> Outcome:
+        variables = pyinfra.build_environment()
+        spec = loader.load_spec(environ=variables)
+        home = ClusterHome.of_lab(variables)
+        self.deployed.append(spec)
+        for machine in spec.machines:
+            create_machine(NspawnProvider(spec, home), machine)
+        (home.path / "admin.kubeconfig").touch()
+        return Outcome(0)
+
+
+def create_machine(provider: NspawnProvider, machine: Machine) -> None:
+    with LabRecord.locked(provider.home) as record:
+        fixed_fields.save(provider.spec, record)
+        record.machines[machine.name] = MachineRecord(root=str(provider.home.machines / machine.name))
+
+
+@pytest.fixture(autouse=True)
+def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
+    host = Host(tmp_path)
+    for name in [name for name in os.environ if name.startswith(("LAB_", "KFS_LAB_", "VAGRANT_"))]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("sys.stdin", io.StringIO())
+    monkeypatch.setattr(paths, "ROOT", tmp_path)
+    monkeypatch.setattr(paths, "CLUSTERS_DIR", tmp_path / "clusters")
+    monkeypatch.setattr(Pyinfra, "run", lambda pyinfra, *_: host.deploy(pyinfra))
+    monkeypatch.setattr(NspawnProvider, "check_programs", lambda _: None)
+    monkeypatch.setattr(NspawnProvider, "needs_image_build", lambda _: False)
+    monkeypatch.setattr(NspawnProvider, "ensure", create_machine)
+    monkeypatch.setattr(NspawnProvider, "recover", lambda _: pytest.fail("it searches for machines"))
+    monkeypatch.setattr(
+        NspawnProvider, "_stop_machine", lambda _, name, power_off: host.stopped.append((name, power_off))
+    )
+    return host
+
+
+def kfs(*words: str, **variables: str) -> int:
+    with pytest.MonkeyPatch.context() as patch:
+        for name, value in variables.items():
+            patch.setenv(name, value)
+        arguments = build_parser(["cluster"]).parse_args(["cluster", *words])
+        return int(arguments.run_subcommand(arguments))
+
+
+def read_recipe(*words: str) -> list[str]:
+    """Returns the words after `kfs cluster` in the last line of a target of the Makefile."""
+    skipped = ["--old-file=tools", "--old-file=.venv/has-provisioner"]
+    command = ["make", "--dry-run", "--no-print-directory", *skipped, *words]
+    lines = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=True).stdout.splitlines()
+    program, subcommand, *arguments = shlex.split(lines[-1])
+    assert (program, subcommand) == (".venv/bin/kfs", "cluster")
+    return arguments
+
+
+def test_make_runs_kfs_cluster_on_the_labs_file(needs: Any) -> None:
+    needs("make")
+    assert read_recipe("lab") == ["apply", "--file", "inventories/lab.yaml"]
+    assert read_recipe("lab", "PRUNE=yes", "KFS_LAB_FILE=a b") == ["apply", "--file", "a b", "--prune"]
+    assert read_recipe("lab-down") == ["destroy", "--file", "inventories/lab.yaml", "--yes", "--if-exists"]
+
+
+@pytest.mark.parametrize("file", ["cluster.yaml", LAB_FILE])
+def test_a_variable_overrides_the_file_at_every_door(host: Host, file: str | Path) -> None:
+    Path("cluster.yaml").write_text("workers: 2\n")
+    Path("registries/docker.io").mkdir(parents=True)
+    Path("registries/docker.io/hosts.toml").write_text('[host."https://mirror.example.com"]')
+    variables = {"LAB_WORKERS": "1", "LAB_REGISTRIES": "registries", "LAB_POOLS": "{db: {count: 1}}"}
+    assert kfs("apply", f"--file={file}", **variables) == 0
+    (deployed,) = host.deployed
+    assert [machine.name for machine in deployed.machines] == ["master-1", "worker-1", "db-1"]
+    assert deployed.registries == str(Path("registries").absolute())
+    inventory = open_lab(variables | {"KFS_LAB_FILE": str(file)})
+    assert inventory.provider.spec.model_dump() == deployed.model_dump()
+    assert inventory.provider.home == ClusterHome.find("kfs")
+
+
+def test_the_variables_do_not_change_own_machines() -> None:
+    Path("cluster.yaml").write_text("name: mine\nmasters: [{name: m, address: 192.0.2.1}]\n")
+    variables = {"LAB_NAME": "other", "LAB_WORKERS": "3", "KFS_LAB_DIR": "elsewhere"}
+    file = loader.load_file(Path("cluster.yaml"), variables)
+    assert file == ClusterFile.read(Path("cluster.yaml"))
+    assert loader.find_home(file, variables) == ClusterHome.find("mine")
+
+
+def test_the_name_selects_the_lab_with_the_overrides_of_its_last_deployment(host: Host) -> None:
+    kfs("apply", FILE, LAB_NAME="one", LAB_WORKERS="1", LAB_MONITORING="true")
+    assert (host.lab.path / "admin.kubeconfig").exists()
+    kfs("apply", "--name=one")
+    kfs("apply", "--name=one", LAB_WORKERS="3")
+    kfs("apply", "--name=one", LAB_WORKERS="4", LAB_NAME="another")
+    assert [(spec.workers, spec.monitoring) for spec in host.deployed] == [(1, True), (1, True), (3, True), (3, True)]
+
+
+def test_the_lab_loses_no_machine_without_an_agreement(host: Host, capsys: pytest.CaptureFixture[str]) -> None:
+    kfs("apply", FILE)
+    assert kfs("apply", FILE, LAB_WORKERS="1") == selection.NOT_CONFIRMED
+    assert host.list_machines() == ["master-1", "worker-1", "worker-2"]
+    assert "`make lab PRUNE=yes` removes the rest" in capsys.readouterr().out
+    assert kfs("apply", FILE, "--prune", LAB_WORKERS="1") == 0
+    assert host.list_machines() == ["master-1", "worker-1"]
+
+
+def test_no_door_changes_the_lab_of_another_file_without_an_agreement(host: Host) -> None:
+    kfs("apply", FILE)
+    Path("other.yaml").write_text("workers: 3\n")
+    assert kfs("apply", "--file=other.yaml", KFS_LAB_FILE="other.yaml") == selection.NOT_CONFIRMED
+    with pytest.raises(SpecError, match="was last applied from another file"):
+        open_lab({"KFS_LAB_FILE": "other.yaml"})
+    with pytest.raises(SpecError, match="was applied from another file"):
+        kfs("destroy", "--file=other.yaml", "--yes", KFS_LAB_DIR=".lab")
+    assert len(host.deployed) == 1 and len(host.list_machines()) == 3
+
+
+def test_a_lab_of_release_0_37_1_is_upgraded_and_removed(host: Host) -> None:
+    spec = ClusterSpec(name="old", workers=1)
+    for machine in spec.machines:
+        create_machine(NspawnProvider(spec, host.lab), machine)
+    recorded = ClusterFile(host.lab.applied_file, f"{RECORDED_HEADER}0123abcd\nname: old\nworkers: 1\n")
+    recorded.save(host.lab.applied_file)
+    host.lab.register("old")
+    assert kfs("apply", FILE, LAB_NAME="old", LAB_WORKERS="1") == 0
+    assert ClusterFile(host.lab.applied_file).original == LAB_FILE
+    assert kfs(*DOWN) == 0
+    assert not host.lab.path.exists() and list_names() == []
+
+
+def test_a_cluster_that_the_labs_file_has_created_under_its_name_is_found(host: Host) -> None:
+    """Release 0.37.1 did that for `kfs cluster apply -f inventories/lab.yaml`."""
+    ClusterFile.read(LAB_FILE).save(ClusterHome.find("kfs").applied_file)
+    kfs("apply", FILE)
+    assert (paths.CLUSTERS_DIR / "kfs/admin.kubeconfig").exists() and not host.lab.path.exists()
+
+
+@pytest.mark.parametrize("has_copy", [True, False])
+@pytest.mark.parametrize(
+    "variables",
+    [
+        {},
+        {"LAB_PROVIDER": "libvirt", "LAB_MACHINE_CIDR": "10.99.0.0/24"},
+        {"LAB_PROVIDER": "xen"},
+        {"LAB_WORKERS": "many"},
+        {"LAB_MONITORNG": "true"},
+    ],
+    ids=str,
+)
+def test_the_lab_is_removed_whatever_the_variables_contain(host: Host, variables: Any, has_copy: bool) -> None:
+    kfs("apply", FILE, LAB_NAME="mine", LAB_WORKERS="0")
+    if not has_copy:
+        host.lab.applied_file.unlink()
+    assert kfs(*DOWN, **variables) == 0
+    assert host.stopped == [("master-1", True)] and not host.lab.path.exists()
+
+
+def test_the_removal_succeeds_without_a_lab(host: Host) -> None:
+    assert kfs(*DOWN) == 0
+    assert kfs("destroy", "--name=unknown", "--if-exists") == 0
+    host.lab.logs.mkdir(parents=True)
+    assert kfs(*DOWN) == 0 and not host.lab.path.exists()
+
+
+def test_vagrants_cluster_is_not_the_lab_of_make(host: Host) -> None:
+    kfs("apply", FILE)
+    assert loader.find_home(loader.load_file(environ={"LAB_PROVIDER": "vagrant"})).path.parts[-2:] == (
+        ".vagrant",
+        "cluster",
+    )
+    assert kfs(*DOWN, LAB_PROVIDER="vagrant") == 0
+    assert len(host.list_machines()) == 3
+
+
+@pytest.mark.parametrize("is_shared", [False, True], ids=["apply", "boot"])
+def test_a_lab_cannot_be_removed_while_it_is_created(host: Host, is_shared: bool) -> None:
+    """Without the lock, `destroy` would miss the objects that the other command creates at the same time."""
+    kfs("apply", FILE)
+    with host.lab.lock(is_shared=is_shared), pytest.raises(ProvisioningError, match="another command is running"):
+        kfs(*DOWN)
+    assert len(host.list_machines()) == 3
+
+
+def test_machines_boot_and_lose_their_power_without_a_cluster(host: Host, capsys: pytest.CaptureFixture[str]) -> None:
+    with host.lab.lock(is_shared=True):  # another machine boots at the same time
+        assert kfs("boot", FILE, "--json", "worker-3", LAB_WORKERS="3") == 0
+        (machine,) = json.loads(capsys.readouterr().out)["machines"]
+        assert kfs("stop", FILE, "--power-off", "worker-3") == 0
+    assert (machine["address"], machine["key"]) == ("10.89.0.103", str(host.lab.ssh_key))
+    assert (host.list_machines(), host.stopped, host.deployed) == (["worker-3"], [("worker-3", True)], [])
+    assert list_names() == [], "the user's cluster on these machines can have the lab's name"
+    with pytest.raises(SpecError, match="has no machine 'worker-9'"):
+        kfs("boot", FILE, "worker-9")
