@@ -22,6 +22,11 @@ def add_namespace(parser: argparse.ArgumentParser) -> None:
     add_context(parser)
 
 
+def add_report_formats(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--json", action="store_true", help="print the result as JSON")
+    parser.add_argument("--junit", type=Path, metavar="FILE", help="also write the result as JUnit XML")
+
+
 def add_root(parser: argparse.ArgumentParser) -> None:
     root = Path("/var/lib/kfs/containers")
     parser.add_argument(

@@ -21,7 +21,7 @@ COMMANDS = {
     "completion": ("cli.completion", "print the script that completes the commands of kfs in a shell"),
     "status": (
         "provisioning.check.commands.status",
-        "show the state of a cluster; exit code 1 if something needs attention",
+        "name the failures that the API of a cluster shows; exit code 1 if there are any",
     ),
     "why": ("tools.inspection.why", "explain the state of an object in one sentence, with a remedy"),
     "what-if": ("tools.inspection.what_if", "predict on which node a pod would run, without creating it"),

@@ -22,18 +22,27 @@ def read(namespaces: Sequence[str]) -> dict[str, Any]:
     api, found = connect(), nodes.list_workloads(namespaces)
     wanted = [each for each in objects.read_installed() if each["kind"] != "Node" and not objects.is_removed(each)]
     pairs = [(manifest, api.get(manifest)) for manifest in wanted]
-    services = api.list_items("/apis/apiregistration.k8s.io/v1/apiservices")
-    conditions = {key_of(each): condition_of(each, "Available") or {} for each in services}
-    cordoned = [node for node in found["nodes"] if spec_of(node).get("unschedulable")]
     return {
         **found,
         "missing": [_describe(manifest) for manifest, live in pairs if live is None],
         "edited": [_describe(manifest) for manifest, live in pairs if live and is_edited(manifest, live)],
-        "drained": [key_of(node) for node in cordoned if nodes.CORDONED in annotations_of(node)],
+        "drained": list_drained(found["nodes"]),
         "moving": list(volumes.read_moves(api)),
-        "unavailable": {
-            name: each.get("message", "") for name, each in conditions.items() if each.get("status") == "False"
-        },
+        "unavailable": list_unavailable(api.list_items("/apis/apiregistration.k8s.io/v1/apiservices")),
+    }
+
+
+def list_drained(node_objects: Sequence[Object]) -> list[str]:
+    cordoned = [node for node in node_objects if spec_of(node).get("unschedulable")]
+    return [key_of(node) for node in cordoned if nodes.CORDONED in annotations_of(node)]
+
+
+def list_unavailable(api_services: Sequence[Object]) -> dict[str, str]:
+    conditions = {key_of(service): condition_of(service, "Available") or {} for service in api_services}
+    return {
+        name: condition.get("message", "")
+        for name, condition in conditions.items()
+        if condition.get("status") == "False"
     }
 
 

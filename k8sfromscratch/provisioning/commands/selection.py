@@ -122,8 +122,8 @@ def refuse_process(name: str | None) -> None:
     """Raises SpecError if a cluster of `kfs up` has this name."""
     if find_process(name):
         raise SpecError(
-            f"the cluster {name} is a process of `kfs up`, and has no machines: use list, stop, start, destroy, kubeconfig"
-            f" or kubectl with --name {name}, or choose another name"
+            f"the cluster {name} is a process of `kfs up`, and has no machines: use list, check, stop, start, destroy,"
+            f" kubeconfig or kubectl with --name {name}, or choose another name"
         )
 
 

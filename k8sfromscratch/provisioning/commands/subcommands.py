@@ -12,6 +12,7 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any
 
+from k8sfromscratch.command_options import add_report_formats
 from k8sfromscratch.provisioning.commands.selection import FILE_NAME, HAS_CHANGES, drop_separator
 from k8sfromscratch.provisioning.system import SUITES
 
@@ -74,8 +75,7 @@ def _add_deployment(group: Any) -> None:
     apply.add_argument("--timings", action="store_true", help="print how long each phase has taken on each machine")
 
     summary = "test the cluster from end to end, and name the cause and the remedy of each failure"
-    check = _add(group, "check", "check.commands.check:run", summary, add_cluster, _add_json)
-    check.add_argument("--junit", type=Path, metavar="FILE", help="also write the result as JUnit XML")
+    _add(group, "check", "check.commands.check:run", summary, add_cluster, add_report_formats, _allow_processes)
 
     summary = "drain and reboot one machine at a time"
     reboot = _add(group, "reboot", "commands.maintenance:reboot", summary, add_cluster, _add_yes, _add_json, _add_nodes)

@@ -38,6 +38,8 @@ class Diagnosis:
     findings: tuple[Finding, ...] = ()
     skipped: Mapping[Topic, str] = field(default_factory=dict)
     """The topics that were not tested, with the reason."""
+    notes: Mapping[Topic, str] = field(default_factory=dict)
+    """What the test of a topic has found, or what it is limited to."""
 
     @property
     def failures(self) -> list[Finding]:

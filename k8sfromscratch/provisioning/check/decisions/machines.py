@@ -5,7 +5,7 @@
 A step is left out for a machine on which an earlier one has failed.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 
 from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
@@ -90,12 +90,13 @@ def _judge_system(machine: Observed, found: Examination) -> Iterator[Finding]:
             yield Finding("machines", name, cause, f"free some space on {name}{hint}")
     for key in found.wrong_sysctls:
         yield Finding("services", name, f"the sysctl {key} is off on {name}, and pods need it", APPLY)
-    yield from _judge_certificates(name, found, machine.asked_s[1])
+    yield from judge_certificates(name, found.certificates, machine.asked_s[1])
 
 
-def _judge_certificates(name: str, found: Examination, now_s: float) -> Iterator[Finding]:
-    valid = {file: times for file, times in found.certificates.items() if times}
-    if damaged := sorted(found.certificates.keys() - valid.keys()):
+def judge_certificates(name: str, certificates: Mapping[str, Sequence[float]], now_s: float) -> Iterator[Finding]:
+    """`certificates` has the format of `Examination.certificates`, and `name` is their owner."""
+    valid = {file: times for file, times in certificates.items() if times}
+    if damaged := sorted(certificates.keys() - valid.keys()):
         yield Finding("certificates", name, f"{', '.join(damaged)} on {name} is missing or damaged", APPLY)
     late = {file: end for file, (begin, end) in valid.items() if end - now_s < (end - begin) * LEFT_AT_RENEWAL / 2}
     if late:

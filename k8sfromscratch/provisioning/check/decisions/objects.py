@@ -1,4 +1,4 @@
-"""Finds the failures that the API's objects show: nodes, scheduled backups and add-ons. `kfs status` uses it too."""
+"""Finds the failures that the API's objects show: nodes, scheduled backups and add-ons."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,10 +1,10 @@
-"""The formats of `kfs cluster check`."""
+"""The formats of `kfs cluster check` and `kfs status`."""
 
 from pathlib import Path
 
 from junitparser import JUnitXml
 
-from k8sfromscratch.provisioning.check.commands.check import format_lines, write_junit
+from k8sfromscratch.provisioning.check.commands.status.report import format_lines, write_junit
 from k8sfromscratch.provisioning.check.decisions.findings import TOPICS, Diagnosis, Finding
 from k8sfromscratch.provisioning.check.decisions.pod_tests import list_unjudged_topics
 

@@ -1,52 +1,32 @@
-"""Implements `kfs status`: collects the state of a cluster from its API, its certificates and etcd, and displays it.
-
-`gather` collects the state and `view` draws it. They share only the value `ClusterStatus`.
-"""
+"""`kfs status`: the diagnosis of `kfs cluster check` for a user with only a kubeconfig. It changes nothing."""
 
 import argparse
-import asyncio
 import sys
-from collections.abc import Sequence
-from datetime import UTC, datetime
-from pathlib import Path
+from importlib.util import find_spec
 
 from k8sfromscratch import command_options
-from k8sfromscratch.client import Client
-from k8sfromscratch.client.kubeconfig import KubeconfigError, load_kubeconfig, transport_for
+from k8sfromscratch.client.kubeconfig import KubeconfigError
 from k8sfromscratch.client.kubeconfig_files import find_kubeconfig
-from k8sfromscratch.provisioning.check.commands.status.gather import ClusterStatus, observe
+from k8sfromscratch.provisioning.check.commands.status import report
+from k8sfromscratch.provisioning.check.commands.status.gather import diagnose_kubeconfig
+
+INVALID = 2
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     command_options.add_kubeconfig(parser)
+    command_options.add_report_formats(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if arguments.junit and find_spec("junitparser") is None:
+        print("kfs: --junit needs the package junitparser: install k8sfromscratch[provisioner]", file=sys.stderr)
+        return INVALID
     try:
-        from rich.console import Console
-
-        from k8sfromscratch.provisioning.check.commands.status.view import draw
-    except ImportError:
-        print("kfs: the command `status` needs the package rich: install k8sfromscratch[provisioner]", file=sys.stderr)
-        return 2
-    try:
-        status = asyncio.run(_fetch_status([arguments.kubeconfig] if arguments.kubeconfig else find_kubeconfig()))
-    except KubeconfigError as error:
+        server, diagnosis = diagnose_kubeconfig([arguments.kubeconfig] if arguments.kubeconfig else find_kubeconfig())
+        return report.show(server, diagnosis, arguments)
+    except BrokenPipeError:
+        raise
+    except (KubeconfigError, OSError) as error:
         print(f"kfs: {error}", file=sys.stderr)
-        return 2
-    # Files and pipes have no terminal width.
-    draw(status, Console() if sys.stdout.isatty() else Console(width=200))
-    return 0 if status.is_healthy else 1
-
-
-async def _fetch_status(kubeconfig: Sequence[Path]) -> ClusterStatus:
-    access = load_kubeconfig(kubeconfig)
-    certificate = access.cert_data or (Path(access.cert_files.cert_file).read_bytes() if access.cert_files else b"")
-    client = Client(transport_for(access))
-    try:
-        # The provisioner stores the certificates next to the kubeconfig.
-        pki = kubeconfig[0].parent / "pki"
-        known = pki if (pki / "apiserver-etcd-client.key").exists() else None
-        return await observe(client, access.server, datetime.now(UTC), client_certificate=certificate, pki=known)
-    finally:
-        await client.close()
+        return INVALID

@@ -1,300 +1,130 @@
-"""Collects the state of a cluster for `kfs status`. If a request fails or is forbidden, the error is added to
-`problems` and the rest is still collected.
-
-Most data comes from the API. With the directory of the provisioner's certificates (`pki`), the status also contains
-etcd's members and the expiry of all certificates (see `store`).
-"""
+"""Reads a cluster through its API for `provisioning.check.decisions.api_view`. If a request fails, the others still count."""
 
 import asyncio
 import ssl
-from collections import Counter
-from collections.abc import Awaitable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
+import time
+from collections.abc import Awaitable, Sequence
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
 from cryptography import x509
 
-from k8sfromscratch.api.backup_status import read_status
-from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.nodes import node_addresses
-from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
-from k8sfromscratch.api.registry import DEPLOYMENTS, LEASES, NODES, PODS
+from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.registry import (
+    API_SERVICES,
+    DAEMON_SETS,
+    DEPLOYMENTS,
+    LEASES,
+    NODES,
+    PERSISTENT_VOLUME_CLAIMS,
+    PODS,
+)
+from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.shapes import Required
 from k8sfromscratch.client import Client
+from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.provisioning.check.commands.status import store
-from k8sfromscratch.provisioning.check.commands.status.store import Certificate, Member, days
-from k8sfromscratch.provisioning.check.decisions.findings import Finding
-from k8sfromscratch.provisioning.check.decisions.objects import judge_backup, judge_nodes
-from k8sfromscratch.storage.interface import StorageError
+from k8sfromscratch.machine_tool.cluster_objects import list_drained, list_unavailable
+from k8sfromscratch.provisioning.check.decisions.api_view import ApiView, Validity, diagnose_api, diagnose_silence
+from k8sfromscratch.provisioning.check.decisions.findings import Diagnosis, Topic
 
 T = TypeVar("T")
 
-ELECTED = ("kube-controller-manager", "kube-scheduler")
-_ROLE = "node-role.kubernetes.io/"
-_HANDSHAKE_S = 5.0
+NAMESPACE = "kube-system"
+HANDSHAKE_TIMEOUT_S = 5.0
+REQUEST_ERRORS = (ApiError, TransportError, OSError, ValueError)
 
 
-@dataclass(frozen=True, slots=True)
-class Node:
-    name: str
-    roles: tuple[str, ...]
-    ready: str
-    """Status of the node's Ready condition: `True`, `False` or `Unknown`."""
-    why: str
-    schedulable: bool
-    version: str
-    runtime: str
-    address: str
-    pods: int
-    proxy: str = ""
-    """Version of kube-proxy, as reported by the kubelet."""
+def diagnose_kubeconfig(files: Sequence[Path]) -> tuple[str, Diagnosis]:
+    """Returns the URL of the current context's server, and its diagnosis. Raises KubeconfigError."""
+    access = load_kubeconfig(files)
+    certificate = access.cert_data or (Path(access.cert_files.cert_file).read_bytes() if access.cert_files else b"")
 
-
-@dataclass(frozen=True, slots=True)
-class Leader:
-    component: str
-    holder: str
-    renewed_s: float
-    """Seconds since the last renewal."""
-    lease_s: float
-
-    @property
-    def is_alive(self) -> bool:
-        return bool(self.holder) and self.renewed_s <= self.lease_s
-
-
-@dataclass(frozen=True, slots=True)
-class Component:
-    """A component with the number of its ready and of its desired instances."""
-
-    name: str
-    version: str
-    well: int
-    wanted: int
-
-
-@dataclass(frozen=True, slots=True)
-class ClusterStatus:
-    server: str
-    version: str = ""
-    checks: Mapping[str, bool] = field(default_factory=dict)
-    """Checks of /readyz, by name."""
-    nodes: Sequence[Node] = ()
-    components: Sequence[Component] = ()
-    members: Sequence[Member] = ()
-    """Members of etcd."""
-    leaders: Sequence[Leader] = ()
-    certificates: Sequence[Certificate] = ()
-    pods: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
-    """Number of pods by namespace and by the value of kubectl's STATUS column."""
-    problems: Sequence[str] = ()
-    findings: Sequence[Finding] = ()
-    """Those of `kfs cluster check` that the nodes' objects show."""
-
-    @property
-    def is_healthy(self) -> bool:
-        ready = bool(self.checks) and all(self.checks.values()) and all(node.ready == "True" for node in self.nodes)
-        running = all(each.well >= each.wanted for each in self.components) and not any(
-            member.why for member in self.members
-        )
-        return (
-            ready
-            and running
-            and all(leader.is_alive for leader in self.leaders)
-            and not (self.problems or self.findings)
-        )
-
-
-async def observe(
-    client: Client, server: str, now: datetime, *, client_certificate: bytes = b"", pki: Path | None = None
-) -> ClusterStatus:
-    """Collects the state of a cluster. `client_certificate` is the user's certificate in PEM format, if it has one.
-    `pki` is the directory of the provisioner's certificates, if it exists on this machine.
-    """
-    problems: list[str] = []
-
-    async def collect(what: str, asked: Awaitable[T]) -> T | None:
+    async def diagnose() -> Diagnosis:
+        client = Client(transport_for(access))
         try:
-            return await asked
-        except (ApiError, TransportError, StorageError, OSError, ValueError) as error:
-            problems.append(f"{what}: {error}")
+            return diagnose_api(await read_api(client, access.server, certificate), time.time())
+        except REQUEST_ERRORS as error:
+            return diagnose_silence(access.server, str(error))
+        finally:
+            await client.close()
+
+    return access.server, asyncio.run(diagnose())
+
+
+async def read_api(client: Client, server: str, client_certificate: bytes = b"") -> ApiView:
+    """`client_certificate` has the format PEM. Raises one of REQUEST_ERRORS if the server does not return its version."""
+    errors: dict[Topic, str] = {}
+
+    async def attempt(topic: Topic, request: Awaitable[T]) -> T | None:
+        try:
+            return await request
+        except REQUEST_ERRORS as error:
+            errors[topic] = str(error)
             return None
 
-    (version, checks, serving), (nodes, pods, leases, addons) = await asyncio.gather(
-        asyncio.gather(
-            collect("version", _version(client)),
-            collect("readiness", _checks(client)),
-            collect("the apiserver's certificate", _serving_certificate(server)),
-        ),
-        asyncio.gather(
-            collect("nodes", client.list(NODES)),
-            collect("pods", client.list(PODS)),
-            collect("leases", client.list(LEASES, "kube-system")),
-            collect("add-ons", client.list(DEPLOYMENTS, "kube-system")),
-        ),
+    version = await client.get_document("/version", {"gitVersion": Required(str)})
+    nodes = await attempt("nodes", _list_items(client, NODES))
+    readiness, leases, addons, serving_certificate = await asyncio.gather(
+        attempt("services", _read_readiness(client)),
+        attempt("services", _list_items(client, LEASES, NAMESPACE)),
+        attempt("add-ons", _read_addons(client, nodes or [])),
+        attempt("certificates", _read_serving_certificate(server)),
     )
-    pod_list: list[Object] = (pods or {}).get("items") or []
-    shown = [_node(node, pod_list) for node in (nodes or {}).get("items") or []]
-    certificates = [Certificate("apiserver", days(serving, now))] if serving is not None else []
-    if client_certificate:
-        certificates.append(Certificate("yours", days(x509.load_pem_x509_certificate(client_certificate), now)))
-    reported = [each for node in (nodes or {}).get("items") or [] for each in store.read_node_certificates(node, now)]
-    certificates += reported
-    members: list[Member] = []
-    if pki is not None:
-        # If the API returns no control plane node, the address of the server may be that of a master. etcd's state is
-        # then especially useful.
-        masters = [node.address for node in shown if "control-plane" in node.roles] or [urlsplit(server).hostname or ""]
-        members = await collect("etcd", store.members(pki, masters)) or []
-        # Machines that report their certificates also renew them, so the directory's copies are not in use.
-        read = asyncio.to_thread(store.certificates, pki, now, only_authorities=bool(reported))
-        certificates += await collect("certificates", read) or []
-    leaders = [
-        _leader(lease, now) for lease in (leases or {}).get("items") or [] if lease["metadata"]["name"] in ELECTED
-    ]
-    return ClusterStatus(
-        server,
-        version or "",
-        checks or {},
-        shown,
-        _components(version or "", checks or {}, shown, leaders, members, (addons or {}).get("items") or []),
-        members,
-        leaders,
-        certificates,
-        _by_state(pod_list),
-        problems,
-        list(_judge((nodes or {}).get("items") or [], now)),
+    own_certificate = x509.load_pem_x509_certificate(client_certificate) if client_certificate else None
+    return ApiView(
+        version=version["gitVersion"],
+        readiness=readiness or {},
+        leases=leases or (),
+        nodes=nodes or (),
+        addons=addons,
+        serving_certificate=serving_certificate,
+        client_certificate=_get_validity(own_certificate) if own_certificate else None,
+        errors=errors,
     )
 
 
-def _judge(nodes: Sequence[Object], now: datetime) -> Iterable[Finding]:
-    yield from judge_nodes(nodes)
-    for node in nodes:
-        if backup := read_status(node):
-            yield from judge_backup(node["metadata"]["name"], backup, now.timestamp())
+async def _list_items(client: Client, resource: Resource, namespace: str | None = None) -> list[Object]:
+    return list((await client.list(resource, namespace)).get("items") or ())
 
 
-def _components(
-    version: str,
-    checks: Mapping[str, bool],
-    nodes: Sequence[Node],
-    leaders: Sequence[Leader],
-    members: Sequence[Member],
-    addons: Sequence[Object],
-) -> list[Component]:
-    """Returns the components with their versions. Components without data are left out."""
-    ready = sum(node.ready == "True" for node in nodes)
-    found = [Component("kube-apiserver", version, int(bool(checks) and all(checks.values())), 1)]
-    if members:
-        found.append(
-            Component(
-                "etcd",
-                _versions(member.version for member in members),
-                sum(not member.why for member in members),
-                len(members),
-            )
-        )
-    # The version of the elected components is unknown: they report it only on their own host.
-    found += [Component(leader.component, "", int(leader.is_alive), 1) for leader in leaders]
-    if nodes:
-        found.append(Component("kubelet", _versions(node.version for node in nodes), ready, len(nodes)))
-        found.append(Component("kube-proxy", _versions(node.proxy for node in nodes), ready, len(nodes)))
-        found.append(Component("container runtime", _versions(node.runtime for node in nodes), ready, len(nodes)))
-    for addon in addons:
-        image = addon["spec"]["template"]["spec"]["containers"][0].get("image", "")
-        well, wanted = status_of(addon).get("readyReplicas") or 0, addon["spec"].get("replicas", 1)
-        found.append(Component(addon["metadata"]["name"], image.rpartition("/")[2].rpartition(":")[2], well, wanted))
+async def _read_addons(client: Client, nodes: list[Object]) -> dict[str, Any]:
+    """Only a master has the manifests that show missing and edited objects."""
+    found: dict[str, Any] = {"nodes": nodes, "drained": list_drained(nodes), "missing": [], "edited": [], "moving": []}
+    for resource in (DEPLOYMENTS, DAEMON_SETS, PODS, PERSISTENT_VOLUME_CLAIMS):
+        found[resource.plural] = await _list_items(client, resource, NAMESPACE)
+    found["unavailable"] = list_unavailable(await _list_items(client, API_SERVICES))
     return found
 
 
-def _versions(told: Iterable[str]) -> str:
-    return ", ".join(sorted({version for version in told if version}))
-
-
-async def _version(client: Client) -> str:
-    return str((await client.get_document("/version", {"gitVersion": Required(str)}))["gitVersion"])
-
-
-async def _checks(client: Client) -> dict[str, bool]:
-    """Returns the result of each readiness check. /readyz lists `[+]name ok` or `[-]name failed`, and has status 500 if
-    one failed.
-    """
-    text = (await client.raw("GET", "/readyz", query=[("verbose", "")])).body.decode(errors="replace")
+async def _read_readiness(client: Client) -> dict[str, bool]:
+    """Returns the result of each check. /readyz lists `[+]name ok` or `[-]name failed`, also with the status 500."""
+    response = await client.raw("GET", "/readyz", query=[("verbose", "")])
+    text = response.body.decode(errors="replace")
     lines = [line for line in text.splitlines() if line.startswith(("[+]", "[-]"))]
+    if not lines:
+        raise ValueError(f"/readyz has the status {response.status}, and lists no checks")
     return {line[3:].split(" ")[0]: line.startswith("[+]") for line in lines}
 
 
-async def _serving_certificate(server: str) -> x509.Certificate | None:
-    """Returns the certificate that the server presents, without verifying it. The client verifies it for its own
-    requests.
-    """
-    where = urlsplit(server)
-    if where.scheme != "https":
+async def _read_serving_certificate(server: str) -> Validity | None:
+    """Does not verify the certificate. The client verifies it for its own requests."""
+    url = urlsplit(server)
+    if url.scheme != "https":
         return None
     context = ssl.create_default_context()
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    async with asyncio.timeout(_HANDSHAKE_S):
-        _, writer = await asyncio.open_connection(where.hostname, where.port or 443, ssl=context)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
+        _, writer = await asyncio.open_connection(url.hostname, url.port or 443, ssl=context)
     try:
-        shown = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
+        presented = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
     finally:
         writer.close()
-    return x509.load_der_x509_certificate(shown)
+    return _get_validity(x509.load_der_x509_certificate(presented))
 
 
-def _node(node: Object, pods: Sequence[Object]) -> Node:
-    metadata, status = node["metadata"], status_of(node)
-    ready = condition_of(node, "Ready") or {"status": "Unknown", "message": "the kubelet has not reported"}
-    info = status.get("nodeInfo") or {}
-    return Node(
-        metadata["name"],
-        tuple(sorted(label.removeprefix(_ROLE) for label in metadata.get("labels") or {} if label.startswith(_ROLE))),
-        ready["status"],
-        "" if ready["status"] == "True" else str(ready.get("message") or ready.get("reason") or ""),
-        not spec_of(node).get("unschedulable", False),
-        str(info.get("kubeletVersion", "")),
-        str(info.get("containerRuntimeVersion", "")),
-        next(iter(node_addresses(node).get("InternalIP", ())), ""),
-        sum(1 for pod in pods if spec_of(pod).get("nodeName") == metadata["name"]),
-        str(info.get("kubeProxyVersion", "")),
-    )
-
-
-def _leader(lease: Object, now: datetime) -> Leader:
-    spec = spec_of(lease)
-    renewed = spec.get("renewTime")
-    ago_s = (now - datetime.fromisoformat(renewed).astimezone(UTC)).total_seconds() if renewed else float("inf")
-    return Leader(
-        lease["metadata"]["name"],
-        str(spec.get("holderIdentity") or ""),
-        max(0.0, ago_s),
-        float(spec.get("leaseDurationSeconds") or 0),
-    )
-
-
-def _by_state(pods: Sequence[Object]) -> dict[str, dict[str, int]]:
-    counted: dict[str, Counter[str]] = {}
-    for pod in pods:
-        counted.setdefault(pod["metadata"]["namespace"], Counter())[_state(pod)] += 1
-    return {namespace: dict(counted[namespace]) for namespace in sorted(counted)}
-
-
-def _state(pod: Object) -> str:
-    """Returns the most specific state: Terminating, the reason why a container waits, the pod's reason, or its
-    phase.
-    """
-    status = status_of(pod)
-    if is_deleting(pod):
-        return "Terminating"
-    for container in [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]:
-        state = container.get("state") or {}
-        waiting = (state.get("waiting") or {}).get("reason")
-        if waiting and waiting not in ("PodInitializing", "ContainerCreating"):
-            return str(waiting)
-    phase = str(status.get("reason") or status.get("phase") or "Unknown")
-    return "NotReady" if phase == "Running" and not is_condition_true(pod, "Ready") else phase
+def _get_validity(certificate: x509.Certificate) -> Validity:
+    return certificate.not_valid_before_utc.timestamp(), certificate.not_valid_after_utc.timestamp()

@@ -69,7 +69,7 @@ def test_status_shows_a_failed_backup(cluster: Cluster) -> None:
         assert re.search(fault["cause"], run([*status, f"--kubeconfig={cluster.kubeconfig}"], status=1).stdout)
     finally:
         perform(cluster, fault, fault["repair"])
-    assert "backup" not in run([*status, f"--kubeconfig={cluster.kubeconfig}"]).stdout
+    assert "passed   backups" in run([*status, f"--kubeconfig={cluster.kubeconfig}"]).stdout
 
 
 def test_all_addons_work_with_only_the_documented_ports(cluster: Cluster) -> None:
