@@ -29,7 +29,7 @@ def load_settings(data: Mapping[str, Any]) -> ClusterSettings:
     """Returns the settings in a host's data. None stands for the default. Raises ValueError with all problems."""
     check_names(data)
     values = {name: data[name] for name in ClusterSettings.model_fields if data.get(name) is not None}
-    return _validate(json.dumps(_split_ranges(values), default=_encode))
+    return _validate(json.dumps(values, default=_encode))
 
 
 def check_names(data: Mapping[str, Any]) -> None:
@@ -51,18 +51,6 @@ def _find_similar(name: str) -> str:
     return "".join(get_close_matches(name.lower().replace("-", "_"), ClusterSettings.model_fields, 1, TYPO_SIMILARITY))
 
 
-def _split_ranges(values: dict[str, Any]) -> dict[str, Any]:
-    """Reverses `ClusterSettings.dump_settings`, which joins the ranges of both IP families."""
-    split = dict(values)
-    for name in ("pod_cidr", "service_cidr"):
-        if ":" in (text := str(values.get(name))):
-            del split[name]
-            for part in text.split(","):
-                split.setdefault(f"{name}_ipv6" if ":" in part else name, part)
-            split.setdefault("ip_families", ",".join(f"ipv{6 if ':' in part else 4}" for part in text.split(",")))
-    return split
-
-
 def _encode(value: object) -> object:
     """An inventory is Python, so it can contain paths, addresses and sets."""
     return sorted(value) if isinstance(value, set | frozenset) else str(value)
@@ -74,4 +62,6 @@ def _validate(text: str) -> ClusterSettings:
     try:
         return ClusterSettings.model_validate(json.loads(text))
     except ValidationError as error:
-        raise ValueError("; ".join(describe_problem(each) + describe_input(each) for each in error.errors())) from None
+        raise ValueError(
+            "; ".join(describe_problem(problem) + describe_input(problem) for problem in error.errors())
+        ) from None

@@ -344,6 +344,11 @@ class ClusterSettings(ComponentFlags):
             "load_balancer_addresses": self.load_balancer_ranges,
         }
 
+    def dump_for_hosts(self) -> dict[str, Any]:
+        """The same as `dump_settings`, but the address ranges keep the form of the file, so that it validates again."""
+        ranges = {"ip_families", "pod_cidr", "pod_cidr_ipv6", "service_cidr", "service_cidr_ipv6"}
+        return self.dump_settings() | self.model_dump(mode="json", include=ranges)
+
     def build_host_data(
         self,
         name: str,
@@ -361,7 +366,7 @@ class ClusterSettings(ComponentFlags):
         The deployment writes the certificates and the kubeconfig to `directory`. `patience` multiplies the time limits
         of health checks. `shares_disk` is true if others can fill the machines' disk.
         """
-        return self.dump_settings() | {
+        return self.dump_for_hosts() | {
             "cluster_name": name,
             "api_address": str(self.api_address or self.api_virtual_address or first_master),
             "api_service_address": self.api_service_address,

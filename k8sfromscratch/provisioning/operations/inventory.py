@@ -103,7 +103,7 @@ def _follow_overrides(machine: Host, settings: ClusterSettings) -> None:
     if overrides.get("api_virtual_address") and data.api_address == _list_masters()[0].data.node_address:
         derived["api_address"] = str(settings.api_virtual_address)
     derived = {name: overrides.get(name, value) for name, value in derived.items()}
-    for name, value in (settings.dump_settings() | derived).items():
+    for name, value in (settings.dump_for_hosts() | derived).items():
         setattr(data, name, value)
 
 
@@ -184,7 +184,7 @@ def _check_nodes() -> None:
 
 def _set_cluster_data(machine: Host, settings: ClusterSettings) -> None:
     first_address = IPv4Address(_list_masters()[0].data.node_address)
-    checked = settings.dump_settings().keys() - HostData.model_fields.keys()
+    checked = settings.dump_for_hosts().keys() - HostData.model_fields.keys()
     for name, value in settings.build_host_data(_get_cluster_name(), first_address, _get_directory()).items():
         if name in checked or machine.data.get(name) in (None, ""):
             setattr(machine.data, name, value)

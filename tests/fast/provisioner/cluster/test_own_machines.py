@@ -176,7 +176,7 @@ def test_machines_of_a_dual_stack_cluster_have_two_addresses(tmp_path: Path) -> 
     own = loaded(tmp_path, masters=masters, workers=[], ip_families="ipv6,ipv4")
     ((_, data),) = own.hosts(own.masters, {})
     assert (data["node_address"], data["node_ips"]) == ("192.0.2.11", ["2001:db8::11", "192.0.2.11"])
-    assert data["service_cidr"] == "fd00:10:96::/112,10.96.0.0/16"
+    assert (data["service_cidr_ipv6"], data["service_cidr"]) == ("fd00:10:96::/112", "10.96.0.0/16")
     assert data["dns_address"] == "fd00:10:96::a"
     with pytest.raises(SpecError, match="ip_families ipv6 needs the address_ipv6 of worker-1"):
         loaded(tmp_path, masters=masters, ip_families="ipv6")

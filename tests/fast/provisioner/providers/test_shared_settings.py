@@ -26,7 +26,7 @@ def test_settings_are_defined_once() -> None:
     [
         ({"runtime": "docker"}, {"runtime": "docker"}),
         ({"history_minutes": 9, "metrics_address": "0.0.0.0"}, {"history_minutes": 9, "metrics_address": "0.0.0.0"}),
-        ({"ip_families": "ipv6,ipv4"}, {"pod_cidr": "fd00:10:244::/56,10.244.0.0/16", "dns_address": "fd00:10:96::a"}),
+        ({"ip_families": "ipv6,ipv4"}, {"ip_families": "ipv6,ipv4", "dns_address": "fd00:10:96::a"}),
     ],
 )
 def test_both_kinds_of_cluster_give_the_roles_the_same_data(

@@ -149,7 +149,9 @@ def test_a_lab_keeps_a_machine_with_a_volume_until_the_user_agrees(clusters: Clu
     for words in (["plan", "--prune"], ["apply", "--prune", "--yes"]):
         assert "default/precious would be lost" in cluster.kfs(*words, status=1).stderr
     variables = cluster.environment | {"KFS_LAB_DIR": str(cluster.directory), "KFS_LAB_FILE": str(cluster.file)}
-    assert "default/precious would be lost" in run(["make", "lab"], cwd=ROOT, env=variables, status=2).stdout
+    assert "There is no terminal" in run(["make", "lab"], cwd=ROOT, env=variables, status=2).stderr
+    refused = run(["make", "lab", "PRUNE=yes"], cwd=ROOT, env=variables, status=2)
+    assert "default/precious would be lost" in refused.stderr
     assert cluster.get("pod", "holder")["status"]["phase"] == "Running"
-    run(["make", "lab", "DISCARD_VOLUMES=yes"], cwd=ROOT, env=variables)
+    run(["make", "lab", "PRUNE=yes", "DISCARD_VOLUMES=yes"], cwd=ROOT, env=variables)
     assert list(list_nodes(cluster)) == ["master-1"]
