@@ -8,8 +8,8 @@ import json
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.client.kubeconfig import KubeconfigError
-from k8sfromscratch.provisioning.check.commands.status import report
-from k8sfromscratch.provisioning.check.commands.status.gather import diagnose_kubeconfig
+from k8sfromscratch.provisioning.check.commands import report
+from k8sfromscratch.provisioning.check.commands.api_reader import diagnose_kubeconfig
 from k8sfromscratch.provisioning.check.decisions.findings import TOPICS, Diagnosis, Finding
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.decisions.observations import Observed

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from junitparser import JUnitXml
 
-from k8sfromscratch.provisioning.check.commands.status.report import format_lines, write_junit
+from k8sfromscratch.provisioning.check.commands.report import format_lines, write_junit
 from k8sfromscratch.provisioning.check.decisions.findings import TOPICS, Diagnosis, Finding
 from k8sfromscratch.provisioning.check.decisions.pod_tests import list_unjudged_topics
 

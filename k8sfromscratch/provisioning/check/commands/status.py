@@ -7,8 +7,8 @@ from importlib.util import find_spec
 from k8sfromscratch import command_options
 from k8sfromscratch.client.kubeconfig import KubeconfigError
 from k8sfromscratch.client.kubeconfig_files import find_kubeconfig
-from k8sfromscratch.provisioning.check.commands.status import report
-from k8sfromscratch.provisioning.check.commands.status.gather import diagnose_kubeconfig
+from k8sfromscratch.provisioning.check.commands import report
+from k8sfromscratch.provisioning.check.commands.api_reader import diagnose_kubeconfig
 
 INVALID = 2
 
