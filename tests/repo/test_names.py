@@ -13,7 +13,6 @@ def test_the_provisioner_has_no_vague_names() -> None:
     found = [
         f"{file.relative_to(ROOT)}:{node.lineno}: {name}"
         for file in (file for folder in folders for file in (ROOT / folder).rglob("*.py"))
-        if "status" not in file.parts
         for node in ast.walk(ast.parse(file.read_text()))
         if isinstance(node, ast.Name | ast.FunctionDef)
         and (name := node.id if isinstance(node, ast.Name) else node.name).strip("_") in VAGUE

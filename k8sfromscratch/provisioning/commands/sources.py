@@ -1,6 +1,6 @@
 """Decides which cluster file a subcommand uses: the user's file, the copy of the last applied one, or both.
 
-`lab.loader` reads the files. All functions raise SpecError.
+`providers.loader` reads the files. All functions raise SpecError.
 """
 
 import os

@@ -1,6 +1,6 @@
 """Configuration of the lab: a validated value that the inventory, the providers and the roles read.
 
-`lab.loader` reads it from a cluster file. An invalid value is rejected here with the name of its field, before any
+`providers.loader` reads it from a cluster file. An invalid value is rejected here with the name of its field, before any
 machine is changed. The provider checks later whether the address ranges overlap with networks of this host
 (`network.check_ranges`).
 """

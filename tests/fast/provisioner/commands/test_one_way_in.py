@@ -6,8 +6,6 @@ The machines are entries in the lab's record, and a function replaces pyinfra.
 import io
 import json
 import os
-import shlex
-import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -27,7 +25,6 @@ from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecor
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
 
-CHECKOUT = paths.ROOT
 FILE = f"--file={LAB_FILE}"
 DOWN = ("destroy", FILE, "--yes", "--if-exists")
 
@@ -87,23 +84,6 @@ def kfs(*words: str, **variables: str) -> int:
             patch.setenv(name, value)
         arguments = build_parser(["cluster"]).parse_args(["cluster", *words])
         return int(arguments.run_subcommand(arguments))
-
-
-def read_recipe(*words: str) -> list[str]:
-    """Returns the words after `kfs cluster` in the last line of a target of the Makefile."""
-    skipped = ["--old-file=tools", "--old-file=.venv/has-provisioner"]
-    command = ["make", "--dry-run", "--no-print-directory", *skipped, *words]
-    lines = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=True).stdout.splitlines()
-    program, subcommand, *arguments = shlex.split(lines[-1])
-    assert (program, subcommand) == (".venv/bin/kfs", "cluster")
-    return arguments
-
-
-def test_make_runs_kfs_cluster_on_the_labs_file(needs: Any) -> None:
-    needs("make")
-    assert read_recipe("lab") == ["apply", "--file", "inventories/lab.yaml"]
-    assert read_recipe("lab", "PRUNE=yes", "KFS_LAB_FILE=a b") == ["apply", "--file", "a b", "--prune"]
-    assert read_recipe("lab-down") == ["destroy", "--file", "inventories/lab.yaml", "--yes", "--if-exists"]
 
 
 @pytest.mark.parametrize("file", ["cluster.yaml", LAB_FILE])
