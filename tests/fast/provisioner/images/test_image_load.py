@@ -17,7 +17,7 @@ from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, w
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.images import sources as image_sources
 from k8sfromscratch.provisioning.images.commands import commands as image_commands
-from k8sfromscratch.provisioning.images.commands.targets import Machine
+from k8sfromscratch.provisioning.images.commands.targets import MachineTarget
 from k8sfromscratch.provisioning.images.sources import find_images
 
 APP = "docker.io/library/app:1"
@@ -154,7 +154,7 @@ def test_a_text_file_and_an_unknown_name(tmp_path, monkeypatch):
 
 def test_the_processor_of_the_nodes_selects_the_images(make_archive):
     def machine(architecture):
-        return Machine(lambda line: ["sh", "-c", f"dpkg() {{ echo {architecture}; }}; {line}"])
+        return MachineTarget(lambda line: ["sh", "-c", f"dpkg() {{ echo {architecture}; }}; {line}"])
 
     names = [str(make_archive("a"))]
     with pytest.raises(ProvisioningError, match="linux/arm64"):

@@ -15,7 +15,7 @@ from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.images.commands import commands as image_commands
-from k8sfromscratch.provisioning.images.commands.targets import NATIVE, Machine, find_targets
+from k8sfromscratch.provisioning.images.commands.targets import NATIVE, MachineTarget, find_targets
 from k8sfromscratch.provisioning.images.transfer import list_images, send_images
 from tests.fast.provisioner.images import test_image_load as fast_tests
 from tests.fast.provisioner.images.test_image_load import APP
@@ -74,13 +74,16 @@ def test_the_commands_print_what_each_node_has(containerd, make_archive):
 
     output = io.StringIO()
     console = Console(file=output)
-    nodes = {"n1": Machine(command), "n2": Machine(lambda line: ["sh", "-c", "echo no route to n2 >&2; exit 255"])}
+    nodes = {
+        "n1": MachineTarget(command),
+        "n2": MachineTarget(lambda line: ["sh", "-c", "echo no route to n2 >&2; exit 255"]),
+    }
     archive = make_archive("d", name="docker.io/library/late:latest", file="late.tar")
     assert image_commands.load([str(archive)], nodes, console) == 1
     assert "n1  received 1 layer, " in output.getvalue() and "no route to n2" in output.getvalue()
     assert "late:latest; set imagePullPolicy: IfNotPresent" in output.getvalue()
     output.truncate(0)
-    assert image_commands.show_list({"n1": Machine(command)}, console) == 0
+    assert image_commands.show_list({"n1": MachineTarget(command)}, console) == 0
     lines = [line.split() for line in output.getvalue().strip("\0").splitlines()]
     assert lines[0] == ["IMAGE", "SIZE", "NODES"]
     assert [line[-1] for line in lines if line[0] == "docker.io/library/late:latest"] == ["all"]
