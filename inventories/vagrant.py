@@ -5,6 +5,6 @@ The Vagrantfile defines the machines (from `lab.yaml` and LAB_*), and Vagrant re
 """
 
 from k8sfromscratch.provisioning.cluster.inventory import load_groups
-from k8sfromscratch.provisioning.providers.inventory import open_vagrant_lab
+from k8sfromscratch.provisioning.providers.vagrant.provider import open_vagrant_lab
 
 masters, workers = load_groups(open_vagrant_lab)

@@ -126,6 +126,23 @@ class Code(Enum):
     DOWNLOAD_UNTRUSTED = "A file from Debian's mirror has no valid signature, or differs from the signed one."
     MIRROR_OUTDATED = "Debian's mirror has expired, or lacks a package or its required version."
 
+    # The cluster file, and the state on the control host
+    FILE_MISSING = "The command finds no cluster file."
+    VARIABLE_MISSPELLED = "The name of a variable is almost that of an override, but has no effect."
+    OTHER_FILE = "The cluster was last applied from another file."
+    NAME_TAKEN = "The name belongs to another cluster, lab or context on the control host."
+    UNKNOWN_CLUSTER = "The control host has no state of this cluster."
+    NOT_DEPLOYED = "The command needs machines or a kubeconfig that the cluster does not have yet."
+    STATE_DAMAGED = "A record in the cluster's state directory cannot be read."
+    KUBECONFIG_UNUSABLE = "The user's kubeconfig is damaged, or is no regular file."
+    COMMAND_RUNNING = "Another command or process uses the cluster's state directory."
+    WRONG_KIND_OF_CLUSTER = "The command does not work with this provider, or with a cluster of `kfs up`."
+
+    # Snapshots of a lab
+    SNAPSHOT_NOT_FOUND = "The cluster has no snapshot with this name."
+    SNAPSHOT_DAMAGED = "A snapshot or its exported file is incomplete, or belongs to a newer release."
+    SNAPSHOT_MISMATCH = "The machines of a snapshot do not fit the cluster file, the existing cluster, or this host."
+
     def mark(self, message: str) -> str:
         """Returns the message with this code at the end of its first line."""
         first_line, newline, rest = message.partition("\n")

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 
 FILE_NAME = "cluster.yaml"
@@ -105,7 +106,7 @@ class ClusterHome:
         if found.path.resolve() == self.path.resolve():
             return
         if found.path.exists():
-            raise ProvisioningError(f"the name {name} belongs to the cluster in {found.path}")
+            raise ProvisioningError(f"the name {name} belongs to the cluster in {found.path}", code=Code.NAME_TAKEN)
         found.path.parent.mkdir(parents=True, exist_ok=True)
         found.path.symlink_to(self.path)
 
@@ -127,7 +128,9 @@ class ClusterHome:
             try:
                 fcntl.flock(handle, (fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX) | fcntl.LOCK_NB)
             except BlockingIOError:
-                raise ProvisioningError("another command is running for this lab: wait until it has ended") from None
+                raise ProvisioningError(
+                    "another command is running for this lab: wait until it has ended", code=Code.COMMAND_RUNNING
+                ) from None
             yield
 
 

@@ -23,6 +23,7 @@ from k8sfromscratch.provisioning.cluster.load import load_settings
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.own_connector import UNSUPPORTED, OwnConnector
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.notices import notify
@@ -65,7 +66,7 @@ def _record_machines(hosts: Sequence[Host], first: Host) -> None:
     home = ClusterHome.find(name)
     other = _find_keys(home)
     if other is not None and other.resolve() != directory.resolve():
-        raise ProvisioningError(f"the name {name} belongs to the cluster in {other}")
+        raise ProvisioningError(f"the name {name} belongs to the cluster in {other}", code=Code.NAME_TAKEN)
     if _has_users_file(home):
         return
     if home.is_lab:

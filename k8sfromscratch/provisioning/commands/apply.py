@@ -57,6 +57,6 @@ def _confirm_file(cluster: ManagedCluster, arguments: argparse.Namespace) -> boo
 
 def _advise_on_pruning(cluster: ManagedCluster) -> str:
     if loader.is_lab_file(cluster.source.path):
-        provider = " LAB_PROVIDER=vagrant" if cluster.spec.provider == "vagrant" else ""
+        provider = f" LAB_PROVIDER={cluster.spec.provider}" if "provider" in cluster.source.origins else ""
         return f"`make lab PRUNE=yes{provider}` removes the rest."
     return "`kfs cluster apply --prune` removes the rest."

@@ -18,6 +18,7 @@ from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, is_bundle, write_bundle
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.images import RECIPES, Image, load_recipe
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import bundle_manifests, selection
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.images.sources import find_images
@@ -28,9 +29,12 @@ from k8sfromscratch.provisioning.system import PYTHONS, SUITES, list_all_package
 def run(arguments: argparse.Namespace) -> int:
     output: Path = arguments.output
     if output.is_dir() or not output.parent.is_dir():
-        raise SpecError(f"{output} is not a file in an existing directory")
+        raise SpecError(f"{output} is not a file in an existing directory", code=Code.OUTPUT_PATH_UNUSABLE)
     if output.exists() and not is_bundle(output):
-        raise SpecError(f"{output} exists and is no bundle: name a new file to write. -f selects the cluster file")
+        raise SpecError(
+            f"{output} exists and is no bundle: name a new file to write. -f selects the cluster file",
+            code=Code.OUTPUT_PATH_UNUSABLE,
+        )
     architectures = sorted(set(arguments.architecture or ["amd64"]))
     with tempfile.TemporaryDirectory(dir=output.parent) as folder:
         downloads, images = collect_user_files(arguments, architectures, Path(folder).absolute())

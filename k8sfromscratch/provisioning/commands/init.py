@@ -12,6 +12,7 @@ import yaml
 
 from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.commands.schema import build_schema
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
@@ -29,7 +30,10 @@ EXAMPLE_ADDRESSES = {"masters": "192.0.2.11", "workers": "192.0.2.21,192.0.2.22"
 def run(arguments: argparse.Namespace) -> int:
     file: Path = arguments.file
     if file.exists() and not arguments.force:
-        raise ProvisioningError(f"{file} exists: change it, name another file with -f, or replace it with --force")
+        raise ProvisioningError(
+            f"{file} exists: change it, name another file with -f, or replace it with --force",
+            code=Code.OUTPUT_PATH_UNUSABLE,
+        )
     taken = sources.list_all_names()
     candidates = (f"kfs{number if number > 1 else ''}" for number in itertools.count(1))
     is_own = arguments.provider == OWN_PROVIDER or not (arguments.provider or (arguments.masters or "1").isdecimal())
@@ -65,7 +69,10 @@ def _list_machines(arguments: argparse.Namespace) -> dict[str, Any]:
     for group, example in EXAMPLE_ADDRESSES.items():
         listed = getattr(arguments, group) or ("" if arguments.masters else example)
         if listed.isdecimal():
-            raise SpecError(f"--{group}: your own machines need addresses, such as {example}, and not a number")
+            raise SpecError(
+                f"--{group}: your own machines need addresses, such as {example}, and not a number",
+                code=Code.INVALID_ARGUMENTS,
+            )
         addresses = filter(None, map(str.strip, listed.split(",")))
         values[group] = [{"name": f"{group[:-1]}-{n}", "address": address} for n, address in enumerate(addresses, 1)]
     ssh = {"user": arguments.ssh_user, "key": arguments.ssh_key and str(arguments.ssh_key.absolute())}
@@ -75,7 +82,10 @@ def _list_machines(arguments: argparse.Namespace) -> dict[str, Any]:
 def _count_machines(arguments: argparse.Namespace) -> dict[str, Any]:
     """Returns the fields of a lab. Its addresses differ from those of the user's other labs."""
     if arguments.ssh_user or arguments.ssh_key:
-        raise SpecError("--ssh-user and --ssh-key are for your own machines: list their addresses in --masters")
+        raise SpecError(
+            "--ssh-user and --ssh-key are for your own machines: list their addresses in --masters",
+            code=Code.INVALID_ARGUMENTS,
+        )
     fields = ClusterSpec.model_fields
     values: dict[str, Any] = {}
     for group in ("masters", "workers"):

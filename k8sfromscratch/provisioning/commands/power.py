@@ -4,6 +4,7 @@ import argparse
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster, find_process
 from k8sfromscratch.provisioning.errors import SpecError
@@ -62,7 +63,10 @@ def start(arguments: argparse.Namespace) -> int:
 def stop(arguments: argparse.Namespace) -> int:
     if process := _select_process(arguments):
         if arguments.power_off:
-            raise SpecError(f"--power-off: the cluster {process.name} is one process, and has no machines")
+            raise SpecError(
+                f"--power-off: the cluster {process.name} is one process, and has no machines",
+                code=Code.WRONG_KIND_OF_CLUSTER,
+            )
         process.stop()
         message = f"The cluster {process.name} is stopped. `kfs cluster start --name {process.name}` starts it again."
         return selection.report(arguments, message, name=process.name)
@@ -91,5 +95,8 @@ def _select_process(arguments: argparse.Namespace) -> ProcessCluster | None:
     """Returns the cluster of `kfs up` with this name, or None. Raises SpecError if the user has also named its nodes."""
     process = find_process(arguments.name)
     if process and arguments.nodes:
-        raise SpecError(f"the cluster {process.name} is one process, so its nodes only run together: name no node")
+        raise SpecError(
+            f"the cluster {process.name} is one process, so its nodes only run together: name no node",
+            code=Code.WRONG_KIND_OF_CLUSTER,
+        )
     return process

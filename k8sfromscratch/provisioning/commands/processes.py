@@ -24,6 +24,7 @@ from typing import IO, Any
 
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
@@ -54,7 +55,9 @@ class ProcessCluster:
 
     def __init__(self, name: str) -> None:
         if not NAME.fullmatch(name):
-            raise SpecError(f"--name: {name!r} must have 1 to 32 lowercase letters, digits and hyphens")
+            raise SpecError(
+                f"--name: {name!r} must have 1 to 32 lowercase letters, digits and hyphens", code=Code.INVALID_ARGUMENTS
+            )
         self.name = name
         self.home = ClusterHome.find(name)
         self.kubeconfig = self.home.path / "admin.kubeconfig"
@@ -66,7 +69,8 @@ class ProcessCluster:
     def require_kubeconfig(self) -> Path:
         if not self.kubeconfig.exists():
             raise ProvisioningError(
-                f"the cluster {self.name} has no kubeconfig: run `kfs cluster start --name {self.name}`"
+                f"the cluster {self.name} has no kubeconfig: run `kfs cluster start --name {self.name}`",
+                code=Code.NOT_DEPLOYED,
             )
         return self.kubeconfig
 
@@ -78,7 +82,7 @@ class ProcessCluster:
             return {}
         except (ValueError, TypeError) as error:
             raise ProvisioningError(
-                f"{self._record} is damaged: delete it, and run `kfs up --name {self.name}`"
+                f"{self._record} is damaged: delete it, and run `kfs up --name {self.name}`", code=Code.STATE_DAMAGED
             ) from error
 
     def write_record(self, runtime: str, nodes: int, flags: Sequence[str]) -> None:
@@ -91,10 +95,13 @@ class ProcessCluster:
         """
         is_new = not self._lock.exists()
         if is_new and self.home.path.exists() and any(self.home.path.iterdir()):
-            raise SpecError(f"--name: {self.home.path} belongs to a cluster on machines: choose another name")
+            raise SpecError(
+                f"--name: {self.home.path} belongs to a cluster on machines: choose another name", code=Code.NAME_TAKEN
+            )
         if (previous := self.read_record().get("runtime", runtime)) != runtime:
             raise SpecError(
-                f"the cluster {self.name} has another runtime: add --runtime={previous}, or use another name"
+                f"the cluster {self.name} has another runtime: add --runtime={previous}, or use another name",
+                code=Code.IMMUTABLE_SETTING,
             )
         ensure_private_directory(self.home.path)
         with self._lock.open("a") as lock:
@@ -105,7 +112,8 @@ class ProcessCluster:
             else:
                 raise ProvisioningError(
                     f"the cluster {self.name} already runs: end it with `kfs cluster stop --name {self.name}`, or choose"
-                    " another name"
+                    " another name",
+                    code=Code.COMMAND_RUNNING,
                 )
             lock.truncate(0)
             try:

@@ -14,6 +14,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.provisioning.cluster.home import FILE_NAME as FILE_NAME
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster, find_process
 from k8sfromscratch.provisioning.errors import SpecError
 
@@ -34,9 +35,12 @@ def read_bundle(arguments: argparse.Namespace, cluster: "ManagedCluster") -> dic
     if arguments.bundle is None:
         return {}
     if not cluster.source.lists_own_machines:
-        raise SpecError("--bundle needs `provider: ssh`, because a lab downloads the system of its machines")
+        raise SpecError(
+            "--bundle needs `provider: ssh`, because a lab downloads the system of its machines",
+            code=Code.WRONG_KIND_OF_CLUSTER,
+        )
     if not arguments.bundle.is_file():
-        raise SpecError(f"--bundle: {arguments.bundle} is not a file")
+        raise SpecError(f"--bundle: {arguments.bundle} is not a file", code=Code.INVALID_ARGUMENTS)
     return {"bundle": str(arguments.bundle.absolute())}
 
 
@@ -123,7 +127,8 @@ def refuse_process(name: str | None) -> None:
     if find_process(name):
         raise SpecError(
             f"the cluster {name} is a process of `kfs up`, and has no machines: use list, check, stop, start, destroy,"
-            f" kubeconfig or kubectl with --name {name}, or choose another name"
+            f" kubeconfig or kubectl with --name {name}, or choose another name",
+            code=Code.WRONG_KIND_OF_CLUSTER,
         )
 
 

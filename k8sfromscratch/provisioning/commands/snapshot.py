@@ -7,6 +7,7 @@ from pathlib import Path
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
@@ -25,7 +26,8 @@ def save(arguments: argparse.Namespace) -> int:
     if not isinstance(cluster, LabCluster):
         raise ProvisioningError(
             f"the cluster {cluster.name} runs on your own machines, which kfs cannot copy: `kfs cluster backup` saves"
-            " its objects"
+            " its objects",
+            code=Code.WRONG_KIND_OF_CLUSTER,
         )
     check_name(name := arguments.snapshot)
     cluster.provider.get_store()
@@ -50,7 +52,9 @@ def restore(arguments: argparse.Namespace) -> int:
     catalog = Catalog(SNAPSHOTS_DIR / cluster)
     # Another file can have the name of an existing cluster, whose keys the restore would replace.
     if any(file and file.lists_own_machines for file in (source, loader.read_copy(home))):
-        raise ProvisioningError(f"the cluster {cluster} runs on your own machines: choose another name with --name")
+        raise ProvisioningError(
+            f"the cluster {cluster} runs on your own machines: choose another name with --name", code=Code.NAME_TAKEN
+        )
     saved = description or catalog.get(name).description
     provider = operations.build_target(saved, cluster, home, None if source is None else source.values)
     question = f"Replace the cluster {cluster}, with its keys, objects and volumes, by the snapshot {saved.name}?"
@@ -90,7 +94,9 @@ def export(arguments: argparse.Namespace) -> int:
     catalog.get(name := arguments.snapshot)
     file: Path = arguments.output
     if file.is_dir() or not file.parent.is_dir():
-        raise ProvisioningError(f"{file} cannot be written: name a file in an existing directory")
+        raise ProvisioningError(
+            f"{file} cannot be written: name a file in an existing directory", code=Code.OUTPUT_PATH_UNUSABLE
+        )
     if file.exists() and not selection.confirm(f"Replace {file}?", arguments):
         return selection.report_refusal(arguments)
     operations.export(catalog, name, file)

@@ -15,6 +15,7 @@ from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import FILE_NAME, ClusterHome
 from k8sfromscratch.provisioning.cluster.home import list_names as list_names
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import processes
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR, paths_relative_to
@@ -35,7 +36,10 @@ def read(path: Path | None) -> ClusterFile:
     if path is None and not Path(FILE_NAME).exists():
         names = list_all_names()
         others = f", or choose a cluster with --name: {', '.join(names)}" if names else ""
-        raise SpecError(f"there is no {FILE_NAME} here: write one with `kfs cluster init`, name one with -f{others}")
+        raise SpecError(
+            f"there is no {FILE_NAME} here: write one with `kfs cluster init`, name one with -f{others}",
+            code=Code.FILE_MISSING,
+        )
     return loader.load_file(path or Path(FILE_NAME), os.environ)
 
 
@@ -63,7 +67,8 @@ def find_by_name(name: str) -> tuple[ClusterFile, ClusterHome]:
     if name not in list_names():
         raise SpecError(
             f"there is no cluster {name!r} in {CLUSTERS_DIR}: `kfs cluster list` shows the clusters. If the"
-            " directory was lost, name the cluster's file with -f"
+            " directory was lost, name the cluster's file with -f",
+            code=Code.UNKNOWN_CLUSTER,
         )
     home = ClusterHome.find(name)
     file = loader.read_last_applied(ClusterFile.read(home.applied_file))
@@ -86,7 +91,8 @@ def refuse_namesake(path: Path | None) -> None:
         name = loader.read_name(copy)
         raise SpecError(
             f"the cluster {name} was applied from another file, {other}, which differs from {file.path}: to select that"
-            f" cluster, use --name {name}"
+            f" cluster, use --name {name}",
+            code=Code.OTHER_FILE,
         )
 
 
@@ -103,7 +109,8 @@ def check_provider(file: ClusterFile, home: ClusterHome) -> None:
     if copy is not None and loader.read_provider(copy) != provider:
         raise SpecError(
             f"{file.locate_field('provider')}: provider: the cluster {loader.read_name(copy)} exists with"
-            f" {loader.read_provider(copy)}: {home.advise_on_conflict()}"
+            f" {loader.read_provider(copy)}: {home.advise_on_conflict()}",
+            code=Code.IMMUTABLE_SETTING,
         )
 
 

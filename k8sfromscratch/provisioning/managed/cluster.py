@@ -14,6 +14,7 @@ from rich.console import Console
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import IS_MANAGED, KEEPS_STOPPED, ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
 from k8sfromscratch.provisioning.plan import Change
@@ -71,7 +72,8 @@ class ManagedCluster(ABC):
 
         if not self.kubeconfig.exists():
             raise ProvisioningError(
-                f"the cluster {self.name} has no kubeconfig in {self.directory}: run `kfs cluster apply`"
+                f"the cluster {self.name} has no kubeconfig in {self.directory}: run `kfs cluster apply`",
+                code=Code.NOT_DEPLOYED,
             )
         renew_kubeconfig(self.kubeconfig, self.directory / "pki")
         return self.kubeconfig
@@ -83,7 +85,10 @@ class ManagedCluster(ABC):
 
     def require_machine_name(self, name: str) -> None:
         if name not in self.machine_names:
-            raise SpecError(f"the cluster {self.name} has no machine {name!r}; it has {', '.join(self.machine_names)}")
+            raise SpecError(
+                f"the cluster {self.name} has no machine {name!r}; it has {', '.join(self.machine_names)}",
+                code=Code.UNKNOWN_MACHINE,
+            )
 
     @abstractmethod
     def build_ssh_command(self, machine: str, command: str) -> list[str]:
@@ -117,7 +122,8 @@ class ManagedCluster(ABC):
                 hosts += [f"@*/{name}" for name in names]
             else:
                 raise SpecError(
-                    f"--limit: no machine matches {pattern!r}; the file has {', '.join(self.machine_names)}"
+                    f"--limit: no machine matches {pattern!r}; the file has {', '.join(self.machine_names)}",
+                    code=Code.UNKNOWN_MACHINE,
                 )
         return hosts
 

@@ -17,6 +17,7 @@ from k8sfromscratch.api.encoding import yaml_body
 from k8sfromscratch.api.encoding.yaml_text import to_yaml
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
@@ -75,7 +76,8 @@ def merge_context(cluster: AnyCluster) -> Path:
         if _list_entries(config := _read(user_file), name) and not _has_own_entries(config, cluster):
             raise ProvisioningError(
                 f"{user_file} already has entries named {name}, which belong to another cluster: rename or delete its"
-                f" context, cluster and user, or use this cluster with: export KUBECONFIG={cluster.kubeconfig}"
+                f" context, cluster and user, or use this cluster with: export KUBECONFIG={cluster.kubeconfig}",
+                code=Code.NAME_TAKEN,
             )
     file = files[0]
     config = _replace_entries(_read(file), name, _build_entries(cluster)) | {"current-context": name}
@@ -175,15 +177,21 @@ def _replace_entries(config: Mapping[str, Any], name: str, entries: Mapping[str,
 def _read(file: Path) -> dict[str, Any]:
     """Uses kubectl's rules for YAML, so that names such as `"1e3"` and `"n"` stay texts when the file is written again."""
     if file.exists() and not file.is_file():
-        raise ProvisioningError(f"{file} is not a regular file: name another one in KUBECONFIG")
+        raise ProvisioningError(
+            f"{file} is not a regular file: name another one in KUBECONFIG", code=Code.KUBECONFIG_UNUSABLE
+        )
     try:
         config = (yaml_body.parse(file.read_bytes())[0] if file.exists() else None) or {}
     except BadRequest as error:
         # The parser's message would quote a line, which may contain a key.
-        raise ProvisioningError(f"{file} is not valid YAML: correct it, or name another file in KUBECONFIG") from error
+        raise ProvisioningError(
+            f"{file} is not valid YAML: correct it, or name another file in KUBECONFIG", code=Code.KUBECONFIG_UNUSABLE
+        ) from error
     lists = [config.get(listed) or [] for listed in LISTS] if isinstance(config, dict) else [None]
     if not all(isinstance(section, list) and all(isinstance(entry, dict) for entry in section) for section in lists):
-        raise ProvisioningError(f"{file} is not a kubeconfig: correct it, or name another file in KUBECONFIG")
+        raise ProvisioningError(
+            f"{file} is not a kubeconfig: correct it, or name another file in KUBECONFIG", code=Code.KUBECONFIG_UNUSABLE
+        )
     return {"apiVersion": "v1", "kind": "Config", **config}
 
 

@@ -18,6 +18,7 @@ from typing import Any, ClassVar
 
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers import created, fixed_fields, keys
 from k8sfromscratch.provisioning.providers.pools import Machine, Role
@@ -230,7 +231,8 @@ class Provider(ABC):
         """
         raise ProvisioningError(
             f"the state of the lab {self.spec.name!r} is not in {self.home.path}, and {self.spec.provider} machines cannot be"
-            f" found without it: if there are any, remove those whose names begin with {self.spec.name}- by hand"
+            f" found without it: if there are any, remove those whose names begin with {self.spec.name}- by hand",
+            code=Code.UNKNOWN_CLUSTER,
         )
 
     def shares_disk(self) -> bool:
@@ -287,7 +289,8 @@ class Provider(ABC):
         """Returns the store of snapshots. Raises SpecError if this provider has none."""
         raise SpecError(
             f"snapshots are not supported for {self.spec.provider} machines, only for nspawn, docker and libvirt: use `kfs"
-            " cluster backup` to save the cluster's objects"
+            " cluster backup` to save the cluster's objects",
+            code=Code.WRONG_KIND_OF_CLUSTER,
         )
 
     def check_programs(self) -> None:

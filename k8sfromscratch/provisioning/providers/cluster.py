@@ -11,6 +11,7 @@ from typing import Any
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import LAB_VARIABLE, MACHINES_VARIABLE, ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.managed.cluster import DEPLOY, ManagedCluster
 from k8sfromscratch.provisioning.paths import PACKAGE
@@ -195,7 +196,8 @@ def require_lab(cluster: ManagedCluster) -> LabCluster:
     if not isinstance(cluster, LabCluster):
         raise ProvisioningError(
             f"the cluster {cluster.name} runs on your own machines, which kfs cannot start or stop. Shut them down and"
-            " start them as usual: the cluster starts with them"
+            " start them as usual: the cluster starts with them",
+            code=Code.WRONG_KIND_OF_CLUSTER,
         )
     return cluster
 
@@ -205,8 +207,13 @@ def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provid
     provider = require_lab(cluster).provider
     existing = provider.list_existing()
     if not existing:
-        raise ProvisioningError(f"the cluster {cluster.name} has no machines: `kfs cluster apply` creates them")
+        raise ProvisioningError(
+            f"the cluster {cluster.name} has no machines: `kfs cluster apply` creates them", code=Code.NOT_DEPLOYED
+        )
     if unknown := [name for name in names if name not in existing]:
-        raise SpecError(f"the cluster {cluster.name} has no machine {unknown[0]!r}; it has {', '.join(existing)}")
+        raise SpecError(
+            f"the cluster {cluster.name} has no machine {unknown[0]!r}; it has {', '.join(existing)}",
+            code=Code.UNKNOWN_MACHINE,
+        )
     machines = map(provider.find_machine, {*(names or existing)})
     return provider, sorted(machines, key=lambda machine: machine.address)

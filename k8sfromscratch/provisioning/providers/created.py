@@ -9,6 +9,7 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 from k8sfromscratch.provisioning.providers.pools import Machine
@@ -28,7 +29,8 @@ def load(directory: Path, name: str) -> Machine | None:
         return None
     except ValidationError:
         raise ProvisioningError(
-            f"{file} is damaged: make sure that the cluster file describes {name}, and delete it"
+            f"{file} is damaged: make sure that the cluster file describes {name}, and delete it",
+            code=Code.STATE_DAMAGED,
         ) from None
 
 
@@ -53,7 +55,10 @@ def check(existing: Mapping[str, Machine], wanted: Sequence[Machine], traits: Tr
     """Raises SpecError if the existing machines cannot become the wanted ones."""
     for new in wanted:
         for problem in _list_problems(existing[new.name], new, traits) if new.name in existing else ():
-            raise SpecError(f"the machine {new.name} {problem}. To replace machines, add a pool and remove theirs")
+            raise SpecError(
+                f"the machine {new.name} {problem}. To replace machines, add a pool and remove theirs",
+                code=Code.IMMUTABLE_SETTING,
+            )
     owners = {machine.address: machine.name for machine in existing.values()}
     for new in wanted:
         if (owner := owners.get(new.address, new.name)) != new.name:

@@ -10,6 +10,7 @@ wrong value, `make lab-down` would search for other machines, find none, and los
 """
 
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -26,7 +27,8 @@ def check(spec: ClusterSpec, home: ClusterHome) -> None:
     """Raises SpecError if the lab was created with other values, and ProvisioningError if it is partly restored."""
     if (home.path / RESTORING).exists():
         raise ProvisioningError(
-            f"a restore was interrupted: run `kfs cluster snapshot restore` again, or `{home.destroy_command}`"
+            f"a restore was interrupted: run `kfs cluster snapshot restore` again, or `{home.destroy_command}`",
+            code=Code.RESTORE_INTERRUPTED,
         )
     fixed = _list_values(spec)
     for field, saved in LabRecord.load(home).made_with.items():
@@ -34,7 +36,8 @@ def check(spec: ClusterSpec, home: ClusterHome) -> None:
         if wanted != saved and field != "masters":  # it is saved only for `parse_existing_spec`
             raise SpecError(
                 f"{field}: the existing lab was created with {saved!r}, which cannot be"
-                f" changed (got {wanted!r}): {home.advise_on_conflict()}"
+                f" changed (got {wanted!r}): {home.advise_on_conflict()}",
+                code=Code.IMMUTABLE_SETTING,
             )
 
 

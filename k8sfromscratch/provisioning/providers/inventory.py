@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import LAB_DATA
 from k8sfromscratch.provisioning.cluster.inventory import Group
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.base import Provider
@@ -34,11 +35,7 @@ def open_lab(environ: loader.Environment = os.environ) -> LabInventory:
     if other := loader.find_other_file(file, home, environ):
         raise SpecError(
             f"the lab in {home.path} was last applied from another file, {other}. To change it so that it matches"
-            f" {file.path}, run: kfs cluster apply -f {file.path}"
+            f" {file.path}, run: kfs cluster apply -f {file.path}",
+            code=Code.OTHER_FILE,
         )
     return LabInventory(loader.resolve_overrides(file, spec), provider_for(spec, home))
-
-
-def open_vagrant_lab() -> LabInventory:
-    """Returns the lab of the Vagrantfile, which ignores the field `provider`."""
-    return open_lab({**os.environ, "LAB_PROVIDER": "vagrant"})

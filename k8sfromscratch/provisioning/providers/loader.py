@@ -25,6 +25,7 @@ from k8sfromscratch.provisioning.cluster.home import LAB_VARIABLE, ClusterHome
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
 from k8sfromscratch.provisioning.cluster.sections.section import parse_yaml
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers.pools import move_counts
 from k8sfromscratch.provisioning.providers.record import LabRecord
@@ -53,7 +54,10 @@ def load_file(path: Path | None = None, environ: Environment = os.environ) -> Cl
     """Returns a cluster file with its overrides, by default the lab's file. Its values are not validated yet."""
     path = path or find_lab_file(environ)
     if path.exists() and not path.is_file():
-        raise SpecError(f"{path} is not a regular file: the deployment and later commands read the cluster file again")
+        raise SpecError(
+            f"{path} is not a regular file: the deployment and later commands read the cluster file again",
+            code=Code.INVALID_ARGUMENTS,
+        )
     is_left_out = path == LAB_FILE and not paths.IS_CHECKOUT  # the wheel has no inventories
     file = ClusterFile(path) if is_left_out else ClusterFile.read(path)
     return apply_variables(file, environ)
@@ -95,7 +99,8 @@ def apply_host_data(file: ClusterFile, data: Mapping[str, Any]) -> ClusterFile:
     for field in settings:
         if field not in ClusterSettings.model_fields or field == "ip_families":
             raise SpecError(
-                f"--data {field}: the inventory needs it to list the machines: set LAB_{field.upper()} instead"
+                f"--data {field}: the inventory needs it to list the machines: set LAB_{field.upper()} instead",
+                code=Code.INVALID_ARGUMENTS,
             )
     return override(file, settings, "--data")
 
@@ -121,7 +126,9 @@ def _refuse_typos(environ: Environment) -> None:
     for name in environ:
         if name.startswith("LAB_") and name not in VARIABLES:
             for similar in get_close_matches(name, VARIABLES, 1, TYPO_SIMILARITY):
-                raise SpecError(f"the variable {name} has no effect: do you mean {similar}?")
+                raise SpecError(
+                    f"the variable {name} has no effect: do you mean {similar}?", code=Code.VARIABLE_MISSPELLED
+                )
 
 
 # -- the cluster of a file. Its other fields may be invalid.
@@ -154,7 +161,7 @@ def find_home(file: ClusterFile, environ: Environment = os.environ) -> ClusterHo
     by_name = ClusterHome.find(read_name(file))
     if file.lists_own_machines:
         return by_name
-    uses_vagrant = read_provider(file) == "vagrant"
+    uses_vagrant = PROVIDERS[read_provider(file)].uses_vagrants_directory
     if not is_lab_file(file.path, environ):
         return ClusterHome.of_lab(environ) if environ.get(LAB_VARIABLE) and not uses_vagrant else by_name
     in_checkout = ClusterHome.of_vagrant(environ) if uses_vagrant else ClusterHome.of_lab(environ)

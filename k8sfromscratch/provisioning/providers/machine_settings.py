@@ -17,6 +17,7 @@ from pydantic import Field, field_validator, model_validator
 from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings
 from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, parse_yaml
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, check_odd
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers.pools import (
     CHECKSUM,
@@ -245,7 +246,8 @@ class MachineSettings(ClusterSettings):
             if machine.name == name:
                 return machine
         raise SpecError(
-            f"the lab has no machine {name!r}; it has {', '.join(machine.name for machine in self.machines)}"
+            f"the lab has no machine {name!r}; it has {', '.join(machine.name for machine in self.machines)}",
+            code=Code.UNKNOWN_MACHINE,
         )
 
     def surplus(self, names: Iterable[str]) -> list[str]:

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pydantic import BaseModel, Field, ValidationError
 
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 
 _THREADS = threading.RLock()
@@ -75,7 +76,8 @@ class LabRecord(BaseModel, extra="forbid"):
             where = ".".join(map(str, first["loc"])) or "the file"
             raise ProvisioningError(
                 f"{file} cannot be read ({where}: {first['msg']}): run `{home.destroy_command}` with the version that made the"
-                " lab; if the file is damaged, remove the objects in it by hand and then delete it"
+                " lab; if the file is damaged, remove the objects in it by hand and then delete it",
+                code=Code.STATE_DAMAGED,
             ) from None
 
     def save(self, home: ClusterHome) -> None:

@@ -31,6 +31,8 @@ class Traits:
     publishes_ports: bool = False
     """Whether this host reaches the machines only through ports of its loopback address (`provisioning.providers.host_ports`)."""
     has_management_network: bool = False
+    uses_vagrants_directory: bool = False
+    """Whether the cluster of the lab's file keeps its state in `.vagrant` instead of `.lab`."""
 
 
 PROVIDERS = {
@@ -65,6 +67,7 @@ PROVIDERS = {
         pool_fields=_VM_POOL_FIELDS,
         is_resizable=True,
         has_management_network=True,
+        uses_vagrants_directory=True,
     ),
 }
 DEFAULT_PROVIDER = "nspawn"

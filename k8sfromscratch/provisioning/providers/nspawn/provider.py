@@ -31,6 +31,7 @@ from k8sfromscratch.linux.cgroups import limit_memory
 from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import MissingTool, ProvisioningError
 from k8sfromscratch.provisioning.paths import SHIPPED
 from k8sfromscratch.provisioning.providers import fixed_fields, image_store, network, node_image, seed
@@ -146,7 +147,8 @@ class NspawnProvider(Provider):
         for root in roots:
             if root and (root.parents[2] / "record.json").exists():
                 raise ProvisioningError(
-                    f"the running lab {self.spec.name!r} belongs to {root.parents[2]}: remove it there"
+                    f"the running lab {self.spec.name!r} belongs to {root.parents[2]}: remove it there",
+                    code=Code.NAME_TAKEN,
                 )
         with LabRecord.locked(self.home) as record:
             for group in groups:
@@ -171,7 +173,8 @@ class NspawnProvider(Provider):
             if not is_ours and cgroups.processes(name):
                 raise ProvisioningError(
                     f"another lab named {self.spec.name!r} runs on this host: remove it where it was created, or set"
-                    " `name` and `machine_cidr`"
+                    " `name` and `machine_cidr`",
+                    code=Code.NAME_TAKEN,
                 )
 
     def _define(self, machine: Machine) -> None:

@@ -19,6 +19,7 @@ from pathlib import Path
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.providers import seed
@@ -91,7 +92,7 @@ class NspawnStore(MachineStore):
     def import_part(self, directory: Path, name: str, chunks: Iterable[bytes]) -> None:
         match = _PART.fullmatch(name)
         if match is None:
-            raise ProvisioningError(f"the snapshot contains the unknown part {name!r}")
+            raise ProvisioningError(f"the snapshot contains the unknown part {name!r}", code=Code.SNAPSHOT_DAMAGED)
         if match["layer"] is None:
             feed([*_TAR, "-xpf", "-", "-C", directory], chunks)
             return

@@ -15,6 +15,7 @@ from pathlib import Path, PurePosixPath
 
 import zstandard
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.providers.snapshots.catalog import (
     DESCRIPTION,
@@ -84,7 +85,8 @@ def _open(file: Path) -> Iterator[zipfile.ZipFile]:
             yield archive
     except (zipfile.BadZipFile, zstandard.ZstdError, EOFError, NotImplementedError) as error:
         raise ProvisioningError(
-            f"{file} is not a complete file of `kfs cluster snapshot export` ({error}): copy or export it again"
+            f"{file} is not a complete file of `kfs cluster snapshot export` ({error}): copy or export it again",
+            code=Code.SNAPSHOT_DAMAGED,
         ) from error
 
 

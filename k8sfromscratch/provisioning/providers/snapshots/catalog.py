@@ -16,6 +16,7 @@ from typing import Literal
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
 
@@ -55,7 +56,8 @@ def parse_description(text: bytes, where: Path) -> Description:
         first = error.errors()[0]
         field = ".".join(map(str, first["loc"])) or DESCRIPTION
         raise ProvisioningError(
-            f"{where} is damaged, or a newer release has saved it ({field}: {first['msg']}): use that release"
+            f"{where} is damaged, or a newer release has saved it ({field}: {first['msg']}): use that release",
+            code=Code.SNAPSHOT_DAMAGED,
         ) from None
 
 
@@ -63,7 +65,8 @@ def check_name(name: str) -> None:
     if not re.fullmatch(NAME, name):
         raise ProvisioningError(
             f"{name!r} is not a name for a snapshot: use up to 63 letters, digits and `-_.`, beginning with a letter or"
-            " a digit"
+            " a digit",
+            code=Code.INVALID_ARGUMENTS,
         )
 
 
@@ -88,7 +91,9 @@ class Catalog:
         links = {link.name: link for link in self._list_links()}
         if name not in links:
             known = f"it has {', '.join(sorted(links))}" if links else "`kfs cluster snapshot save` creates one"
-            raise ProvisioningError(f"the cluster {self.directory.name!r} has no snapshot {name!r}: {known}")
+            raise ProvisioningError(
+                f"the cluster {self.directory.name!r} has no snapshot {name!r}: {known}", code=Code.SNAPSHOT_NOT_FOUND
+            )
         return self._load(links[name])
 
     def begin(self, description: Description) -> Snapshot:

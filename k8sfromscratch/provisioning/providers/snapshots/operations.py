@@ -25,6 +25,7 @@ from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import describe_problem
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 from k8sfromscratch.provisioning.providers import created, fixed_fields
@@ -66,7 +67,9 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
     fixed_fields.check(provider.spec, provider.home)
     existing, saving = provider.names(), provider.home.path / SAVING
     if not existing or not provider.kubeconfig.exists():
-        raise ProvisioningError(f"the cluster {provider.spec.name} is not deployed: `kfs cluster apply` creates it")
+        raise ProvisioningError(
+            f"the cluster {provider.spec.name} is not deployed: `kfs cluster apply` creates it", code=Code.NOT_DEPLOYED
+        )
     provider = provider_for(build_spec(_describe_machines(provider.spec, existing)), provider.home)
     if missing := [machine.name for machine in provider.spec.machines if machine.name not in existing]:
         raise ProvisioningError(f"the machine {missing[0]} does not exist: run `kfs cluster apply` first")
@@ -158,7 +161,8 @@ def build_target(
             values = ", ".join(f"{field}: {saved[field]}" for field in different)
             raise SpecError(
                 f"the snapshot's machines contain other settings than the cluster file, and cannot change them. Set"
-                f" these in the file: {values}"
+                f" these in the file: {values}",
+                code=Code.SNAPSHOT_MISMATCH,
             )
         if "pools" in saved:
             pools = json.loads(_format_field(build_spec(saved), "pools"))
@@ -169,18 +173,21 @@ def build_target(
     if LabRecord.load(provider.home).provider not in ("", provider.spec.provider):
         raise ProvisioningError(
             f"the cluster {name} exists with {LabRecord.load(provider.home).provider} machines, but the snapshot has"
-            f" {provider.spec.provider} machines: choose another name with --name, or run `kfs cluster destroy`"
+            f" {provider.spec.provider} machines: choose another name with --name, or run `kfs cluster destroy`",
+            code=Code.SNAPSHOT_MISMATCH,
         )
     if (architecture := provider.get_store().get_architecture()) != description.architecture:
         raise ProvisioningError(
-            f"the snapshot's machines need {description.architecture}, but this host has {architecture}"
+            f"the snapshot's machines need {description.architecture}, but this host has {architecture}",
+            code=Code.SNAPSHOT_MISMATCH,
         )
     try:
         provider.check_restore()
     except RangeInUse as error:
         raise SpecError(
             f"{error.overlap}; a snapshot keeps its addresses: restore it into the cluster that has them (--name),"
-            " remove that cluster or network first, or use another host"
+            " remove that cluster or network first, or use another host",
+            code=Code.SNAPSHOT_MISMATCH,
         ) from error
     return provider
 

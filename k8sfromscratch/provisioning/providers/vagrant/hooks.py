@@ -31,7 +31,7 @@ from k8sfromscratch.provisioning.providers.pools import Machine
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant import boxes, hypervisor
 from k8sfromscratch.provisioning.providers.vagrant import machines as vagrant
-from k8sfromscratch.provisioning.providers.vagrant.provider import VagrantProvider
+from k8sfromscratch.provisioning.providers.vagrant.provider import AS_VAGRANT, VagrantProvider
 
 NOT_CONFIRMED = 3
 """The exit code of `kfs cluster apply` if it has applied everything except removals."""
@@ -40,7 +40,7 @@ NOT_CONFIRMED = 3
 def _apply() -> int:
     """Runs `kfs cluster apply` on the lab's file, with the terminal for its questions. Returns its exit code."""
     command = [sys.executable, "-m", "k8sfromscratch.cli", "cluster", "apply", f"--file={find_lab_file()}"]
-    return subprocess.run(command, env={**os.environ, "LAB_PROVIDER": "vagrant"}, check=False).returncode
+    return subprocess.run(command, env={**os.environ, **AS_VAGRANT}, check=False).returncode
 
 
 def check(provider: VagrantProvider, hypervisor_name: str, vagrant_home: Path) -> None:

@@ -16,6 +16,7 @@ from k8sfromscratch.provisioning.errors import NotReady, SpecError
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, PACKAGE, ROOT
 from k8sfromscratch.provisioning.providers import created
 from k8sfromscratch.provisioning.providers.base import Access, Provider, answers_ssh
+from k8sfromscratch.provisioning.providers.inventory import LabInventory, open_lab
 from k8sfromscratch.provisioning.providers.libvirt.guests import list_shortages
 from k8sfromscratch.provisioning.providers.libvirt.host import SYSTEM_URI
 from k8sfromscratch.provisioning.providers.libvirt.storage import read_local_free_bytes
@@ -29,6 +30,8 @@ from k8sfromscratch.provisioning.shell import run
 COMMAND_TIMEOUT_S = 900
 BOOT_TIMEOUT_S = 300
 POLL_S = 0.5
+AS_VAGRANT = {"LAB_PROVIDER": "vagrant"}
+"""The Vagrantfile ignores the field `provider`."""
 
 
 class VagrantProvider(Provider):
@@ -43,8 +46,8 @@ class VagrantProvider(Provider):
 
     @classmethod
     def load(cls) -> "VagrantProvider":
-        """Returns the provider of the Vagrantfile, which ignores the field `provider`."""
-        return cls(load_spec(environ={**os.environ, "LAB_PROVIDER": "vagrant"}), ClusterHome.of_vagrant())
+        """Returns the provider of the Vagrantfile."""
+        return cls(load_spec(environ={**os.environ, **AS_VAGRANT}), ClusterHome.of_vagrant())
 
     @property
     def directory(self) -> Path:
@@ -161,3 +164,8 @@ class VagrantProvider(Provider):
 
     def _run(self, *words: str) -> None:
         run(["vagrant", *words], cwd=ROOT, timeout_s=COMMAND_TIMEOUT_S, env=self.variables)
+
+
+def open_vagrant_lab() -> LabInventory:
+    """Returns the inventory of the Vagrantfile's machines."""
+    return open_lab({**os.environ, **AS_VAGRANT})

@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.manifests import downloads
 from tests.fast.provisioner.commands.conftest import User
 
@@ -52,5 +53,5 @@ def test_a_misspelled_field_is_an_error(user: User, masters: str) -> None:
 
 def test_the_bundle_does_not_replace_another_file(user: User) -> None:
     file = write(user.home / "cluster.yaml", "name: a\n")
-    assert "exists and is no bundle" in user.kfs("bundle", "cluster.yaml", status=2).stderr
+    assert Code.OUTPUT_PATH_UNUSABLE.name in user.kfs("bundle", "cluster.yaml", status=2).stderr
     assert file.read_text() == "name: a\n"

@@ -9,10 +9,13 @@ import yaml
 
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import own
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.managed import contexts
+from tests.support.checks.error_codes import naming
 
 SERVER = "https://192.0.2.1:6443"
 
@@ -52,7 +55,7 @@ def cluster(file: Path) -> ProcessCluster:
 def test_entries_of_another_cluster_with_the_same_name_remain(cluster: ProcessCluster, file: Path, other: dict) -> None:
     contexts.merge_context(cluster)
     file.write_text(text := yaml.safe_dump(other))
-    with pytest.raises(ProvisioningError, match="entries named kfs-mine, which belong to another cluster"):
+    with pytest.raises(ProvisioningError, match=naming(Code.NAME_TAKEN, "kfs-mine")):
         contexts.merge_context(cluster)
     contexts.refresh_contexts(cluster)
     assert contexts.find_files_with_context(cluster) == [] and file.read_text() == text
@@ -62,7 +65,7 @@ def test_a_merge_does_not_hide_the_context_of_a_later_file(cluster: ProcessClust
     later = file.with_name("later")
     later.write_text(yaml.safe_dump(build_config("https://elsewhere", "theirs")))
     os.environ["KUBECONFIG"] += f"{os.pathsep}{later}"
-    with pytest.raises(ProvisioningError, match="later already has"):
+    with pytest.raises(ProvisioningError, match=naming(Code.NAME_TAKEN, "later")):
         contexts.merge_context(cluster)
 
 
@@ -76,8 +79,12 @@ def test_entries_follow_a_new_ca_or_a_new_address(cluster: ProcessCluster, file:
 
 @pytest.mark.parametrize(("server", "is_own"), [(SERVER, True), ("https://elsewhere", False)])
 def test_the_address_in_the_cluster_file_decides_after_the_home_was_lost(file: Path, server: str, is_own: bool) -> None:
-    values = {"masters": [{"name": "m", "address": "192.0.2.1"}], "directory": str(file.with_name("lost"))}
-    cluster = own.OwnCluster(ClusterFile(file.with_name("cluster.yaml"), values=values), "mine")
+    values = {
+        "name": "mine",
+        "masters": [{"name": "m", "address": "192.0.2.1"}],
+        "directory": str(file.with_name("lost")),
+    }
+    cluster = own.OwnCluster(ClusterFile(file.with_name("cluster.yaml"), values=values), ClusterHome.find("mine"))
     file.write_text(yaml.safe_dump(build_config(server)))
     assert contexts.find_files_with_context(cluster) == [file] * is_own
 
@@ -91,7 +98,7 @@ def test_texts_that_kubectl_would_read_as_numbers_keep_their_quotes(cluster: Pro
 def test_a_special_file_is_not_replaced(cluster: ProcessCluster, file: Path) -> None:
     """Scripts set KUBECONFIG to /dev/null, which root could replace."""
     file.mkdir()
-    with pytest.raises(ProvisioningError, match="is not a regular file"):
+    with pytest.raises(ProvisioningError, match=naming(Code.KUBECONFIG_UNUSABLE)):
         contexts.merge_context(cluster)
 
 

@@ -9,11 +9,13 @@ import pytest
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome, list_names
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning.providers.spec import parse_spec
+from tests.support.checks.error_codes import naming
 
 
 @pytest.fixture(autouse=True)
@@ -43,7 +45,7 @@ def test_one_process_manages_two_clusters(tmp_path: Path) -> None:
 
 def test_a_name_belongs_to_one_home_until_that_is_gone(tmp_path: Path) -> None:
     first = create(ClusterHome(tmp_path / "first"), "a")
-    with pytest.raises(ProvisioningError, match="the name a belongs to the cluster in"):
+    with pytest.raises(ProvisioningError, match=naming(Code.NAME_TAKEN, str(first.path))):
         create(ClusterHome(tmp_path / "second"), "a")
     first.path.rename(tmp_path / "deleted")
     assert list_names() == [] and ClusterHome.find("a").is_in_state_directory
@@ -55,7 +57,7 @@ def test_a_file_with_the_name_of_a_checkouts_lab_does_not_select_it_silently(tmp
     file = tmp_path / "cluster.yaml"
     file.write_text("name: a")
     assert loader.find_other_file(*sources.find_by_path(file)) == home.applied_file
-    with pytest.raises(SpecError, match="use --name a"):
+    with pytest.raises(SpecError, match=naming(Code.OTHER_FILE, "--name a")):
         sources.refuse_namesake(file)
 
 

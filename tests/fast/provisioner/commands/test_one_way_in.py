@@ -15,6 +15,7 @@ from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE, RECORDED_HEADER, ClusterFile
 from k8sfromscratch.provisioning.cluster.home import ClusterHome, list_names
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers import fixed_fields, loader
@@ -24,6 +25,7 @@ from k8sfromscratch.provisioning.providers.pools import Machine
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
+from tests.support.checks.error_codes import naming
 
 FILE = f"--file={LAB_FILE}"
 DOWN = ("destroy", FILE, "--yes", "--if-exists")
@@ -131,9 +133,9 @@ def test_no_door_changes_the_lab_of_another_file_without_an_agreement(host: Host
     kfs("apply", FILE)
     Path("other.yaml").write_text("workers: 3\n")
     assert kfs("apply", "--file=other.yaml", KFS_LAB_FILE="other.yaml") == selection.NOT_CONFIRMED
-    with pytest.raises(SpecError, match="was last applied from another file"):
+    with pytest.raises(SpecError, match=naming(Code.OTHER_FILE)):
         open_lab({"KFS_LAB_FILE": "other.yaml"})
-    with pytest.raises(SpecError, match="was applied from another file"):
+    with pytest.raises(SpecError, match=naming(Code.OTHER_FILE)):
         kfs("destroy", "--file=other.yaml", "--yes", KFS_LAB_DIR=".lab")
     assert len(host.deployed) == 1 and len(host.list_machines()) == 3
 
@@ -199,7 +201,7 @@ def test_vagrants_cluster_is_not_the_lab_of_make(host: Host) -> None:
 def test_a_lab_cannot_be_removed_while_it_is_created(host: Host, is_shared: bool) -> None:
     """Without the lock, `destroy` would miss the objects that the other command creates at the same time."""
     kfs("apply", FILE)
-    with host.lab.lock(is_shared=is_shared), pytest.raises(ProvisioningError, match="another command is running"):
+    with host.lab.lock(is_shared=is_shared), pytest.raises(ProvisioningError, match=naming(Code.COMMAND_RUNNING)):
         kfs(*DOWN)
     assert len(host.list_machines()) == 3
 
@@ -212,5 +214,5 @@ def test_machines_boot_and_lose_their_power_without_a_cluster(host: Host, capsys
     assert (machine["address"], machine["key"]) == ("10.89.0.103", str(host.lab.ssh_key))
     assert (host.list_machines(), host.stopped, host.deployed) == (["worker-3"], [("worker-3", True)], [])
     assert list_names() == [], "the user's cluster on these machines can have the lab's name"
-    with pytest.raises(SpecError, match="has no machine 'worker-9'"):
+    with pytest.raises(SpecError, match=naming(Code.UNKNOWN_MACHINE, "worker-9")):
         kfs("boot", FILE, "worker-9")

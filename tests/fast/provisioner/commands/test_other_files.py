@@ -9,10 +9,12 @@ import pytest
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands.own import OwnCluster
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers.snapshots import archive
 from k8sfromscratch.provisioning.providers.snapshots.catalog import Description
+from tests.support.checks.error_codes import naming
 
 FILE = "name: mine\nmasters: [{name: m, address: 192.0.2.1}]\n"
 
@@ -35,7 +37,7 @@ def run(*words: str) -> int:
 
 def test_destroy_refuses_the_file_of_another_project_with_the_same_name() -> None:
     Path("other.yaml").write_text(FILE.replace("192.0.2.1", "192.0.2.2"))
-    with pytest.raises(SpecError, match=r"applied from another file, .*cluster\.yaml, .* use --name mine"):
+    with pytest.raises(SpecError, match=naming(Code.OTHER_FILE, "cluster.yaml", "--name mine")):
         run("destroy", "--yes", "--file=other.yaml")
     assert run("destroy", "--yes", "--name=mine") == 0
 
@@ -54,13 +56,13 @@ def test_a_snapshot_does_not_replace_the_keys_of_own_machines(monkeypatch: pytes
     )
     monkeypatch.setattr(archive, "read_description", lambda file: saved)
     Path("lab.yaml").write_text("name: mine\n")
-    with pytest.raises(ProvisioningError, match="the cluster mine runs on your own machines"):
+    with pytest.raises(ProvisioningError, match=naming(Code.NAME_TAKEN, "mine")):
         run("snapshot", "restore", "./a.snapshot", "--file=lab.yaml")
 
 
 def test_a_file_that_cannot_be_read_twice_is_refused() -> None:
     """The second reader of a pipe would find an empty file, which describes the default lab."""
-    with pytest.raises(SpecError, match="is not a regular file"):
+    with pytest.raises(SpecError, match=naming(Code.INVALID_ARGUMENTS, os.devnull)):
         run("plan", f"--file={os.devnull}")
 
 

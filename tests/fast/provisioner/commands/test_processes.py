@@ -14,6 +14,7 @@ from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.embedded.keys import kubeconfig_text
+from k8sfromscratch.provisioning.codes import Code
 from tests.fast.provisioner.commands.conftest import User
 from tests.fast.provisioner.commands.test_subcommands import OTHER, pretend_applied
 
@@ -48,11 +49,11 @@ def test_a_cluster_runs_in_the_background_until_it_is_destroyed(user: User) -> N
     merged.write_text(yaml.safe_dump(OTHER))
     assert "is kfs-shop" in user.run("up", "--name=shop", "--detach", "--merge", "--nodes=2").stdout
     assert "kept" in list_config_maps(merged, "kept")
-    assert "already runs" in user.run("up", "--name=shop", status=1).stderr
-    assert "has no machines" in user.kfs("rotate", "--name=shop", status=2).stderr
+    assert Code.COMMAND_RUNNING.name in user.run("up", "--name=shop", status=1).stderr
+    assert Code.WRONG_KIND_OF_CLUSTER.name in user.kfs("rotate", "--name=shop", status=2).stderr
     (user.home / "cluster.yaml").write_text("name: shop\n")
-    assert "has no machines" in user.kfs("destroy", "--yes", status=2).stderr
-    assert "name no node" in user.kfs("stop", "--name=shop", "node-1", status=2).stderr
+    assert Code.WRONG_KIND_OF_CLUSTER.name in user.kfs("destroy", "--yes", status=2).stderr
+    assert Code.WRONG_KIND_OF_CLUSTER.name in user.kfs("stop", "--name=shop", "node-1", status=2).stderr
     assert read_states(user) == {"shop": ("running", 2)}
 
     port = int(load_kubeconfig(merged).server.rpartition(":")[2])
@@ -94,8 +95,8 @@ def test_a_failed_start_in_the_background_is_reported_and_leaves_nothing(user: U
 @pytest.mark.parametrize(
     ("words", "message"),
     [
-        (["--name=../x"], "must have 1 to 32 lowercase letters"),
-        (["--name=mine"], "belongs to a cluster on machines"),
+        (["--name=../x"], Code.INVALID_ARGUMENTS.name),
+        (["--name=mine"], Code.NAME_TAKEN.name),
         (["--detach", "--data-dir=data"], "replace --data-dir with --name"),
     ],
 )

@@ -14,6 +14,7 @@ import yaml
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import subcommands
 from k8sfromscratch.provisioning.commands.selection import drop_separator
 from k8sfromscratch.provisioning.errors import MissingTool
@@ -43,7 +44,7 @@ def pretend_applied(user: User, text: str = OWN, name: str = "mine") -> None:
 
 def test_init_chooses_a_free_name_and_free_addresses_and_replaces_no_file(user: User) -> None:
     pretend_applied(user, "name: kfs\n", "kfs")
-    assert "exists" in user.kfs("init", status=1).stderr
+    assert Code.OUTPUT_PATH_UNUSABLE.name in user.kfs("init", status=1).stderr
     user.kfs("init", "--force", "--provider=libvirt", "--workers=1")
     written = yaml.safe_load((user.home / "cluster.yaml").read_text())
     assert written == {
@@ -64,12 +65,12 @@ def test_init_writes_no_invalid_file(user: User) -> None:
 @pytest.mark.parametrize(
     ("text", "words", "message"),
     [
-        (None, [], "there is no cluster.yaml here: write one with `kfs cluster init`"),
-        (None, ["--name=../x"], "there is no cluster '../x'"),
+        (None, [], Code.FILE_MISSING.name),
+        (None, ["--name=../x"], Code.UNKNOWN_CLUSTER.name),
         ("name: ../x\n", [], "cluster.yaml:1: name: must be a text of lowercase letters"),
         ("\nprovider: xen\n", [], "cluster.yaml:2: provider: 'xen' is none of "),
         ("name: a\nworkers: two\n", [], "cluster.yaml:2: workers: Input should be a valid integer"),
-        (OWN, ["--limit=w"], "--limit: no machine matches 'w'; the file has m"),
+        (OWN, ["--limit=w"], Code.UNKNOWN_MACHINE.name),
     ],
 )
 def test_invalid_input_changes_nothing(user: User, text: str | None, words: list[str], message: str) -> None:
@@ -83,7 +84,7 @@ def test_invalid_input_changes_nothing(user: User, text: str | None, words: list
 def test_another_provider_cannot_take_the_name_of_a_cluster(user: User) -> None:
     pretend_applied(user)
     (user.home / "cluster.yaml").write_text("name: mine\n")
-    assert "the cluster mine exists with ssh" in user.kfs("apply", status=2).stderr
+    assert Code.IMMUTABLE_SETTING.name in user.kfs("apply", status=2).stderr
 
 
 def test_a_second_file_with_the_name_of_a_cluster_needs_a_confirmation(user: User) -> None:
@@ -109,7 +110,7 @@ def test_a_damaged_kubeconfig_of_the_user_is_not_replaced(user: User) -> None:
     (user.home / "config").write_text("users: [secret")
     user.environment["KUBECONFIG"] = "config"
     said = user.kfs("kubeconfig", "--merge", status=1).stderr
-    assert "is not valid YAML" in said and "secret" not in said
+    assert Code.KUBECONFIG_UNUSABLE.name in said and "secret" not in said
     assert (user.home / "config").read_text() == "users: [secret"
 
 
@@ -134,7 +135,7 @@ def test_an_empty_name_does_not_select_the_file_in_the_directory(user: User) -> 
 
 def test_own_machines_cannot_be_stopped(user: User) -> None:
     pretend_applied(user)
-    assert "runs on your own machines" in user.kfs("stop", status=1).stderr
+    assert Code.WRONG_KIND_OF_CLUSTER.name in user.kfs("stop", status=1).stderr
 
 
 def test_without_the_extra_the_help_works_and_a_subcommand_names_the_remedy() -> None:

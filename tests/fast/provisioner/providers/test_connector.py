@@ -11,12 +11,14 @@ from pyinfra.api import Config, Inventory, State
 from pyinfra.api.exceptions import ConnectError, InventoryError
 
 from k8sfromscratch.provisioning.cluster.home import KEEPS_STOPPED, ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady
 from k8sfromscratch.provisioning.providers import base, connector
 from k8sfromscratch.provisioning.providers.connector import LabConnector
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.table import load_provider_class, provider_for
+from tests.support.checks.error_codes import naming
 
 
 def test_hosts_have_their_ssh_data() -> None:
@@ -37,7 +39,7 @@ def test_without_a_name_all_machines_are_listed() -> None:
 
 
 def test_an_unknown_machine_is_an_error() -> None:
-    with pytest.raises(InventoryError, match="the lab has no machine 'worker-9'; it has master-1, worker-1, worker-2"):
+    with pytest.raises(InventoryError, match=naming(Code.UNKNOWN_MACHINE, "worker-9", "worker-2")):
         list(LabConnector.make_names_data("worker-9"))
 
 
@@ -70,7 +72,7 @@ def test_a_dry_run_refuses_a_setting_that_cannot_change(tmp_path: Path, monkeypa
         record.made_with = {"runtime": "containerd"}
     inventory = Inventory((["@lab/master-1"], {}), {"runtime": "docker"})
     State(inventory, Config())
-    with pytest.raises(ConnectError, match="runtime: the existing lab was created with 'containerd'"):
+    with pytest.raises(ConnectError, match=naming(Code.IMMUTABLE_SETTING, "runtime", "containerd")):
         inventory.get_host("@lab/master-1").connector.connect()
 
 

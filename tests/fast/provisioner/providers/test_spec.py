@@ -8,9 +8,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+from tests.support.checks.error_codes import naming
 
 
 def test_the_repositorys_configuration_is_the_documented_lab() -> None:
@@ -101,7 +103,7 @@ def test_machines_that_have_left_the_configuration_are_surplus() -> None:
 
 
 def test_a_mistyped_variable_is_an_error() -> None:
-    with pytest.raises(SpecError, match=r"LAB_MEMORY has no effect: do you mean LAB_MEMORY_MB\?"):
+    with pytest.raises(SpecError, match=naming(Code.VARIABLE_MISSPELLED, "LAB_MEMORY_MB")):
         load_spec(LAB_FILE, {"LAB_MEMORY": "4096", "LAB_DIR": "other tools may use such names"})
 
 

@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.providers import network
@@ -24,6 +25,7 @@ from k8sfromscratch.provisioning.providers.snapshots.catalog import (
 from k8sfromscratch.provisioning.providers.snapshots.operations import build_target, move_kubeconfig
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.table import provider_for
+from tests.support.checks.error_codes import naming
 
 DISK = random.Random(1).randbytes(100_000)
 
@@ -57,14 +59,14 @@ def test_a_snapshot_replaces_another_only_when_it_is_complete(tmp_path: Path) ->
     assert (catalog.list_snapshots(), catalog.list_leftovers()) == ({"a": first}, [second.directory])
     catalog.finish(second, "a")
     assert (catalog.get("a"), catalog.list_leftovers()) == (second, [first.directory])
-    with pytest.raises(ProvisioningError, match="has no snapshot 'b': it has a"):
+    with pytest.raises(ProvisioningError, match=naming(Code.SNAPSHOT_NOT_FOUND, "it has a")):
         catalog.get("b")
     assert catalog.directory.stat().st_mode & 0o077 == 0
 
 
 @pytest.mark.parametrize("name", ["", "..", ".data", "a/b", "a\n", "a" * 64])
 def test_a_name_cannot_be_a_path(name: str) -> None:
-    with pytest.raises(ProvisioningError, match="is not a name"):
+    with pytest.raises(ProvisioningError, match=naming(Code.INVALID_ARGUMENTS)):
         check_name(name)
 
 
@@ -99,14 +101,14 @@ def test_a_damaged_file_is_rejected(snapshot: Snapshot, tmp_path: Path, damage: 
             changed.writestr("state/../../outside", "")
     else:
         file.write_bytes(content[:50_000] + (b"" if damage == "cut" else b"other" + content[50_005:]))
-    with pytest.raises(ProvisioningError, match="is not a complete file"):
+    with pytest.raises(ProvisioningError, match=naming(Code.SNAPSHOT_DAMAGED)):
         extract(file)
     assert not (tmp_path / "outside").exists()
 
 
 def test_a_cluster_file_with_other_addresses_is_rejected_with_the_right_values() -> None:
     saved = describe(name="kfs", provider="docker", machine_cidr="10.90.0.0/24", memory_mb="2048", workers="1")
-    with pytest.raises(ProvisioningError, match=r"in the file: machine_cidr: 10.90.0.0/24$"):
+    with pytest.raises(ProvisioningError, match=naming(Code.SNAPSHOT_MISMATCH, ": machine_cidr: 10.90.0.0/24 [")):
         build_target(saved, "other", ClusterHome.find("other"), {"provider": "docker", "memory_mb": 1024, "workers": 5})
 
 
@@ -119,7 +121,7 @@ def test_a_restore_beside_its_cluster_does_not_advise_other_addresses(
     monkeypatch.setattr(type(provider), "check_host", lambda lab: network.check_ranges(lab.spec, lambda _: False))
     saved = describe(name="kfs", provider="nspawn", machine_cidr="10.90.0.0/24")
     saved = saved.model_copy(update={"architecture": provider.get_store().get_architecture()})
-    with pytest.raises(ProvisioningError, match="routes to br7; a snapshot keeps its addresses"):
+    with pytest.raises(ProvisioningError, match=naming(Code.SNAPSHOT_MISMATCH, "br7")):
         build_target(saved, "other", ClusterHome.find("other"), None)
 
 
