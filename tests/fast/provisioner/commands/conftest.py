@@ -13,7 +13,9 @@ class User:
         self.home = home
         self.clusters = home / ".local/state/k8sfromscratch/clusters"
         kept = {
-            name: value for name, value in os.environ.items() if not name.startswith(("KFS_", "XDG_", "KUBECONFIG"))
+            name: value
+            for name, value in os.environ.items()
+            if not name.startswith(("KFS_", "LAB_", "XDG_", "KUBECONFIG"))
         }
         self.environment = kept | {"HOME": str(home)}
 
