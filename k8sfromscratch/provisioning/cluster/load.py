@@ -38,11 +38,13 @@ def check_names(data: Mapping[str, Any]) -> None:
     if not isinstance(own, Collection):
         raise ValueError(f"{OWN_DATA}: a list of names is needed (got {own!r})")
     known = {*ClusterSettings.model_fields, *(own.split(",") if isinstance(own, str) else map(str, own))}
-    if typos := [
-        f"{name} has no effect: do you mean {close}? If your own deploy reads it, list it in {OWN_DATA}"
-        for name in sorted(data.keys() - known)
-        if (close := _find_similar(name))
-    ]:
+    typos = []
+    for name in sorted(data.keys() - known):
+        if close := _find_similar(name):
+            typos.append(
+                f"{name} has no effect: do you mean {close}? If your own deploy reads it, list it in {OWN_DATA}"
+            )
+    if typos:
         raise ValueError("; ".join(typos))
 
 

@@ -128,7 +128,7 @@ class OwnMachines(ClusterSettings):
         check_odd(len(self.masters))
         machines = [*self.masters, *self.workers]
         for field in ("name", "address", "address_ipv6"):
-            values = [value for machine in machines if (value := getattr(machine, field)) is not None]
+            values = [getattr(machine, field) for machine in machines if getattr(machine, field) is not None]
             twice = sorted({str(value) for value in values if values.count(value) > 1})
             if twice:
                 raise ValueError(f"{field} {', '.join(twice)} is used twice")
@@ -149,7 +149,9 @@ class OwnMachines(ClusterSettings):
         for setting in settings:
             network = getattr(self, setting)
             inside = [
-                f"{name} ({each})" for name, each in addresses.items() if is_ip(each) and ip_address(each) in network
+                f"{name} ({address})"
+                for name, address in addresses.items()
+                if is_ip(address) and ip_address(address) in network
             ]
             if inside:
                 raise ValueError(f"{setting} {network} contains machines: {', '.join(inside)}")
@@ -167,7 +169,8 @@ class OwnMachines(ClusterSettings):
         """
         shared = self.cluster_data()
         return [
-            (f"@own/{each.name}", self._ssh_data(each, environ) | shared | self._node_data(each)) for each in machines
+            (f"@own/{machine.name}", self._ssh_data(machine, environ) | shared | self._node_data(machine))
+            for machine in machines
         ]
 
     def list_hosts(self, role: Literal["master", "worker"]) -> Group:
@@ -195,7 +198,7 @@ class OwnMachines(ClusterSettings):
             "node_ips": addresses,
             "node_labels": self.node_labels | machine.labels,
             "node_taints": [*self.node_taints, *machine.taints],
-            "programs": {name: each.model_dump() for name, each in (self.programs | machine.programs).items()},
+            "programs": {name: program.model_dump() for name, program in (self.programs | machine.programs).items()},
             "containerd_config": join_patches(self.containerd_config, machine.containerd_config),
             **{name: f"{getattr(self, name)} {getattr(machine, name)}".strip() for name in COMPONENTS},
         }

@@ -37,7 +37,10 @@ class Pki:
     """
 
     def __init__(self, store: KeyStore, data: HostData, settings: ClusterSettings, nodes: Sequence[Node]) -> None:
-        self._store, self._data, self._settings, self._nodes = store, data, settings, nodes
+        self._store = store
+        self._data = data
+        self._settings = settings
+        self._nodes = nodes
         self._masters = [node for node in nodes if node.is_master]
         self.lifetime = timedelta(hours=settings.certificate_lifetime_hours)
         """The time for which certificates other than those of CAs are valid."""
@@ -79,10 +82,11 @@ class Pki:
         """Returns the kubeconfig for the control host. It has the API address, and with several masters also each of
         them: kubectl does not try other servers itself, but the user can select one with `--context`.
         """
-        name, ports = self._data.cluster_name, self._data.published_api_ports
+        name = self._data.cluster_name
+        ports = self._data.published_api_ports
         urls = {
-            each.name: f"https://127.0.0.1:{ports[each.name]}" if ports else f"https://{each.address}:{API_PORT}"
-            for each in self._masters
+            master.name: f"https://127.0.0.1:{ports[master.name]}" if ports else f"https://{master.address}:{API_PORT}"
+            for master in self._masters
         }
         clusters = {name: urls[self._masters[0].name] if ports else f"https://{self._data.api_address}:{API_PORT}"}
         if len(self._masters) > 1:
@@ -121,7 +125,7 @@ class Pki:
         dates = {"validity_days": days, "renew_before_days": days * LEFT_AT_RENEWAL}
         spec = {
             "authorities": [{"name": name, "common_name": common_name} for name, common_name in AUTHORITIES.items()],
-            "certificates": [each | dates for each in self._certificates.values()],
+            "certificates": [certificate | dates for certificate in self._certificates.values()],
             "key_pairs": [{"name": "sa", "algorithm": "rsa"}],
             "random_keys": [{"name": "encryption"}],
         }
@@ -129,7 +133,8 @@ class Pki:
 
     @cached_property
     def _certificates(self) -> dict[str, dict[str, Any]]:
-        data, settings = self._data, self._settings
+        data = self._data
+        settings = self._settings
         found = [
             # kubeadm does the same. A ClusterRoleBinding grants the administrators' rights, so they can be revoked.
             # Members of system:masters bypass all authorizers.
@@ -162,7 +167,7 @@ class Pki:
             found.append(_server(f"kubelet-server-{node.name}", node, user))
         if settings.registry:
             found.append(_server("registry", self._masters[0], "registry", *_LOCAL))
-        return {each["name"]: each for each in found}
+        return {certificate["name"]: certificate for certificate in found}
 
 
 _LOCAL = ("localhost", "127.0.0.1")
@@ -174,13 +179,14 @@ def _client(name: str, user: str, *groups: str, authority: str = "ca") -> dict[s
 
 def _server(name: str, node: Node, common_name: str, *more: str) -> dict[str, Any]:
     """The certificate is valid for the node, and for the names and addresses in `more`."""
-    local, others = [each for each in more if each in _LOCAL], [each for each in more if each not in _LOCAL]
+    local = [host for host in more if host in _LOCAL]
+    others = [host for host in more if host not in _LOCAL]
     hosts = [*filter(None, dict.fromkeys((*local, node.name, node.dns_name, node.address, *node.ips, *others)))]
     return {
         "name": name,
         "authority": "ca",
         "common_name": common_name,
-        "dns_names": [each for each in hosts if not is_ip(each)],
+        "dns_names": [host for host in hosts if not is_ip(host)],
         "ip_addresses": sorted(filter(is_ip, hosts)),
         "usages": ["server"],
     }

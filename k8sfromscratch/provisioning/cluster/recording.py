@@ -62,7 +62,8 @@ def _record_lab(host: Host) -> None:
 
 
 def _record_machines(hosts: Sequence[Host], first: Host) -> None:
-    name, directory = first.data.cluster_name, Path(first.data.pki_directory).expanduser().absolute().parent
+    name = first.data.cluster_name
+    directory = Path(first.data.pki_directory).expanduser().absolute().parent
     home = ClusterHome.find(name)
     other = _find_keys(home)
     if other is not None and other.resolve() != directory.resolve():
@@ -165,8 +166,10 @@ def _compare(machines: OwnMachines, hosts: Sequence[Host]) -> None:
     """Raises ProvisioningError if the file would result in other data for the roles."""
     recorded = {data["node_name"]: data for _, data in machines.hosts([*machines.masters, *machines.workers], {})}
     for host in hosts:
-        data, actual = recorded[host.data.node_name], _read_data(host)
-        wanted, found = (each | load_settings(each).model_dump() for each in (actual, data))
+        data = recorded[host.data.node_name]
+        actual = _read_data(host)
+        wanted = actual | load_settings(actual).model_dump()
+        found = data | load_settings(data).model_dump()
         names = [name for name in found if not name.startswith(("ssh_", "_"))]
         if different := [name for name in names if (wanted.get(name) or None) != (found[name] or None)]:
             raise ProvisioningError(f"a cluster file cannot describe the data {', '.join(different)} of {host.name}")

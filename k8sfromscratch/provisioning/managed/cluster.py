@@ -115,7 +115,7 @@ class ManagedCluster(ABC):
 
     def _match_hosts(self, patterns: Sequence[str]) -> list[str]:
         hosts = []
-        for pattern in (part for option in patterns for part in option.split(",")):
+        for pattern in [part for option in patterns for part in option.split(",")]:
             if pattern in ("masters", "workers"):
                 hosts.append(pattern)
             elif names := filter_names(self.machine_names, pattern):
@@ -195,11 +195,19 @@ class ManagedCluster(ABC):
             "name": self.name,
             "succeeded": outcome.status == 0,
             "took_s": round(outcome.took_s, 1),
-            "changes": [{"machine": e.host, "role": e.phase, "operation": e.operation} for e in outcome.changes],
+            "changes": [
+                {"machine": event.host, "role": event.phase, "operation": event.operation} for event in outcome.changes
+            ],
             "applied": [asdict(change) for change in outcome.applied.changes],
             "failures": [
-                {"machine": e.host, "role": e.phase, "operation": e.operation, "cause": e.cause, "remedy": e.remedy}
-                for e in outcome.failures
+                {
+                    "machine": event.host,
+                    "role": event.phase,
+                    "operation": event.operation,
+                    "cause": event.cause,
+                    "remedy": event.remedy,
+                }
+                for event in outcome.failures
             ],
             "notices": outcome.notices,
             "pending_removals": outcome.removals,

@@ -142,7 +142,9 @@ class Provider(ABC):
 
     def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
         """`variables` is the environment of the programs that read the lab's configuration."""
-        self.spec, self.home, self.variables = spec, home, variables
+        self.spec = spec
+        self.home = home
+        self.variables = variables
         self._preparing = threading.RLock()
         self._is_prepared = False
 
@@ -263,7 +265,8 @@ class Provider(ABC):
 
         Only a machine that boots gets the whole time. A file marks it, because an interrupted command may have started it.
         """
-        name, access = machine.name, self.access(machine)
+        name = machine.name
+        access = self.access(machine)
         booting = self.home.known_hosts.with_name(f"booting_{name}")
         if is_started:
             booting.touch(0o600)
@@ -313,7 +316,7 @@ class Provider(ABC):
                 fixed_fields.check(self.spec, self.home)
                 self.check_host()
                 existing = {name: self.find_machine(name) for name in self.list_existing()}
-                for machine in ({each.name: each for each in self.spec.machines} | existing).values():
+                for machine in ({machine.name: machine for machine in self.spec.machines} | existing).values():
                     if machine.name not in existing or created.load(self.directory, machine.name) is None:
                         created.save(self.directory, machine)
                 self._prepare()

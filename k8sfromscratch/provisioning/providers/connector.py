@@ -116,7 +116,8 @@ class LabConnector(SSHConnector):
         visible_path = self._provider.path_on_machine(Path(filename_or_io)) if isinstance(filename_or_io, str) else None
         if visible_path is not None:
             # A machine that another installation of this package has started sees the cache of that one.
-            source, target = shlex.quote(visible_path), shlex.quote(remote_filename)
+            source = shlex.quote(visible_path)
+            target = shlex.quote(remote_filename)
             link = StringCommand(f"rm -f {target} && test -f {source} && ln -s {source} {target}")
             if self.run_shell_command(link)[0]:
                 return True

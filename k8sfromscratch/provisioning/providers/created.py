@@ -46,7 +46,8 @@ def list_sizes(machine: Machine) -> dict[str, int]:
 
 def describe_resize(old: Machine, new: Machine) -> str:
     """Returns a text such as `memory_mb from 2048 to 4096`. It is empty if the sizes are equal."""
-    before, after = list_sizes(old), list_sizes(new)
+    before = list_sizes(old)
+    after = list_sizes(new)
     changed = [field for field in before | after if before.get(field) != after.get(field)]
     return ", ".join(f"{field} from {before.get(field, 0)} to {after.get(field, 0)}" for field in changed)
 
@@ -54,11 +55,12 @@ def describe_resize(old: Machine, new: Machine) -> str:
 def check(existing: Mapping[str, Machine], wanted: Sequence[Machine], traits: Traits) -> None:
     """Raises SpecError if the existing machines cannot become the wanted ones."""
     for new in wanted:
-        for problem in _list_problems(existing[new.name], new, traits) if new.name in existing else ():
-            raise SpecError(
-                f"the machine {new.name} {problem}. To replace machines, add a pool and remove theirs",
-                code=Code.IMMUTABLE_SETTING,
-            )
+        if new.name in existing:
+            for problem in _list_problems(existing[new.name], new, traits):
+                raise SpecError(
+                    f"the machine {new.name} {problem}. To replace machines, add a pool and remove theirs",
+                    code=Code.IMMUTABLE_SETTING,
+                )
     owners = {machine.address: machine.name for machine in existing.values()}
     for new in wanted:
         if (owner := owners.get(new.address, new.name)) != new.name:
@@ -71,13 +73,15 @@ def _list_problems(old: Machine, new: Machine, traits: Traits) -> Iterator[str]:
     pool = f"pools.{new.pool}"
     if old.address != new.address:
         yield f"has the address {old.address}, which cannot become {new.address}: name it in {pool}.addresses"
-    for field in FIXED if traits.is_resizable else SIZES:
+    fixed = FIXED if traits.is_resizable else SIZES
+    for field in fixed:
         if field in traits.pool_fields and (value := getattr(old, field)) != getattr(new, field):
             yield f"has {field} {value}, which cannot become {getattr(new, field)}: set it in {pool}.{field}"
     sizes = list_sizes(new)
-    for field, size_gb in list_sizes(old).items() if traits.is_resizable else ():
-        if field.endswith("_gb") and sizes.get(field, 0) < size_gb:
-            yield f"has a disk of {size_gb} GB, which cannot shrink or be removed: set {pool}.{field} to {size_gb} or more"
+    if traits.is_resizable:
+        for field, size_gb in list_sizes(old).items():
+            if field.endswith("_gb") and sizes.get(field, 0) < size_gb:
+                yield f"has a disk of {size_gb} GB, which cannot shrink or be removed: set {pool}.{field} to {size_gb} or more"
     for name, disk in new.extra_disks.items():
         if name in old.extra_disks:
             if disk.use != (use := old.extra_disks[name].use):

@@ -72,9 +72,10 @@ class ClusterSpec(MachineSettings):
         for name, network in (("pod_cidr", self.pod_cidr), ("service_cidr", self.service_cidr)):
             if self.machine_cidr.overlaps(network):
                 raise ValueError(f"machine_cidr {self.machine_cidr} and {name} {network} overlap")
-        for name in ("machine_cidr", "pod_cidr", "service_cidr") if self.traits.has_management_network else ():
-            if self.management_cidr.overlaps(getattr(self, name)):
-                raise ValueError(f"management_cidr {self.management_cidr} and {name} {getattr(self, name)} overlap")
+        if self.traits.has_management_network:
+            for name in ("machine_cidr", "pod_cidr", "service_cidr"):
+                if self.management_cidr.overlaps(getattr(self, name)):
+                    raise ValueError(f"management_cidr {self.management_cidr} and {name} {getattr(self, name)} overlap")
         self.check_machines({machine.name: str(machine.address) for machine in self.machines})
         if (virtual := self.api_virtual_address) and (
             virtual == self.gateway or not self.machine_cidr[0] < virtual < self.machine_cidr[-1]
@@ -104,8 +105,9 @@ class ClusterSpec(MachineSettings):
     def _check_published_ports(self) -> None:
         if self.ports or self.first_host_port:
             self._require("ports" if self.ports else "first_host_port", lambda traits: traits.publishes_ports)
-        for machine in self.machines if self.traits.publishes_ports else ():
-            host_ports.get_ssh_port(self.own_ports_from, self.machine_cidr, machine.address)
+        if self.traits.publishes_ports:
+            for machine in self.machines:
+                host_ports.get_ssh_port(self.own_ports_from, self.machine_cidr, machine.address)
         for port in self.published_ports:
             if port.machine not in (machine.name for machine in self.machines):
                 raise ValueError(f"ports: the lab has no machine {port.machine!r}")

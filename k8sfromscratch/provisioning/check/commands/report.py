@@ -24,11 +24,12 @@ def show(name: str, diagnosis: Diagnosis, arguments: argparse.Namespace) -> int:
 
 
 def _describe(name: str, diagnosis: Diagnosis) -> dict[str, Any]:
+    notes = {topic: _get_note(diagnosis, topic) for topic in TOPICS}
     return {
         "name": name,
         "succeeded": not diagnosis.failures,
         "topics": {topic: _summarize(diagnosis, topic) for topic in TOPICS},
-        "notes": {topic: note for topic in TOPICS if (note := _get_note(diagnosis, topic))},
+        "notes": {topic: note for topic, note in notes.items() if note},
         "findings": [{field: getattr(finding, field) for field in FINDING_FIELDS} for finding in diagnosis.findings],
     }
 

@@ -58,7 +58,8 @@ def diagnose_api(view: ApiView, now_s: float) -> Diagnosis:
     certificates = _list_certificates(view)
     for owner, validities in certificates.items():
         findings += judge_certificates(owner, validities, now_s)
-    backups = {key_of(node): status for node in view.nodes if (status := read_status(node))}
+    statuses = {key_of(node): read_status(node) for node in view.nodes}
+    backups = {name: status for name, status in statuses.items() if status}
     for name, status in backups.items():
         findings += judge_backup(name, status, now_s)
     of_nodes = list(judge_nodes(view.nodes))

@@ -143,7 +143,8 @@ def name(debian: str = DEBIAN) -> str:
 def ensure(debian: str = DEBIAN) -> Box:
     """Builds the box if it does not exist. Removes older ones of this release of Debian that no process uses."""
     box_name = name(debian)
-    system, directory = (CACHE_DIR / "box" / f"{debian}-{part}" for part in (_hash_system(debian), box_name))
+    system = CACHE_DIR / "box" / f"{debian}-{_hash_system(debian)}"
+    directory = CACHE_DIR / "box" / f"{debian}-{box_name}"
     with cache_lock("box"):
         if not system.exists():
             with new_directory(system) as fresh:
@@ -168,11 +169,14 @@ def _build_disk(debian: str, system: Path, directory: Path) -> None:
     # Imported here, because each command of Vagrant loads this module.
     from k8sfromscratch.provisioning.artifacts import build
 
-    artifacts, root, raw = build.ensure(node_image.PYTHONS[debian]), directory / "root", directory / "disk.raw"
+    artifacts = build.ensure(node_image.PYTHONS[debian])
+    root = directory / "root"
+    raw = directory / "disk.raw"
     run(["cp", "--archive", "--link", system / "root", root], timeout_s=BUILD_S)
-    for tree in artifacts.environment.trees if artifacts.environment.compiled else ():
-        # A user without root may have built the tree.
-        run(["cp", "--archive", "--no-preserve=ownership", tree / "opt", root], timeout_s=BUILD_S)
+    if artifacts.environment.compiled:
+        for tree in artifacts.environment.trees:
+            # A user without root may have built the tree.
+            run(["cp", "--archive", "--no-preserve=ownership", tree / "opt", root], timeout_s=BUILD_S)
     image_store.build(root / "var/lib/containerd", system / "root", artifacts.images)
     for file in ("vmlinuz", "initrd.img"):
         (found,) = (root / "boot").glob(f"{file}-*")

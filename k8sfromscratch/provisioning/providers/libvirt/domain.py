@@ -36,7 +36,7 @@ class Domain:
         """Returns the files and devices that the domain uses as disks."""
         domain = self._find()
         sources = ElementTree.fromstring(domain.XMLDesc()).findall("devices/disk/source") if domain else []
-        return {each.get("file") or each.get("dev") or str(each.attrib) for each in sources}
+        return {source.get("file") or source.get("dev") or str(source.attrib) for source in sources}
 
     def define(self, xml: str) -> None:
         """Keeps what the user has changed with virsh, as long as `xml` is the same as in the last call."""
@@ -60,8 +60,11 @@ class Domain:
 
     def save_memory(self, path: str) -> None:
         """Writes the state of a paused domain to a new file of its host. It must run before this works again."""
-        libvirt, domain = import_bindings(), self._get()
-        disks = [each.get("dev") for each in ElementTree.fromstring(domain.XMLDesc()).findall("devices/disk/target")]
+        libvirt = import_bindings()
+        domain = self._get()
+        disks = [
+            target.get("dev") for target in ElementTree.fromstring(domain.XMLDesc()).findall("devices/disk/target")
+        ]
         domain.snapshotCreateXML(
             render("memory", path=path, disks=disks), libvirt.VIR_DOMAIN_SNAPSHOT_CREATE_NO_METADATA
         )

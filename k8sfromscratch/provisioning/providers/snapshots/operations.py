@@ -47,7 +47,8 @@ from k8sfromscratch.provisioning.providers.table import provider_for
 
 log = logging.getLogger(__name__)
 
-KUBECONFIG, CLUSTER_FILE = "admin.kubeconfig", "cluster.yaml"
+KUBECONFIG = "admin.kubeconfig"
+CLUSTER_FILE = "cluster.yaml"
 KEY_DIRECTORIES = ("pki", "ssh")
 KEY_NOTES = "pki.*.json"
 """The roles keep what they know about the machines in such files next to the keys."""
@@ -65,7 +66,8 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
     """Stops or pauses the machines, copies them, and starts those again that ran."""
     provider.get_store()  # the provider may have none
     fixed_fields.check(provider.spec, provider.home)
-    existing, saving = provider.names(), provider.home.path / SAVING
+    existing = provider.names()
+    saving = provider.home.path / SAVING
     if not existing or not provider.kubeconfig.exists():
         raise ProvisioningError(
             f"the cluster {provider.spec.name} is not deployed: `kfs cluster apply` creates it", code=Code.NOT_DEPLOYED
@@ -73,15 +75,14 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
     provider = provider_for(build_spec(_describe_machines(provider.spec, existing)), provider.home)
     if missing := [machine.name for machine in provider.spec.machines if machine.name not in existing]:
         raise ProvisioningError(f"the machine {missing[0]} does not exist: run `kfs cluster apply` first")
-    if changed := [
-        *provider.spec.surplus(existing),
-        *(m.name for m in provider.spec.machines if provider.describe_resize(m)),
-    ]:
+    resized = [machine.name for machine in provider.spec.machines if provider.describe_resize(machine)]
+    if changed := [*provider.spec.surplus(existing), *resized]:
         raise ProvisioningError(
             f"the machine {changed[0]} differs from the cluster file: run `kfs cluster apply` first"
         )
-    store, machines = provider.get_store(), provider.spec.machines
-    suspended = [each for each in machines if isinstance(store, MemoryStore) and store.is_suspended(each.name)]
+    store = provider.get_store()
+    machines = provider.spec.machines
+    suspended = [machine for machine in machines if isinstance(store, MemoryStore) and store.is_suspended(machine.name)]
     quiet.on_each(suspended, provider.ensure)  # for example, an interrupted `save` has paused them
     running = [machine for machine in machines if existing[machine.name] or machine in suspended]
     if not saving.exists():
@@ -123,9 +124,11 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
 
 
 def _describe_machines(spec: ClusterSpec, existing: Mapping[str, bool]) -> dict[str, str]:
-    fields = (*fixed_fields.FIELDS, *spec.traits.fixed_fields, *spec.traits.own_fields, *CHANGEABLE_FIELDS)
+    fields = [*fixed_fields.FIELDS, *spec.traits.fixed_fields, *spec.traits.own_fields, *CHANGEABLE_FIELDS]
+    if spec.pools:
+        fields.append("pools")
     counts = {f"{role}s": str(sum(name.startswith(f"{role}-") for name in existing)) for role in ("master", "worker")}
-    return {field: _format_field(spec, field) for field in (*fields, *["pools"] * bool(spec.pools))} | counts
+    return {field: _format_field(spec, field) for field in fields} | counts
 
 
 def _format_field(spec: ClusterSpec, field: str) -> str:
@@ -194,7 +197,8 @@ def build_target(
 
 def restore(provider: Provider, snapshot: Snapshot) -> None:
     """Replaces the lab's machines and keys with those of the snapshot, and waits until the cluster works."""
-    store, machines = provider.get_store(), provider.spec.machines
+    store = provider.get_store()
+    machines = provider.spec.machines
     restoring = provider.home.path / fixed_fields.RESTORING
     restoring.touch()
     (provider.home.path / SAVING).unlink(missing_ok=True)
@@ -227,9 +231,11 @@ def move_kubeconfig(text: str, old: Provider, new: Provider) -> str:
     config = yaml_limits.load(text)
     for entry in config["clusters"]:
         host, _, port = entry["cluster"]["server"].rpartition(":")
-        entry["name"], entry["cluster"]["server"] = rename(entry["name"]), f"{host}:{ports.get(port, port)}"
+        entry["name"] = rename(entry["name"])
+        entry["cluster"]["server"] = f"{host}:{ports.get(port, port)}"
     for entry in config["contexts"]:
-        entry["name"], entry["context"]["cluster"] = rename(entry["name"]), rename(entry["context"]["cluster"])
+        entry["name"] = rename(entry["name"])
+        entry["context"]["cluster"] = rename(entry["context"]["cluster"])
     config["current-context"] = rename(config["current-context"])
     return yaml.safe_dump(config, sort_keys=False)
 
