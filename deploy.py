@@ -5,7 +5,12 @@ one machine, and starts the services that do not run. A *procedure* runs once, a
 """
 
 from k8sfromscratch.provisioning.manifests.synchronize import apply_manifests
-from k8sfromscratch.provisioning.members.changes import join_members, make_way, remove_dead, remove_departed
+from k8sfromscratch.provisioning.members.changes import (
+    join_members,
+    remove_dead,
+    remove_departed,
+    remove_replaced_nodes,
+)
 from k8sfromscratch.provisioning.members.external_etcd import use_external_etcd
 from k8sfromscratch.provisioning.members.full_etcd import repair_etcd
 from k8sfromscratch.provisioning.members.reset import remember_state
@@ -51,7 +56,7 @@ def cluster() -> None:
             procedure(repair_etcd)
         control_plane()
         api_address()
-    procedure(make_way)
+    procedure(remove_replaced_nodes)
     if machine.is_master:
         if machine.is_new:  # the first nodes need the add-ons' permissions
             addons()

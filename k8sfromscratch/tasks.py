@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.check.check import check_cluster
 from k8sfromscratch.provisioning.check.support import collect_support
 from k8sfromscratch.provisioning.keys import rotation
 from k8sfromscratch.provisioning.members.reset import reset_machines
-from k8sfromscratch.provisioning.operations.decorators import procedure, rehearsal
+from k8sfromscratch.provisioning.operations.decorators import checks_only, procedure
 from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import reboot_machines
 from k8sfromscratch.provisioning.rollout.rollback import go_back
@@ -94,7 +94,7 @@ def restore(
     If a volume cannot be restored, the task restores the rest and then fails. With `problems_file`, it writes the message
     there instead.
     """
-    with rehearsal():  # all checks of that deployment come before the first destructive step
+    with checks_only():  # all checks of that deployment come before the first destructive step
         cluster()
     ignored = _split(ignore_addresses)
     procedure(

@@ -9,7 +9,7 @@ from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import Manifest
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, list_encryption_keys
-from k8sfromscratch.provisioning.backups.opening import explaining, select_cipher
+from k8sfromscratch.provisioning.backups.opening import converting_errors, select_cipher
 from k8sfromscratch.provisioning.backups.stored import Stored, list_bucket, report_stored
 from k8sfromscratch.provisioning.backups.volume_archives import list_damaged_volumes
 from k8sfromscratch.provisioning.backups.volumes import save_volumes
@@ -72,7 +72,7 @@ def _create(
             f"the installation of {master.name} is incomplete: deploy again, or exclude it with --limit",
             code=Code.INSTALLATION_INCOMPLETE,
         )
-    with explaining(), temporary_folder() as folder:
+    with converting_errors(), temporary_folder() as folder:
         manifest = Manifest(created=deployment.clock.now(), version=release.version, **deployment.describe())
         with archive.create_file(folder / archive.SNAPSHOT) as output:
             encryption = master.remote.download_snapshot(member.endpoint, output)

@@ -30,7 +30,7 @@ class Backup:
 
 
 @contextmanager
-def explaining() -> Iterator[None]:
+def converting_errors() -> Iterator[None]:
     """Converts the errors of backups and of this host's files to ProvisioningError."""
     try:
         yield
@@ -64,7 +64,7 @@ def open_backup(file: Path, identity: str = "", environ: Mapping[str, str] = os.
 
     `identity` is the path of a private key. A backup with a passphrase needs the variable `PASSPHRASE` instead.
     """
-    with explaining(), temporary_folder() as folder:
+    with converting_errors(), temporary_folder() as folder:
         if archive.has_passphrase(file):
             cipher = Cipher(passphrase=environ.get(PASSPHRASE, ""))
             if not cipher.passphrase:

@@ -45,7 +45,7 @@ from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.members.decisions.departures import plan_replacements
 from k8sfromscratch.provisioning.members.decisions.revocations import select_restored_revocations
 from k8sfromscratch.provisioning.members.decisions.topology import Node, Refused
-from k8sfromscratch.provisioning.preflight.survey import get_survey
+from k8sfromscratch.provisioning.preflight.observed_cluster import observe_cluster
 
 CONTROL_PLANE = ("kube-controller-manager", "kube-scheduler", "kube-apiserver", "etcd")
 NODE_SERVICES = ("kubelet", "kube-proxy", "flanneld", "apiserver-balancer")
@@ -99,7 +99,7 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     )  # a worker could invent some
     keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
     revoked = _collect_revocations(deployment, [backup.keys, *copies.values(), own_keys], lost_nodes)
-    volumes = RestoredVolumes(read_moved_volumes(keys.files) | get_survey(deployment).volume_nodes)
+    volumes = RestoredVolumes(read_moved_volumes(keys.files) | observe_cluster(deployment).volume_nodes)
     data = build_members(
         backup.folder / archive.SNAPSHOT,
         backup.folder,
@@ -221,19 +221,19 @@ def _read_target(machine: Machine, copy: KeySet | None, wanted: KeySet) -> Targe
 def _collect_revocations(
     deployment: Deployment, copies: Sequence[KeySet | None], lost: Sequence[str]
 ) -> dict[str, str]:
-    survey = get_survey(deployment)
+    cluster = observe_cluster(deployment)
     files = [keys.files for keys in copies if keys]
-    earlier = [*lost, *(machine.name for machine in survey.known)]
+    earlier = [*lost, *(machine.name for machine in cluster.known)]
     listed = [machine.name for machine in deployment.machines]
     try:
-        return select_restored_revocations(files, survey.revoked, earlier, listed, deployment.clock.now())
+        return select_restored_revocations(files, cluster.revoked, earlier, listed, deployment.clock.now())
     except ValueError as error:
         raise StepFailed(f"the restore stops before any change: {error}", code=Code.KEYS_DAMAGED) from error
 
 
 def _find_earlier_masters(deployment: Deployment, saved: set[str], ignored: Collection[str]) -> list[str]:
     """Returns the addresses of masters that the list lacks, and at which any machine reaches etcd or an apiserver."""
-    addresses = saved | {machine.address for machine in get_survey(deployment).known if machine.was_master}
+    addresses = saved | {machine.address for machine in observe_cluster(deployment).known if machine.was_master}
     addresses |= {address for machine in deployment.active for address in machine.installation.balanced_addresses}
     addresses -= {*ignored, *(address for machine in deployment.active for address in (machine.address, *machine.ips))}
     if not addresses:
@@ -247,7 +247,7 @@ def _list_obstacles(deployment: Deployment, restored_nodes: Mapping[str, str]) -
     obstacles = [f"{machine.name}: {problem}" for machine in deployment.active for problem in machine.problems]
     nodes = tuple(Node(name, frozenset({address})) for name, address in restored_nodes.items())
     try:
-        plan_replacements(replace(get_survey(deployment).topology, nodes=nodes, volumes={}))
+        plan_replacements(replace(observe_cluster(deployment).topology, nodes=nodes, volumes={}))
     except Refused as refused:
         causes = (problem.partition(": ")[0] for problem in refused.args)
         obstacles += [

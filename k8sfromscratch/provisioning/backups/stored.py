@@ -9,7 +9,7 @@ from typing import IO, Any
 from k8sfromscratch.components.backup.archive import create_file
 from k8sfromscratch.components.backup.stores import Bucket
 from k8sfromscratch.core.lifecycle.backups import sort_backups
-from k8sfromscratch.provisioning.backups.opening import explaining
+from k8sfromscratch.provisioning.backups.opening import converting_errors
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 
@@ -24,7 +24,7 @@ class Stored:
 
 def list_bucket(setting: Mapping[str, Any]) -> dict[str, Stored]:
     """Returns the files in the destination of the setting `backups`, by name. Raises ProvisioningError."""
-    with explaining():
+    with converting_errors():
         bucket = Bucket(setting["destination"], **setting["s3"])
         return {name: Stored(size, partial(bucket.get, name)) for name, size in bucket.list_sizes().items()}
 
@@ -42,6 +42,6 @@ def report_stored(found: Mapping[str, Stored], cluster: str, fetch: str, directo
             f"the destination has no backup {fetch!r} of the cluster {cluster}: see `kfs cluster backup list`",
             code=Code.BACKUP_NOT_FOUND,
         )
-    with explaining(), create_file(directory / name) as output:
+    with converting_errors(), create_file(directory / name) as output:
         found[name].copy_to(output)
     return [str(directory / name)]

@@ -20,7 +20,7 @@ import yaml
 
 from k8sfromscratch import __version__
 from k8sfromscratch.components.backup import archive
-from k8sfromscratch.provisioning.backups.opening import explaining
+from k8sfromscratch.provisioning.backups.opening import converting_errors
 from k8sfromscratch.provisioning.check.decisions.redaction import (
     list_spellings,
     redact,
@@ -72,7 +72,7 @@ def _collect(deployment: Deployment, file: Path, logs: Path | None, passwords: S
 
 
 def _write_archive(deployment: Deployment, file: Path, texts: Mapping[str, str]) -> None:
-    with explaining(), archive.create_file(file) as output, tarfile.open(fileobj=output, mode="w:gz") as tar:
+    with converting_errors(), archive.create_file(file) as output, tarfile.open(fileobj=output, mode="w:gz") as tar:
         for name, text in sorted(texts.items()):
             if content := text.encode():
                 entry = tarfile.TarInfo(f"{deployment.data.cluster_name}-support/{name}")

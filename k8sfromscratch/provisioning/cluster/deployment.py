@@ -86,7 +86,7 @@ class Machine(Node):
         self.login = login
         self.pending = Pending()
         self.problems: list[str] = []
-        """The requirements that it does not meet. Only a dry run and a rehearsal continue with any."""
+        """The requirements that it does not meet. Only a dry run and the checks before a restore continue with any."""
         self.unchecked: list[Check] = []
         """The checks of services that this run has started, and has not waited for yet."""
         self.is_moving = False
@@ -290,7 +290,7 @@ class Deployment:
     """False as long as it is certain that the machines are as they were before this run."""
     machines: list[Machine] = field(default_factory=list)
     report: Report = field(default_factory=Report)
-    lasting_steps: list[str] = field(default_factory=list)
+    irreversible_steps: list[str] = field(default_factory=list)
     """Completed changes of etcd's members and of nodes, which going back does not undo."""
     broken_addons: frozenset[str] = frozenset()
     """The workloads that were not available before the first restart."""

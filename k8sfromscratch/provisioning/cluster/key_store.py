@@ -48,7 +48,7 @@ class KeyStore:
         return temporary / "pki"
 
     @contextmanager
-    def _explaining(self) -> Iterator[None]:
+    def _converting_errors(self) -> Iterator[None]:
         try:
             yield
         except ProvisioningError as error:
@@ -60,18 +60,18 @@ class KeyStore:
 
     def read(self) -> KeySet | None:
         """Returns the keys as they are, or None."""
-        with self._explaining():
+        with self._converting_errors():
             return read_key_set(self.place)
 
     def read_fingerprints(self) -> dict[str, str]:
-        with self._explaining():
+        with self._converting_errors():
             return read_fingerprints(self.place)
 
     def read_last_deployment(self) -> tuple[frozenset[str], dict[str, frozenset[str]]]:
         """Returns the names of the masters, and the addresses of all nodes by name, that the certificates were last
         created for. Both are empty if that is unknown.
         """
-        with self._explaining():
+        with self._converting_errors():
             try:
                 certificates = json.loads((self.place / SPEC).read_text())["certificates"]
             except (FileNotFoundError, ValueError):  # the deployment writes the file again
@@ -89,7 +89,7 @@ class KeyStore:
     def ensure(self, spec: str) -> KeySet:
         """Creates the keys and certificates of a specification (JSON) once in each run."""
         if self._ensured is None:
-            with self._explaining():
+            with self._converting_errors():
                 self._ensured = self._create(spec)
         return self._ensured
 
@@ -108,13 +108,13 @@ class KeyStore:
         return keys
 
     def replace(self, keys: KeySet) -> None:
-        with self._explaining():
+        with self._converting_errors():
             install_key_set(self.place, keys)
         self._ensured = None
 
     def record(self, files: dict[str, str]) -> KeySet:
         """Writes files. Returns the keys with all changes since the last call, under a new revision."""
-        with self._explaining():
+        with self._converting_errors():
             for name, text in files.items():
                 write_private(self.place / name, text)
             return record_changes(self.place)

@@ -67,7 +67,7 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
     @property
     def presence(self) -> Presence:
         presence = self._shell.connection.presence
-        return Presence.UNREACHABLE if self._shell.silence and presence is Presence.ACTIVE else presence
+        return Presence.UNREACHABLE if self._shell.unreachable_reason and presence is Presence.ACTIVE else presence
 
     def forward_port(self, port: int) -> AbstractContextManager[int | None]:
         return self._shell.connection.forward_port(port)
@@ -82,7 +82,7 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
         try:
             return self._shell.attempt(command, timeout_s=RESPONSE_S)
         except Unreachable as error:
-            self._shell.silence = error.reason
+            self._shell.unreachable_reason = error.reason
             raise
 
     def update_system(self) -> None:

@@ -108,13 +108,13 @@ class Shell:
         self.name = name
         self.connection = connection
         self.patience = patience
-        self.silence = ""
+        self.unreachable_reason = ""
         """Why the run has given the machine up. Later commands then fail at once."""
 
     def attempt(self, command: str, *, stdin: str = "", timeout_s: float = 300) -> Result:
         """Runs a command that may fail. Raises only Unreachable."""
-        if self.silence:
-            raise Unreachable(self.name, self.silence)
+        if self.unreachable_reason:
+            raise Unreachable(self.name, self.unreachable_reason)
         return self.connection.run(command, stdin, timeout_s * self.patience)
 
     def succeeds(self, command: str) -> bool:

@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.plan import CLUSTER, Change
 
 
 @contextmanager
-def _explaining() -> Iterator[None]:
+def _converting_errors() -> Iterator[None]:
     try:
         yield
     except (ProvisioningError, ApiFailure, OSError) as error:
@@ -41,7 +41,7 @@ def _list_sources(deployment: Deployment) -> list[Source]:
     return deployment.remember(_list_sources, lambda: list(map(locate, deployment.settings.manifests)))
 
 
-@_explaining()
+@_converting_errors()
 def _check(master: Machine) -> None:
     """An invalid file or a missing program ends the deployment before it changes a machine."""
     if master is master.deployment.leading_master:
@@ -58,7 +58,7 @@ def _has_record(master: Machine) -> bool:
         return False  # the earlier steps of a real run have waited for the apiserver
 
 
-@_explaining()
+@_converting_errors()
 def _plan(master: Machine) -> list[Change]:
     """Also reports the deletions that need `prune`. A cluster without manifests needs no connection from this host."""
     deployment = master.deployment
@@ -84,7 +84,7 @@ def _plan(master: Machine) -> list[Change]:
     ]
 
 
-@_explaining()
+@_converting_errors()
 def _run(deployment: Deployment) -> None:
     with connect(deployment.leading_master) as kubeconfig:
         left = steps.Manifests(kubeconfig, _list_sources(deployment)).apply(prune=deployment.data.prune)

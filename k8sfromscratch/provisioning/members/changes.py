@@ -1,6 +1,6 @@
 """Makes the cluster's machines those of the inventory: masters join, nodes are replaced, machines leave.
 
-    etcd ─► `join_members` ─► control plane ─► `make_way` ─► kubelets, rollout, checks ─► `remove_departed`
+    etcd ─► `join_members` ─► control plane ─► `remove_replaced_nodes` ─► kubelets, rollout, checks ─► `remove_departed`
 
 The preflight has planned these steps (`provisioning.members.decisions.departures`), and has refused a change that is not safe. Each
 procedure observes the cluster again before it acts. A machine is removed only with the host data `prune`, and never in a
@@ -21,7 +21,7 @@ from k8sfromscratch.provisioning.members.decisions.departures import list_demote
 from k8sfromscratch.provisioning.members.decisions.topology import Action, Refused, Role, Step
 from k8sfromscratch.provisioning.members.etcd_steps import POLL_S, SETTLE_S, converge
 from k8sfromscratch.provisioning.plan import THIS_HOST, Change
-from k8sfromscratch.provisioning.preflight.survey import Survey, get_survey
+from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Placement
 
 BALANCER = "apiserver-balancer"
@@ -46,57 +46,59 @@ def _describe_retired_certificates(deployment: Deployment, name: str) -> Iterato
         yield from (Change(master.name, "update", KEYS, "content") for master in deployment.active_masters)
 
 
-def _remember_machines(survey: Survey) -> None:
-    deployment = survey.deployment
+def _remember_machines(cluster: ObservedCluster) -> None:
+    deployment = cluster.deployment
     deployed = (machine.login for machine in deployment.active)
-    record_machines(deployment, write_known_machines(deployment.data, survey.known, deployed))
+    record_machines(deployment, write_known_machines(deployment.data, cluster.known, deployed))
 
 
-def _read_nodes(survey: Survey) -> Survey:
+def _read_nodes(cluster: ObservedCluster) -> ObservedCluster:
     """Waits for an apiserver, which may have just started."""
-    for _ in survey.deployment.clock.repeat(SETTLE_S * survey.deployment.data.patience, POLL_S):
-        survey = survey.read_again(with_nodes=True)
-        if survey.find_apiserver() is not None:
+    for _ in cluster.deployment.clock.repeat(SETTLE_S * cluster.deployment.data.patience, POLL_S):
+        cluster = cluster.read_again(with_nodes=True)
+        if cluster.find_apiserver() is not None:
             break
-    return survey
+    return cluster
 
 
 def _join(deployment: Deployment) -> None:
-    survey = get_survey(deployment)
-    topology = survey.topology
+    cluster = observe_cluster(deployment)
+    topology = cluster.topology
     has_leaving_master = any(machine.was_master for machine in topology.select(Role.FORMER))
     has_new_master = any(master.is_usable and master.data is None for master in topology.select(Role.MASTER))
     # The members may also have to change if etcd did not respond to the preflight.
-    if survey.plan.joins or (topology.is_etcd_unknown and (has_leaving_master or has_new_master)):
-        _remember_machines(survey)  # before a machine gets data
-        converge(survey, with_removals=False)
+    if cluster.plan.joins or (topology.is_etcd_unknown and (has_leaving_master or has_new_master)):
+        _remember_machines(cluster)  # before a machine gets data
+        converge(cluster, with_removals=False)
 
 
-def _plan_way(machine: Machine) -> Iterator[Change]:
-    survey = get_survey(machine.deployment)
-    admitted = [Step(Action.ADMIT, name) for name in node_steps.list_locked_out(survey)]
-    return _describe(machine.deployment, (*survey.plan.replacements, *admitted))
+def _plan_replaced(machine: Machine) -> Iterator[Change]:
+    cluster = observe_cluster(machine.deployment)
+    admitted = [Step(Action.ADMIT, name) for name in node_steps.list_locked_out(cluster)]
+    return _describe(machine.deployment, (*cluster.plan.replacements, *admitted))
 
 
-def _make_way(deployment: Deployment) -> None:
-    survey = get_survey(deployment)
-    _remember_machines(survey)
+def _remove_replaced(deployment: Deployment) -> None:
+    cluster = observe_cluster(deployment)
+    _remember_machines(cluster)
     deployment.record_home()
-    is_new = any(step.action is Action.FOUND for step in survey.plan.joins)
-    if any(step.action is not Action.FORGET for step in survey.plan.replacements) or node_steps.list_locked_out(survey):
-        survey = _read_nodes(survey)
-    elif survey.topology.select(Role.FORMER) or (survey.find_apiserver() is None and not is_new):
-        survey = survey.read_again(with_nodes=True)  # a later restart may repair the apiserver, so do not wait
+    is_new = any(step.action is Action.BOOTSTRAP for step in cluster.plan.joins)
+    if any(step.action is not Action.FORGET for step in cluster.plan.replacements) or node_steps.list_locked_out(
+        cluster
+    ):
+        cluster = _read_nodes(cluster)
+    elif cluster.topology.select(Role.FORMER) or (cluster.find_apiserver() is None and not is_new):
+        cluster = cluster.read_again(with_nodes=True)  # a later restart may repair the apiserver, so do not wait
     try:
-        steps = plan_replacements(survey.topology)
+        steps = plan_replacements(cluster.topology)
     except Refused as refused:
         raise StepFailed("\n".join(refused.args)) from None
-    record_revocations(deployment, survey.revoked)  # those of users, and of releases that did not record them
-    if survey.find_apiserver() and (demoted := list_demoted(survey.topology)):  # release 0.37.1 did not record them
+    record_revocations(deployment, cluster.revoked)  # those of users, and of releases that did not record them
+    if cluster.find_apiserver() and (demoted := list_demoted(cluster.topology)):  # release 0.37.1 did not record them
         node_steps.record_demotions(deployment, demoted)
-    node_steps.perform(survey, steps)
+    node_steps.perform(cluster, steps)
     has_revoked = any(step.action is Action.REVOKE for step in steps)
-    node_steps.admit(_read_nodes(survey) if has_revoked else survey)
+    node_steps.admit(_read_nodes(cluster) if has_revoked else cluster)
 
 
 def _has_unused_balancer(machine: Machine) -> bool:
@@ -104,34 +106,34 @@ def _has_unused_balancer(machine: Machine) -> bool:
 
 
 def _plan_removal(machine: Machine) -> Iterator[Change]:
-    survey = get_survey(machine.deployment)
-    if not survey.topology.may_prune:
-        for subject in survey.plan.kept:
+    cluster = observe_cluster(machine.deployment)
+    if not cluster.topology.may_prune:
+        for subject in cluster.plan.kept:
             machine.deployment.report.report_removal(subject)
     if _has_unused_balancer(machine):
         yield Change(machine.name, "delete", f"{BALANCER}.service", "the service stops")
-    yield from _describe(machine.deployment, survey.plan.removals)
+    yield from _describe(machine.deployment, cluster.plan.removals)
 
 
 def _remove(deployment: Deployment) -> None:
     run_on_all(
         lambda machine: machine.remote.remove_services([BALANCER]), filter(_has_unused_balancer, deployment.active)
     )
-    survey = get_survey(deployment)
+    cluster = observe_cluster(deployment)
     # A machine is kept despite `prune` if etcd did not respond to the preflight.
-    if not (survey.plan.removals or (survey.topology.may_prune and survey.plan.kept)):
+    if not (cluster.plan.removals or (cluster.topology.may_prune and cluster.plan.kept)):
         return
-    survey = replace(survey, moves=Placement({}, {}))  # a volume that is still on its node has not moved
+    cluster = replace(cluster, moves=Placement({}, {}))  # a volume that is still on its node has not moved
     for is_last in deployment.clock.repeat(SETTLE_S * deployment.data.patience, POLL_S):
-        survey = _read_nodes(survey)
-        if survey.unfinished_moves:  # no apiserver has responded to the preflight
+        cluster = _read_nodes(cluster)
+        if cluster.unfinished_moves:  # no apiserver has responded to the preflight
             raise StepFailed(
                 "no machine is removed, because the move of a volume was interrupted: deploy again",
                 code=Code.VOLUME_MOVE_INTERRUPTED,
             )
-        plan = plan_changes(survey.topology)
-        if not plan.problems and not survey.topology.is_etcd_unknown:
-            return node_steps.perform(survey, plan.removals)
+        plan = plan_changes(cluster.topology)
+        if not plan.problems and not cluster.topology.is_etcd_unknown:
+            return node_steps.perform(cluster, plan.removals)
         if is_last:
             raise StepFailed(
                 "\n".join(plan.problems) or Code.NO_QUORUM.mark("no machine is removed, because etcd has no quorum")
@@ -140,7 +142,7 @@ def _remove(deployment: Deployment) -> None:
 
 def _remove_if(*, all_are_dead: bool) -> Procedure:
     def is_due(deployment: Deployment) -> bool:
-        formers = get_survey(deployment).topology.select(Role.FORMER)
+        formers = observe_cluster(deployment).topology.select(Role.FORMER)
         return all_are_dead == (bool(formers) and not any(former.is_read for former in formers))
 
     return Procedure(
@@ -151,10 +153,12 @@ def _remove_if(*, all_are_dead: bool) -> Procedure:
 
 
 join_members = Procedure(
-    "etcd | Members", _join, lambda machine: _describe(machine.deployment, get_survey(machine.deployment).plan.joins)
+    "etcd | Members",
+    _join,
+    lambda machine: _describe(machine.deployment, observe_cluster(machine.deployment).plan.joins),
 )
 """Creates the etcd cluster, or adds, replaces and moves its members. It follows the role `etcd`."""
-make_way = Procedure("Members | Replaced nodes", _make_way, _plan_way)
+remove_replaced_nodes = Procedure("Members | Replaced nodes", _remove_replaced, _plan_replaced)
 """Removes the nodes whose names or addresses other machines get. It follows the role `control_plane`."""
 remove_dead = _remove_if(all_are_dead=True)
 """Does the work of `remove_departed` if no machine that has left responds. The user's workloads would wait for their pods."""

@@ -11,7 +11,7 @@ from k8sfromscratch.provisioning.keys.key_copies import record_departure
 from k8sfromscratch.provisioning.members.decisions.membership import find_holder, plan_members
 from k8sfromscratch.provisioning.members.decisions.topology import Action, Refused, Role, Step
 from k8sfromscratch.provisioning.notices import logger
-from k8sfromscratch.provisioning.preflight.survey import Survey
+from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 
 SETTLE_S = 60.0
@@ -25,14 +25,14 @@ ROTATE = (
 )
 
 
-def converge(survey: Survey, *, with_removals: bool) -> Survey:
+def converge(cluster: ObservedCluster, *, with_removals: bool) -> ObservedCluster:
     """Does the steps that are necessary, and returns the last observation. Raises StepFailed.
 
     `with_removals` includes the steps of working members.
     """
     done: Counter[tuple[Action, str]] = Counter()
     while True:
-        present, steps = _wait_for_plan(survey, with_removals)
+        present, steps = _wait_for_plan(cluster, with_removals)
         if not steps:
             return present
         step = steps[0]
@@ -44,22 +44,22 @@ def converge(survey: Survey, *, with_removals: bool) -> Survey:
                 code=Code.MEMBER_CHANGE_FAILED,
             )
         _perform(present, step, is_last=len(steps) == 1)
-        report_step(survey.deployment, step)
-        if len(steps) == 1 and step.action is Action.FOUND:
+        report_step(cluster.deployment, step)
+        if len(steps) == 1 and step.action is Action.BOOTSTRAP:
             return present  # the apiserver loads while the only member starts
 
 
 def report_step(deployment: Deployment, step: Step) -> None:
     done = f"{step.name}: {step.action.value[0]} {step.subject}"
     logger.info(f"    {done}: done")
-    deployment.lasting_steps.append(done)
+    deployment.irreversible_steps.append(done)
     deployment.has_changed = True
 
 
-def _wait_for_plan(survey: Survey, with_removals: bool) -> tuple[Survey, tuple[Step, ...]]:
+def _wait_for_plan(cluster: ObservedCluster, with_removals: bool) -> tuple[ObservedCluster, tuple[Step, ...]]:
     """Returns no steps if etcd has no quorum and no change depends on it, because a later restart may repair it."""
-    for is_last in survey.deployment.clock.repeat(SETTLE_S * survey.deployment.data.patience, POLL_S):
-        present = survey.read_again(with_nodes=False)
+    for is_last in cluster.deployment.clock.repeat(SETTLE_S * cluster.deployment.data.patience, POLL_S):
+        present = cluster.read_again(with_nodes=False)
         try:
             plan = plan_members(present.topology)
             if present.topology.etcd is not None or plan.joins or (is_last and not with_removals):
@@ -70,33 +70,33 @@ def _wait_for_plan(survey: Survey, with_removals: bool) -> tuple[Survey, tuple[S
     raise StepFailed(problem)
 
 
-def _perform(survey: Survey, step: Step, *, is_last: bool) -> None:
-    deployment = survey.deployment
+def _perform(cluster: ObservedCluster, step: Step, *, is_last: bool) -> None:
+    deployment = cluster.deployment
     masters = {master.name: master for master in deployment.masters}
     own = f"{step.name}={build_peer_url(step.address)}"
     match step.action:
-        case Action.FOUND:
+        case Action.BOOTSTRAP:
             start_member(masters[step.name], ETCD_INITIAL_CLUSTER_STATE="new", ETCD_INITIAL_CLUSTER=own)
             # A member that is still loading has no data, so the next observation would create the cluster again.
             if not is_last:
                 masters[step.name].remote.wait_for_member()
         case Action.JOIN:
-            others = _select_voter(survey, step).add_member(step.address)
+            others = _select_voter(cluster, step).add_member(step.address)
             start_member(masters[step.name], ETCD_INITIAL_CLUSTER=f"{own},{others}")
             masters[step.name].remote.wait_for_member()
         case Action.PROMOTE:
-            _select_voter(survey, step).promote_member(step.member_id)
+            _select_voter(cluster, step).promote_member(step.member_id)
         case Action.MOVE:
             # In this order, the old address in the list of members shows the next run that the step is not complete.
             start_member(masters[step.name])
-            _select_voter(survey, step).move_member(step.member_id, step.address)
+            _select_voter(cluster, step).move_member(step.member_id, step.address)
         case Action.LEAD:
-            assert survey.topology.etcd is not None
-            leader = next(member for member in survey.topology.etcd.members if member.is_leader)
-            _select_voter(survey, step).elect_member(step.member_id, leader.address)
+            assert cluster.topology.etcd is not None
+            leader = next(member for member in cluster.topology.etcd.members if member.is_leader)
+            _select_voter(cluster, step).elect_member(step.member_id, leader.address)
         case Action.REMOVE_MEMBER:
             record_departure(deployment, is_master=True)
-            _select_voter(survey, step).remove_member(step.member_id)
+            _select_voter(cluster, step).remove_member(step.member_id)
             if step.name != step.address:  # a member without a name never ran
                 deployment.report.notify(ROTATE)
         case Action.DISCARD:
@@ -113,9 +113,9 @@ def start_member(master: Machine, **variables: str) -> None:
         master.pending.reasons.pop(ETCD, None)
 
 
-def _select_voter(survey: Survey, step: Step) -> Remote:
+def _select_voter(cluster: ObservedCluster, step: Step) -> Remote:
     """Returns the machine of a healthy voter. It prefers one that the step does not concern, and that stays."""
-    topology = survey.topology
+    topology = cluster.topology
     assert topology.etcd is not None
     voters = [member for member in topology.etcd.members if member.is_healthy and not member.is_learner]
     holders = []
@@ -128,4 +128,4 @@ def _select_voter(survey: Survey, step: Step) -> Remote:
             code=Code.MACHINES_MISSING,
         )
     _, holder = min(holders, key=lambda pair: (pair[0].id == step.member_id, pair[1].role is not Role.MASTER))
-    return survey.remotes[holder.name, holder.address]
+    return cluster.remotes[holder.name, holder.address]

@@ -16,7 +16,7 @@ from k8sfromscratch.provisioning.members.decisions.membership import may_restart
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd
 from k8sfromscratch.provisioning.members.etcd_steps import POLL_S, SETTLE_S, start_member
 from k8sfromscratch.provisioning.plan import CLUSTER, Change
-from k8sfromscratch.provisioning.preflight.survey import get_survey, refuse
+from k8sfromscratch.provisioning.preflight.observed_cluster import observe_cluster, refuse
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 
 START_S = 10
@@ -24,7 +24,7 @@ START_S = 10
 
 
 def _check_quota(master: Machine) -> None:
-    etcd = get_survey(master.deployment).topology.etcd
+    etcd = observe_cluster(master.deployment).topology.etcd
     if (
         etcd
         and not etcd.is_full
@@ -41,7 +41,7 @@ def _check_quota(master: Machine) -> None:
 
 
 def _plan(master: Machine) -> Iterator[Change]:
-    if (etcd := get_survey(master.deployment).topology.etcd) and etcd.is_full:
+    if (etcd := observe_cluster(master.deployment).topology.etcd) and etcd.is_full:
         yield Change(CLUSTER, "compact", "etcd", "it is full; the earlier versions of objects are deleted")
 
 
@@ -57,7 +57,7 @@ def _read_members(master: Machine) -> Etcd:
 
 def _observe(deployment: Deployment) -> Mapping[Machine, Etcd | None]:
     """If etcd did not respond to the preflight, the roles may have started it, or renewed its certificates."""
-    topology = get_survey(deployment).topology
+    topology = observe_cluster(deployment).topology
     found: Mapping[Machine, Etcd | None] = {master: master.installation.etcd for master in deployment.active_masters}
     if topology.is_etcd_unknown and any(machine.data for machine in topology.machines):
         for _ in deployment.clock.repeat(START_S * deployment.data.patience, POLL_S):
@@ -69,7 +69,7 @@ def _observe(deployment: Deployment) -> Mapping[Machine, Etcd | None]:
 
 def _repair(deployment: Deployment) -> None:
     found = _observe(deployment)
-    if not any(etcd and etcd.is_full for etcd in (get_survey(deployment).topology.etcd, *found.values())):
+    if not any(etcd and etcd.is_full for etcd in (observe_cluster(deployment).topology.etcd, *found.values())):
         return
     masters = [master for master, etcd in found.items() if etcd]
     if not masters:
@@ -90,7 +90,7 @@ def _repair(deployment: Deployment) -> None:
         if used_bytes > NEARLY_FULL * master.installation.etcd_quota_bytes:
             _restart(master)
     masters[0].remote.clear_space_alarm()
-    deployment.lasting_steps.append("compact etcd")
+    deployment.irreversible_steps.append("compact etcd")
     deployment.report.notify(f"etcd was full. It now has {used_bytes / 1e6:.0f} MB, and accepts writes again")
 
 
@@ -104,7 +104,7 @@ def _restart(master: Machine) -> None:
         )
         raise StepFailed(f"{problem}: {advice}", code=Code.QUORUM_AT_RISK)
     start_member(master)
-    master.deployment.lasting_steps.append(f"{master.name}: restart {ETCD}")
+    master.deployment.irreversible_steps.append(f"{master.name}: restart {ETCD}")
     _read_members(master)
 
 

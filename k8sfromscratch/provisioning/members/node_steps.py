@@ -24,32 +24,32 @@ from k8sfromscratch.provisioning.keys.key_copies import (
 from k8sfromscratch.provisioning.members.decisions.topology import Action, Role, Step
 from k8sfromscratch.provisioning.members.etcd_steps import ROTATE, converge, report_step
 from k8sfromscratch.provisioning.members.reset import reset_machine
-from k8sfromscratch.provisioning.preflight.survey import Survey, read_known
+from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, read_known
 
 CONTROL_PLANE = ("api-address", "kube-controller-manager", "kube-scheduler", "kube-apiserver")
 """In the order in which they stop."""
 CERTIFICATES = ("kubelet-{}.crt", "kubelet-server-{}.crt", "apiserver-{}.crt", "etcd/server-{}.crt", "etcd/peer-{}.crt")
 
 
-def perform(survey: Survey, steps: Sequence[Step]) -> None:
+def perform(cluster: ObservedCluster, steps: Sequence[Step]) -> None:
     if leaving := {step.name for step in steps if step.action in (Action.REVOKE, Action.DEMOTE, Action.CLEAN)}:
-        gone = [machine for machine in survey.topology.machines if machine.name in leaving]
+        gone = [machine for machine in cluster.topology.machines if machine.name in leaving]
         record_departure(
-            survey.deployment, is_master=any(machine.was_master or machine.has_control_plane for machine in gone)
+            cluster.deployment, is_master=any(machine.was_master or machine.has_control_plane for machine in gone)
         )
     # All nodes of the plan are drained together, so that no pod moves to one of them.
     drained = [step.name for step in steps if step.action is Action.DRAIN]
     for step in steps:
         if step.action in (Action.LEAD, Action.REMOVE_MEMBER):
-            _require_removal(converge(survey, with_removals=True), step)
+            _require_removal(converge(cluster, with_removals=True), step)
         else:
-            _perform(survey, step, drained)
-            report_step(survey.deployment, step)
+            _perform(cluster, step, drained)
+            report_step(cluster.deployment, step)
 
 
-def _require_removal(survey: Survey, step: Step) -> None:
+def _require_removal(cluster: ObservedCluster, step: Step) -> None:
     """A member stays if its machine was not read. The next steps would delete the data of a voter."""
-    etcd = survey.topology.etcd
+    etcd = cluster.topology.etcd
     if step.action is Action.REMOVE_MEMBER and (
         etcd is None or any(member.id == step.member_id for member in etcd.members)
     ):
@@ -59,42 +59,42 @@ def _require_removal(survey: Survey, step: Step) -> None:
         )
 
 
-def _get_api(survey: Survey) -> Remote:
-    if (master := survey.find_apiserver()) is None:
+def _get_api(cluster: ObservedCluster) -> Remote:
+    if (master := cluster.find_apiserver()) is None:
         raise StepFailed(
             "no apiserver responds: read `journalctl --unit kube-apiserver` on the masters", code=Code.NO_APISERVER
         )
     return master
 
 
-def _perform(survey: Survey, step: Step, drained: Sequence[str]) -> None:
-    deployment = survey.deployment
+def _perform(cluster: ObservedCluster, step: Step, drained: Sequence[str]) -> None:
+    deployment = cluster.deployment
     key = (step.name, step.address)
     match step.action:
         case Action.DRAIN:
-            drain(_get_api(survey), *drained)
+            drain(_get_api(cluster), *drained)
         case Action.UNCORDON:
-            _get_api(survey).uncordon(step.name)
+            _get_api(cluster).uncordon(step.name)
         case Action.STOP_NODE:
-            survey.remotes[key].stop_services(("kubelet", "flanneld"))
-            survey.remotes[key].forget_kubelet_certificates()
+            cluster.remotes[key].stop_services(("kubelet", "flanneld"))
+            cluster.remotes[key].forget_kubelet_certificates()
         case Action.STOP_CONTROL_PLANE:
-            survey.remotes[key].stop_services(CONTROL_PLANE)
+            cluster.remotes[key].stop_services(CONTROL_PLANE)
         case Action.REVOKE:
-            entry = _get_api(survey).revoke_node(step.name, deployment.clock.now().timestamp())
+            entry = _get_api(cluster).revoke_node(step.name, deployment.clock.now().timestamp())
             record_revocations(deployment, {step.name: entry})
         case Action.DELETE_NODE:
-            _get_api(survey).delete_node(step.name)
+            _get_api(cluster).delete_node(step.name)
         case Action.DISCARD_VOLUME:
             text = f"The {step.subject} has left with {step.name}. Its pods cannot start until they get a new claim"
             deployment.report.notify(text)
         case Action.DEMOTE:
-            _get_api(survey).demote_node(step.name)
-            survey.remotes[key].remove_control_plane(("kfs-backup", "docker-registry", "etcd", *CONTROL_PLANE))
+            _get_api(cluster).demote_node(step.name)
+            cluster.remotes[key].remove_control_plane(("kfs-backup", "docker-registry", "etcd", *CONTROL_PLANE))
             record_demotions(deployment, {step.name})
             deployment.report.notify(ROTATE)
         case Action.CLEAN:
-            _clean(survey, step)
+            _clean(cluster, step)
         case Action.FORGET:
             _forget(deployment, step)
 
@@ -107,17 +107,19 @@ def record_demotions(deployment: Deployment, names: Collection[str]) -> None:
     record_machines(deployment, write_known_machines(deployment.data, known))
 
 
-def _clean(survey: Survey, step: Step) -> None:
-    deployment = survey.deployment
+def _clean(cluster: ObservedCluster, step: Step) -> None:
+    deployment = cluster.deployment
     key = (step.name, step.address)
-    machine = next(machine for machine in survey.topology.select(Role.FORMER) if (machine.name, machine.address) == key)
+    machine = next(
+        machine for machine in cluster.topology.select(Role.FORMER) if (machine.name, machine.address) == key
+    )
     if deployment.data.deletes_machines:
         pass  # the lab deletes it with its disk after this deployment
     elif machine.is_read:
-        reset_machine(deployment, step.name, survey.remotes[key], keeps_volumes=True)
+        reset_machine(deployment, step.name, cluster.remotes[key], keeps_volumes=True)
     else:
         deployment.report.notify(
-            f"{step.name} ({step.address}) is no longer in the cluster, but was not cleaned: {survey.get_found(*key)}."
+            f"{step.name} ({step.address}) is no longer in the cluster, but was not cleaned: {cluster.get_found(*key)}."
             " If it still exists, reinstall it. Until `kfs cluster rotate`, kube-proxy's certificate on its disk can read"
             " nodes, pods and Services"
         )
@@ -145,12 +147,12 @@ def _forget(deployment: Deployment, step: Step) -> None:
     record_machines(deployment, write_known_machines(deployment.data, remaining))
 
 
-def list_locked_out(survey: Survey) -> dict[str, str]:
+def list_locked_out(cluster: ObservedCluster) -> dict[str, str]:
     """Returns the fingerprints of the certificates that this run installs and the apiservers reject, by node."""
     found = {}
-    for machine in survey.topology.listed:
-        file = survey.deployment.key_store.place / f"kubelet-{machine.name}.crt"
-        if machine.is_usable and (entry := survey.revoked.get(machine.name)) and file.exists():
+    for machine in cluster.topology.listed:
+        file = cluster.deployment.key_store.place / f"kubelet-{machine.name}.crt"
+        if machine.is_usable and (entry := cluster.revoked.get(machine.name)) and file.exists():
             certificate = x509.load_pem_x509_certificate(file.read_bytes())
             fingerprint = hashlib.sha256(certificate.public_bytes(Encoding.DER)).hexdigest()
             if is_covered(entry, certificate.not_valid_before_utc, fingerprint):
@@ -158,8 +160,8 @@ def list_locked_out(survey: Survey) -> dict[str, str]:
     return found
 
 
-def admit(survey: Survey) -> None:
+def admit(cluster: ObservedCluster) -> None:
     """Lets the apiservers accept the present certificates of machines whose names were revoked."""
-    for name, fingerprint in list_locked_out(survey).items():
-        if entry := _get_api(survey).admit_node(name, fingerprint):
-            record_revocations(survey.deployment, {name: entry})
+    for name, fingerprint in list_locked_out(cluster).items():
+        if entry := _get_api(cluster).admit_node(name, fingerprint):
+            record_revocations(cluster.deployment, {name: entry})

@@ -84,7 +84,7 @@ def machine_operation(
 
 
 @contextmanager
-def rehearsal() -> Iterator[None]:
+def checks_only() -> Iterator[None]:
     """Lets the roles in the block run their checks, as they would after a restore, and add no operation.
 
     They skip the guards of the data, keys and code that the restore replaces, and use temporary keys.
@@ -93,12 +93,12 @@ def rehearsal() -> Iterator[None]:
     host = ctx_host.get()
     session.deployment.is_before_restore = True
     state.check_for_changes = False  # the operations of hooks must not read a cluster that may be broken
-    session.rehearsing.add(host)
+    session.checking_only.add(host)
     first = len(host.op_hash_order)
     try:
         yield
     finally:
-        session.rehearsing.remove(host)
+        session.checking_only.remove(host)
         # The hooks have added their operations. `local.include` passes no `_if` to them.
         for op_hash in host.op_hash_order[first:]:
             state.ops[host].pop(op_hash, None)
@@ -113,10 +113,10 @@ def _get_elevation() -> dict[str, Any]:
 def _enter(name: str, work: Callable[[Machine], object]) -> None:
     session = get_session()
     machine = get_machine()
-    is_rehearsal = ctx_host.get() in session.rehearsing
+    is_checks_only = ctx_host.get() in session.checking_only
     if machine.is_absent or (machine.is_unreachable and session.deployment.active):
         return
-    if machine.problems and (is_rehearsal or not session.deployment.is_before_restore):
+    if machine.problems and (is_checks_only or not session.deployment.is_before_restore):
         return
     for hook in machine.settings.hooks:
         if hook.before == name:
@@ -131,7 +131,7 @@ def _enter(name: str, work: Callable[[Machine], object]) -> None:
 def _declare(name: str, commands: Callable[[], Commands], arguments: dict[str, Any]) -> None:
     session = get_session()
     host = ctx_host.get()
-    if host not in session.rehearsing:
+    if host not in session.checking_only:
         _operation(commands=commands, name=name, **arguments)
         session.described.add((host, host.op_hash_order[-1]))
 

@@ -42,7 +42,7 @@ class Session(BaseStateCallback):
         self.read_ahead = ReadAhead(self.deployment)
         self.described: set[tuple[Host, str | None]] = set()
         """The operations that announce their changes, by pyinfra's hash. The plan lists the others under their names."""
-        self.rehearsing: set[Host] = set()
+        self.checking_only: set[Host] = set()
         """The hosts whose roles run only their checks at the moment."""
         self.has_failed = False
         self._reported: set[str] = set()

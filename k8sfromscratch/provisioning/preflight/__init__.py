@@ -1,1 +1,1 @@
-"""Checks all machines before any of them is changed: `checks` is the procedure, and `survey` reads the cluster."""
+"""Checks all machines before any of them is changed: `checks` is the procedure, and `observed_cluster` reads the cluster."""

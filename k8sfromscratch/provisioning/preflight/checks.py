@@ -1,6 +1,6 @@
 """Checks all machines before any of them is changed, and lists all problems together.
 
-    lock ─► `survey`: would the run damage the cluster? ─► each machine's requirements ─► the version of its code
+    lock ─► `observed_cluster`: would the run damage the cluster? ─► each machine's requirements ─► the version of its code
 
 If a machine in the limit is unreachable or has a problem, the deployment changes no machine. A dry run continues
 without such a machine, and its plan names the problem. With `skip_unreachable`, a machine that is down is no problem,
@@ -19,12 +19,12 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.members.decisions.membership import list_unread_masters
+from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster, refuse
 from k8sfromscratch.provisioning.preflight.requirements import (
     Requirements,
     find_unmet_requirements,
     list_warnings,
 )
-from k8sfromscratch.provisioning.preflight.survey import Survey, get_survey, refuse
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, check_downgrade, check_version
 
 CONNECT_S = 8
@@ -35,11 +35,11 @@ CONNECT_S = 8
 def _check_all(deployment: Deployment) -> None:
     hold_lock(deployment)
     refuse(_check_pin(deployment))
-    survey = get_survey(deployment)
+    cluster = observe_cluster(deployment)
     problems = deployment.report.problems
 
     def check(machine: Machine) -> list[str]:
-        found = survey.get_found(machine.name, machine.address)
+        found = cluster.get_found(machine.name, machine.address)
         if isinstance(found, str):
             return [Code.UNREACHABLE.mark(found) if machine.is_unreachable else found]
         try:
@@ -48,8 +48,8 @@ def _check_all(deployment: Deployment) -> None:
             return [str(error)]
 
     unreachable = [machine for machine in deployment.machines if machine.is_unreachable]
-    down = [master for master in deployment.masters if isinstance(survey.get_found(master.name, master.address), str)]
-    outage = _explain_outage(survey, [master for master in down if not master.is_active and not master.is_absent])
+    down = [master for master in deployment.masters if isinstance(cluster.get_found(master.name, master.address), str)]
+    outage = _explain_outage(cluster, [master for master in down if not master.is_active and not master.is_absent])
     if deployment.data.skip_unreachable and not outage and unreachable:
         names = ", ".join(machine.name for machine in unreachable)
         unreachable = []
@@ -67,13 +67,13 @@ def _check_all(deployment: Deployment) -> None:
     refuse(_check_downgrade(deployment))
 
 
-def _explain_outage(survey: Survey, down: Sequence[Machine]) -> list[str]:
+def _explain_outage(cluster: ObservedCluster, down: Sequence[Machine]) -> list[str]:
     """Returns the problem if the masters that are down keep the API from working. The run would only wait for it."""
-    masters = survey.deployment.masters
-    holders = sum(bool(machine.data) for machine in survey.topology.machines)
-    unread = list_unread_masters(survey.topology)
-    may_have_quorum = holders > len(unread) or not survey.topology.is_etcd_unknown
-    if survey.find_apiserver() or not down or (may_have_quorum and len(down) < len(masters)):
+    masters = cluster.deployment.masters
+    holders = sum(bool(machine.data) for machine in cluster.topology.machines)
+    unread = list_unread_masters(cluster.topology)
+    may_have_quorum = holders > len(unread) or not cluster.topology.is_etcd_unknown
+    if cluster.find_apiserver() or not down or (may_have_quorum and len(down) < len(masters)):
         return []
     if len(masters) == 1:
         return [

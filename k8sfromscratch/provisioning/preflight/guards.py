@@ -6,8 +6,9 @@
     data       no empty cluster replaces one that has worked
     changes    no change of the masters loses etcd's quorum, and no two nodes share a name or an address
 
-`survey` collects the input. The functions have no side effects. A first deployment can be interrupted at any moment, so
-a machine may have keys and units although no cluster exists yet. Only `has_joined` proves that a cluster has worked.
+`observed_cluster` collects the input. The functions have no side effects. A first deployment can be interrupted at any
+moment, so a machine may have keys and units although no cluster exists yet. Only `has_joined` proves that a cluster has
+worked.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

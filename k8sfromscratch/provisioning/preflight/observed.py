@@ -72,7 +72,7 @@ def _select_etcd(machines: Sequence[Observation]) -> Etcd | None:
     return next((view for view in views if not clusters or view.cluster_id in clusters), None)
 
 
-def _convert(machine: Observation) -> topology.Machine:
+def _convert(machine: Observation) -> topology.MachineState:
     node = machine.node
     found = machine.found
     role = Role.MASTER if node.is_master else Role.WORKER
@@ -80,12 +80,12 @@ def _convert(machine: Observation) -> topology.Machine:
         role = Role.FORMER
     listed = (node.name, node.address, role, frozenset(node.ips), machine.was_master)
     if isinstance(found, str):
-        return topology.Machine(*listed)
+        return topology.MachineState(*listed)
     # If the address is not the machine's, the list names a wrong machine, which `requirements` rejects.
     has_address = node.address in found.addresses or not found.addresses
     # Without an identity, data belong only to the member at the machine's own address.
     data = found.etcd_data if machine.may_describe_cluster else EtcdData(0, 0)
-    return topology.Machine(
+    return topology.MachineState(
         *listed,
         is_read=True,
         is_usable=has_address and not machine.is_excluded,

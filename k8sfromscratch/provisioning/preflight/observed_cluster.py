@@ -35,7 +35,7 @@ PAUSE_S = 3
 
 
 @dataclass(frozen=True)
-class Survey:
+class ObservedCluster:
     deployment: Deployment
     observations: tuple[Observation, ...]
     remotes: Mapping[tuple[str, str], Remote]
@@ -97,7 +97,7 @@ class Survey:
     def get_found(self, name: str, address: str) -> Installation | str:
         return next(observation.found for observation in self.observations if observation.key == (name, address))
 
-    def read_again(self, *, with_nodes: bool) -> "Survey":
+    def read_again(self, *, with_nodes: bool) -> "ObservedCluster":
         """Returns the present state of the machines that have or get a control plane. Hosts that have failed meanwhile
         count as excluded.
         """
@@ -127,8 +127,8 @@ def refuse(problems: Sequence[str]) -> None:
 
 
 @once
-def get_survey(deployment: Deployment) -> Survey:
-    """Raises StepFailed with all problems."""
+def observe_cluster(deployment: Deployment) -> ObservedCluster:
+    """Returns the cluster as the run has found it. Only the first call reads it. Raises StepFailed with all problems."""
     known = read_known(deployment)
     listed = {(machine.name, machine.address): machine.remote for machine in deployment.machines}
     formers = _select_formers(known, listed)
@@ -170,13 +170,13 @@ def get_survey(deployment: Deployment) -> Survey:
     observations += [
         _check_former(former, found[key], deployment.machines, control_host) for key, former in formers.items()
     ]
-    survey = Survey(deployment, tuple(observations), remotes, tuple(known), control_host)
+    cluster = ObservedCluster(deployment, tuple(observations), remotes, tuple(known), control_host)
     # A dry run does not start the masters, and the guards need their state.
     if not any(master.remote.presence is Presence.TO_START for master in deployment.masters):
-        survey = _judge(_add_moves(survey))
+        cluster = _judge(_add_moves(cluster))
     for machine in deployment.masters:
-        machine.is_moving = any((step.action, step.name) == (Action.MOVE, machine.name) for step in survey.plan.joins)
-    return survey
+        machine.is_moving = any((step.action, step.name) == (Action.MOVE, machine.name) for step in cluster.plan.joins)
+    return cluster
 
 
 def _select_formers(
@@ -191,30 +191,30 @@ def read_known(deployment: Deployment) -> list[KnownMachine]:
     return read_known_machines(deployment.data, deployment.masters[0].login, deployment.key_store.read())
 
 
-def _add_moves(survey: Survey) -> Survey:
-    deployment = survey.deployment
-    api = survey.find_apiserver()
-    leaving = {name: remote for name, remote in survey.leaving.items() if survey.topology.volumes.get(name)}
+def _add_moves(cluster: ObservedCluster) -> ObservedCluster:
+    deployment = cluster.deployment
+    api = cluster.find_apiserver()
+    leaving = {name: remote for name, remote in cluster.leaving.items() if cluster.topology.volumes.get(name)}
     if api is None or not leaving or deployment.is_before_restore or deployment.is_limited:
-        return survey
-    return replace(survey, moves=plan_moves(deployment, api.list_volume_objects(), leaving))
+        return cluster
+    return replace(cluster, moves=plan_moves(deployment, api.list_volume_objects(), leaving))
 
 
-def _judge(survey: Survey) -> Survey:
+def _judge(cluster: ObservedCluster) -> ObservedCluster:
     """Reads the masters again while a member that is starting could explain the problems."""
     for remaining in reversed(range(READINGS)):
-        problems = tuple(find_problems(survey.observations, survey.control_host, survey.plan))
-        topology = survey.topology
+        problems = tuple(find_problems(cluster.observations, cluster.control_host, cluster.plan))
+        topology = cluster.topology
         is_settled = topology.etcd is not None and all(member.is_healthy for member in topology.etcd.members)
         is_started = any(machine.is_etcd_started for machine in topology.machines)
-        is_plan_refused = bool(problems) and problems == survey.plan.problems
+        is_plan_refused = bool(problems) and problems == cluster.plan.problems
         may_recover = is_plan_refused and is_started and not is_settled
         if not may_recover or not remaining:
             break
-        survey.deployment.clock.sleep(PAUSE_S * survey.deployment.data.patience)
-        survey = survey.read_again(with_nodes=True)
+        cluster.deployment.clock.sleep(PAUSE_S * cluster.deployment.data.patience)
+        cluster = cluster.read_again(with_nodes=True)
     refuse(problems)
-    return survey
+    return cluster
 
 
 def _read(remote: Remote, *, with_nodes: bool = True, with_release: bool = True) -> Installation | str:

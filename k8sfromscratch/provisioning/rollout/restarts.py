@@ -30,7 +30,7 @@ class MachineBroken(StepFailed):
 
 
 @contextmanager
-def blaming(machine: Machine) -> Iterator[None]:
+def raising_machine_broken(machine: Machine) -> Iterator[None]:
     """Turns a failure into MachineBroken, after which the deployment goes back."""
     try:
         yield
@@ -42,7 +42,7 @@ def wait_until_healthy(machine: Machine, checks: Sequence[Check]) -> None:
     """Raises MachineBroken only for a check that has succeeded before the restarts."""
     old = [check for check in checks if check in machine.pending.failed_before]
     if new := [check for check in checks if check not in old]:
-        with blaming(machine):
+        with raising_machine_broken(machine):
             wait_or_explain(machine, new)
     if old:  # the restart may have repaired it, and the next machine may need it
         machine.remote.test_health(old, FIRST_WAIT_S * machine.data.patience)
@@ -121,7 +121,7 @@ def roll_forward(deployment: Deployment) -> None:
             refuse_unmanaged_pods(_find_master(machine), name)
             _drain(machine)
         logger.info(f"{name}: restarting {', '.join(pending.units) or 'nothing'}")
-        with blaming(machine):
+        with raising_machine_broken(machine):
             machine.remote.switch(
                 pending.units, pending.drop_ins, checks, has_code=pending.has_code, is_drained=pending.needs_drain
             )

@@ -19,7 +19,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.rollout import addon_pods, restarts
-from k8sfromscratch.provisioning.rollout.decisions.rollout import STOPPED, check_way_back, describe_effect
+from k8sfromscratch.provisioning.rollout.decisions.rollout import STOPPED, check_rollback_format, describe_effect
 
 
 def _plan(machine: Machine) -> Iterator[Change]:
@@ -76,7 +76,7 @@ def _repeat_old_checks(machine: Machine) -> None:
 def _check_cluster(deployment: Deployment) -> None:
     run_on_all(lambda machine: restarts.wait_until_healthy(machine, machine.pending.checks), deployment.active)
     for master in deployment.active_masters[:1]:
-        with restarts.blaming(master):
+        with restarts.raising_machine_broken(master):
             addon_pods.settle(deployment)
     run_on_all(_repeat_old_checks, deployment.active)
 
@@ -110,13 +110,13 @@ def _go_back(deployment: Deployment, broken: str) -> str:
     try:
         histories = restarts.read_histories(deployment)
         changed = {name: history for name, history in histories.items() if history.is_unfinished}
-        if problem := check_way_back(changed):
+        if problem := check_rollback_format(changed):
             return f"The deployment cannot go back: {problem}"
         restarts.roll_back(deployment, list(reversed(changed)), histories, first=broken)
     except StepFailed as error:
         remedy = Code.ROLLBACK_FAILED.mark("Repair the cause. Then deploy again, or run `kfs cluster rollback`")
         return f"Going back has failed too: {error}\n{remedy}"
-    lasting = "; ".join(deployment.lasting_steps)
+    lasting = "; ".join(deployment.irreversible_steps)
     result = f"but these steps remain done: {lasting}" if lasting else "and the cluster runs as before"
     return Code.ROLLED_BACK.mark(
         f"The deployment has gone back on {', '.join(changed) or 'no machine'}, {result}. Repair the cause and deploy"

@@ -16,7 +16,7 @@ from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.volume_fields import LOCAL_NODE
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.core.lifecycle.backups import format_time
-from k8sfromscratch.provisioning.backups.opening import explaining
+from k8sfromscratch.provisioning.backups.opening import converting_errors
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.codes import Code
@@ -25,7 +25,7 @@ from k8sfromscratch.provisioning.drain import drain, require_unused
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_moved_volume
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change
-from k8sfromscratch.provisioning.preflight.survey import Survey, get_survey
+from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
     DIRECTORY,
     InterruptedMove,
@@ -46,37 +46,37 @@ Sources = Mapping[str, Remote]
 
 
 def _plan(machine: Machine) -> Iterator[Change]:
-    survey = get_survey(machine.deployment)
-    for name, moved in survey.unfinished_moves.items():
+    cluster = observe_cluster(machine.deployment)
+    for name, moved in cluster.unfinished_moves.items():
         target = annotations_of(moved)[LOCAL_NODE]
         yield Change(target, "move", f"volume {name}", "an interrupted deployment has copied it")
-    for volume, target in survey.moves.targets.items():
-        if survey.topology.may_prune:
+    for volume, target in cluster.moves.targets.items():
+        if cluster.topology.may_prune:
             yield Change(volume.node, "move", str(volume), f"to {target}; its pods stop meanwhile")
         elif machine.deployment.is_dry:
             yield Change(volume.node, "move", str(volume), f"to {target}; {AFTER_CONFIRMATION}")
 
 
 def _move_all(deployment: Deployment) -> None:
-    survey = get_survey(deployment)
+    cluster = observe_cluster(deployment)
     api = deployment.leading_master.remote
-    if survey.unfinished_moves:
-        _continue_moves(survey, api)
-    if survey.topology.may_prune and survey.moves.targets:
-        _begin_moves(survey, api)
+    if cluster.unfinished_moves:
+        _continue_moves(cluster, api)
+    if cluster.topology.may_prune and cluster.moves.targets:
+        _begin_moves(cluster, api)
 
 
-def _begin_moves(survey: Survey, api: Remote) -> None:
-    machines = {machine.name: machine for machine in survey.deployment.machines}
+def _begin_moves(cluster: ObservedCluster, api: Remote) -> None:
+    machines = {machine.name: machine for machine in cluster.deployment.machines}
     remaining = list_local_volumes(api.list_volume_objects()["persistentvolumes"])
-    targets = {volume: machines[name] for volume, name in survey.moves.targets.items() if volume in remaining}
+    targets = {volume: machines[name] for volume, name in cluster.moves.targets.items() if volume in remaining}
     if not targets:
         return
     if failed := [target.name for target in targets.values() if not target.is_active]:
         raise StepFailed(
             f"no volume moves, because the deployment has failed on {failed[0]}", code=Code.MACHINES_MISSING
         )
-    sources = {volume.node: survey.leaving[volume.node] for volume in targets}
+    sources = {volume.node: cluster.leaving[volume.node] for volume in targets}
     drain(api, *sources)
     with _serving_after_failure(api, sources):
         # Ephemeral volumes end with their pods.
@@ -93,20 +93,20 @@ def _begin_moves(survey: Survey, api: Remote) -> None:
         api.begin_volume_moves([*moved.values()])
     for volume, new_object in moved.items():
         _complete(api, new_object, targets[volume])
-        survey.deployment.report.notify(f"The {volume} has moved from {volume.node} to {targets[volume].name}")
+        cluster.deployment.report.notify(f"The {volume} has moved from {volume.node} to {targets[volume].name}")
 
 
-def _continue_moves(survey: Survey, api: Remote) -> None:
-    deployment = survey.deployment
+def _continue_moves(cluster: ObservedCluster, api: Remote) -> None:
+    deployment = cluster.deployment
     machines = {machine.name: machine for machine in deployment.machines}
     volumes = api.list_volume_objects()["persistentvolumes"]
     possible = []
     lost = []
-    for moved in survey.unfinished_moves.values():
+    for moved in cluster.unfinished_moves.values():
         move = describe_move(moved, volumes)
         if move.target in machines and machines[move.target].is_active:
             possible.append(move)
-        elif move.target not in {*machines, *survey.leaving} and survey.topology.may_prune:
+        elif move.target not in {*machines, *cluster.leaving} and cluster.topology.may_prune:
             lost.append(move)
         else:
             raise StepFailed(
@@ -114,24 +114,26 @@ def _continue_moves(survey: Survey, api: Remote) -> None:
                 f" {advise_on_lost(move.target, is_master=False)}",
                 code=Code.VOLUME_MOVE_INTERRUPTED,
             )
-    _finish(survey, api, [(move, machines[move.target]) for move in possible])
+    _finish(cluster, api, [(move, machines[move.target]) for move in possible])
     if lost:  # the preflight has planned with other places
-        results = [_cancel(survey, api, move) for move in lost]
+        results = [_cancel(cluster, api, move) for move in lost]
         raise StepFailed(
             "\n".join((*results, "No machine has left: run `kfs cluster apply --prune`")),
             code=Code.VOLUME_MOVE_CANCELED,
         )
 
 
-def _finish(survey: Survey, api: Remote, moves: Sequence[tuple[InterruptedMove, Machine]]) -> None:
+def _finish(cluster: ObservedCluster, api: Remote, moves: Sequence[tuple[InterruptedMove, Machine]]) -> None:
     """Completes interrupted moves. First updates each copy that pods cannot use yet."""
-    recoveries = {move.source: _plan_recovery(survey, move, target) for move, target in moves}
+    recoveries = {move.source: _plan_recovery(cluster, move, target) for move, target in moves}
     targets = {move.source: target for move, target in moves if recoveries[move.source].needs_update}
-    remotes = _list_remotes(survey)
+    remotes = _list_remotes(cluster)
     sources = {volume.node: remotes[volume.node] for volume in targets}
     # The nodes that stay keep their other pods.
     staying = {
-        node: source for node, source in sources.items() if node not in survey.leaving or not survey.topology.may_prune
+        node: source
+        for node, source in sources.items()
+        if node not in cluster.leaving or not cluster.topology.may_prune
     }
     if leaving := [node for node in sources if node not in staying]:
         drain(api, *leaving)
@@ -146,42 +148,42 @@ def _finish(survey: Survey, api: Remote, moves: Sequence[tuple[InterruptedMove, 
         _serve_again(api, node, source)
 
 
-def _plan_recovery(survey: Survey, move: InterruptedMove, target: Machine) -> Recovery:
+def _plan_recovery(cluster: ObservedCluster, move: InterruptedMove, target: Machine) -> Recovery:
     """Looks for the volume's files, and reports a loss. Raises StepFailed unless the user has agreed to it."""
     name = move.source.name
     files = MoveFiles(
-        on_source=_has_source(survey, move.source),
+        on_source=_has_source(cluster, move.source),
         on_target=bool(target.remote.list_volumes([name])),
         uploaded=target.remote.has_uploaded_volume(name),
     )
     recovery = plan_recovery(move, files)
     if recovery.loss:
-        listed = {machine.name for machine in survey.deployment.machines}
-        if problem := check_loss(move, recovery.loss, listed, may_discard=survey.topology.may_discard_volumes):
+        listed = {machine.name for machine in cluster.deployment.machines}
+        if problem := check_loss(move, recovery.loss, listed, may_discard=cluster.topology.may_discard_volumes):
             raise StepFailed(problem)
-        survey.deployment.report.notify(f"Warning: {recovery.loss}")
+        cluster.deployment.report.notify(f"Warning: {recovery.loss}")
     return recovery
 
 
-def _list_remotes(survey: Survey) -> Sources:
+def _list_remotes(cluster: ObservedCluster) -> Sources:
     """Returns the machines that respond, also those that have left the file."""
-    return survey.leaving | {machine.name: machine.remote for machine in survey.deployment.active}
+    return cluster.leaving | {machine.name: machine.remote for machine in cluster.deployment.active}
 
 
-def _has_source(survey: Survey, volume: LocalVolume) -> bool:
+def _has_source(cluster: ObservedCluster, volume: LocalVolume) -> bool:
     """Returns whether the volume's node responds and has the files. No other machine is asked."""
-    remote = _list_remotes(survey).get(volume.node)
+    remote = _list_remotes(cluster).get(volume.node)
     return remote is not None and bool(remote.list_volumes([volume.name]))
 
 
-def _cancel(survey: Survey, api: Remote, move: InterruptedMove) -> str:
+def _cancel(cluster: ObservedCluster, api: Remote, move: InterruptedMove) -> str:
     """Ends a move to a lost machine. The volume returns to its source if that still has it. Returns the result."""
     name = move.source.name
     node = move.source.node
-    if _has_source(survey, move.source):
+    if _has_source(cluster, move.source):
         present = {key_of(volume): volume for volume in api.list_volume_objects()["persistentvolumes"]}
         api.rebind_volume(build_moved(present.get(name, move.moved), node), node)
-        record_moved_volume(survey.deployment, name, node)
+        record_moved_volume(cluster.deployment, name, node)
         result = f"the volume {name} is on {node} again, because {move.target} was lost during its move"
     else:
         if move.bound_to is None:
@@ -245,7 +247,7 @@ def _has_equal_copy(name: str, source: Remote, target: Remote) -> bool:
 
 
 def _copy(name: str, source: Remote, target: Remote) -> None:
-    with explaining(), temporary_folder() as folder:
+    with converting_errors(), temporary_folder() as folder:
         with (folder / "volume").open("wb") as output:
             source.download_volume(name, output)
         target.upload_volume(name, folder / "volume")
@@ -261,7 +263,7 @@ def _complete(api: Remote, volume: Object, target: Machine, *, has_files: bool =
         target.remote.use_uploaded_volume(key_of(volume), aside)
     # After an interruption, the source may be in the file again.
     for other in (
-        *get_survey(deployment).leaving.values(),
+        *observe_cluster(deployment).leaving.values(),
         *(machine.remote for machine in deployment.active if machine is not target),
     ):
         other.set_volume_aside(key_of(volume), aside)

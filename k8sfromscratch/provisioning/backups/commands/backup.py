@@ -12,7 +12,7 @@ from pathlib import Path
 
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.core.lifecycle.backups import name_backup
-from k8sfromscratch.provisioning.backups.opening import PASSPHRASE, explaining, open_backup, select_cipher
+from k8sfromscratch.provisioning.backups.opening import PASSPHRASE, converting_errors, open_backup, select_cipher
 from k8sfromscratch.provisioning.backups.stored import list_bucket, report_stored
 from k8sfromscratch.provisioning.backups.volume_archives import list_damaged_volumes, list_missing_volumes
 from k8sfromscratch.provisioning.commands import selection
@@ -24,7 +24,7 @@ STORED = "k8sfromscratch.tasks.stored_backups"
 
 def ask_passphrase(backup: Path | None) -> dict[str, str]:
     """Returns the variable with the passphrase of this backup, or of a new one. Asks the user if it is needed."""
-    with explaining():
+    with converting_errors():
         is_needed = backup is None or archive.has_passphrase(backup)
     passphrase = os.environ.get(PASSPHRASE, "")
     if is_needed and not passphrase and sys.stdin.isatty():

@@ -19,7 +19,7 @@ from k8sfromscratch.provisioning.members.decisions.membership import MemberPlan,
 from k8sfromscratch.provisioning.members.decisions.topology import (
     CONFIRM,
     Action,
-    Machine,
+    MachineState,
     Node,
     Plan,
     Refused,
@@ -64,7 +64,7 @@ def _plan(topology: Topology) -> Plan:
 
 def plan_replacements(topology: Topology) -> tuple[Step, ...]:
     """Returns the steps that must precede the start of the kubelets. Raises Refused."""
-    steps = [step for node in topology.nodes for step in _make_way(topology, node)]
+    steps = [step for node in topology.nodes for step in _list_replacement_steps(topology, node)]
     followed = (
         machine
         for machine in topology.select(Role.FORMER)
@@ -90,20 +90,20 @@ def list_demoted(topology: Topology) -> set[str]:
     }
 
 
-def _describe(topology: Topology, former: Machine) -> str:
+def _describe(topology: Topology, former: MachineState) -> str:
     return f"{former.name} ({former.address})" if _find_listed(topology, former.name) else former.name
 
 
-def _find_listed(topology: Topology, name: str) -> Machine | None:
+def _find_listed(topology: Topology, name: str) -> MachineState | None:
     return next((machine for machine in topology.listed if machine.name == name), None)
 
 
-def _is_master(topology: Topology, machine: Machine) -> bool:
+def _is_master(topology: Topology, machine: MachineState) -> bool:
     is_labeled = any(node.is_master for node in topology.nodes if node.name == machine.name)
     return machine.has_control_plane or (machine.was_master and is_labeled)
 
 
-def _has_successor(topology: Topology, former: Machine) -> bool:
+def _has_successor(topology: Topology, former: MachineState) -> bool:
     """Returns whether a listed machine is this one under another name or address, or has replaced it."""
     members = {member.address for member in topology.etcd.members} if topology.etcd else set()
     if former.address in members - {machine.address for machine in topology.listed}:
@@ -114,7 +114,7 @@ def _has_successor(topology: Topology, former: Machine) -> bool:
     )
 
 
-def _is_undecided(topology: Topology, former: Machine) -> bool:
+def _is_undecided(topology: Topology, former: MachineState) -> bool:
     """Returns whether a listed machine that this run cannot change may be the same one."""
     return not former.is_read and any(
         not machine.is_usable
@@ -132,7 +132,7 @@ def _has_master_moved(topology: Topology) -> bool:
     )
 
 
-def _make_way(topology: Topology, node: Node) -> Iterator[Step]:
+def _list_replacement_steps(topology: Topology, node: Node) -> Iterator[Step]:
     """Two nodes with one address, or two machines with one name, break the routes to their pods."""
     usable = [machine for machine in topology.listed if machine.is_usable]
     namesake = _find_listed(topology, node.name)
@@ -173,7 +173,7 @@ def _make_way(topology: Topology, node: Node) -> Iterator[Step]:
     yield from _discard_volumes(topology, [node.name])
 
 
-def _list_freed_names(topology: Topology, leaving: list[Machine]) -> list[str]:
+def _list_freed_names(topology: Topology, leaving: list[MachineState]) -> list[str]:
     """If a listed machine has the name of one that leaves, the node is its own by now."""
     return [*dict.fromkeys(machine.name for machine in leaving if _find_listed(topology, machine.name) is None)]
 
@@ -209,7 +209,7 @@ def _discard_volumes(topology: Topology, names: Collection[str]) -> list[Step]:
 
 
 def _list_removals(
-    topology: Topology, members: MemberPlan, leaving: list[Machine], demoted: list[Machine]
+    topology: Topology, members: MemberPlan, leaving: list[MachineState], demoted: list[MachineState]
 ) -> Iterator[Step]:
     leaving = [machine for machine in leaving if not _is_undecided(topology, machine)]
     names = _list_freed_names(topology, leaving)

@@ -1,6 +1,6 @@
 """Chooses the steps that make the masters of the cluster file the voting members of etcd, one step at a time.
 
-    new cluster        FOUND on one master. All others join, so no two masters ever decide to create a cluster.
+    new cluster        BOOTSTRAP on one master. All others join, so no two masters ever decide to create a cluster.
     new master         JOIN as a learner ─► PROMOTE when it is healthy
     empty disk         REMOVE_MEMBER ─► JOIN ─► PROMOTE. A member that has forgotten its votes must get a new ID.
     other address      MOVE
@@ -25,7 +25,7 @@ from k8sfromscratch.provisioning.members.decisions.topology import (
     Action,
     Etcd,
     EtcdData,
-    Machine,
+    MachineState,
     Member,
     Refused,
     Role,
@@ -112,7 +112,7 @@ def explain_lost_address(topology: Topology) -> str:
     return ""
 
 
-def list_unread_masters(topology: Topology) -> list[Machine]:
+def list_unread_masters(topology: Topology) -> list[MachineState]:
     """Returns the machines that may have data of etcd and were not read."""
     read = {machine.address for machine in topology.machines if machine.is_read}
     suspects = (machine for machine in topology.machines if machine.role is Role.MASTER or machine.was_master)
@@ -139,7 +139,7 @@ def _plan_without_quorum(topology: Topology) -> list[Step]:
                     for master in unread
                 )
             )
-        return [Step(Action.FOUND, machine.name, machine.address) for machine in empty[:1]]
+        return [Step(Action.BOOTSTRAP, machine.name, machine.address) for machine in empty[:1]]
     if any(holder.role is Role.MASTER and holder.is_usable and not holder.is_etcd_started for holder in holders):
         return []  # the deployment starts this member, and then observes the cluster again
     down = [master for master in list_unread_masters(topology) if master.was_master]
@@ -175,7 +175,7 @@ def _plan_without_quorum(topology: Topology) -> list[Step]:
     return []
 
 
-def _join_names(named: Iterable[Machine | Member]) -> str:
+def _join_names(named: Iterable[MachineState | Member]) -> str:
     return ", ".join(item.name or item.address for item in named)
 
 
@@ -191,12 +191,12 @@ def _list_voters(etcd: Etcd) -> list[Member]:
     return [member for member in etcd.members if not member.is_learner]
 
 
-def find_holder(topology: Topology, member: Member) -> Machine | None:
+def find_holder(topology: Topology, member: Member) -> MachineState | None:
     """Returns the machine that has the member's data, if it was read."""
     return next(iter(topology.holders[member.id]), None)
 
 
-def _list_outsiders(topology: Topology) -> list[Machine]:
+def _list_non_members(topology: Topology) -> list[MachineState]:
     """Returns the masters that this run can change and that are no members."""
     inside = {machine.address for holders in topology.holders.values() for machine in holders}
     return [master for master in topology.select(Role.MASTER) if master.is_usable and master.address not in inside]
@@ -228,7 +228,7 @@ def _is_lost(topology: Topology, member: Member) -> bool:
     """Returns whether a master without the member's data has taken its place."""
     if find_holder(topology, member) is not None:
         return False
-    for machine in _list_outsiders(topology):
+    for machine in _list_non_members(topology):
         # A member continues to respond for a while after its files were deleted.
         if machine.address == member.address and (machine.is_etcd_started or not member.is_healthy):
             return True
@@ -286,7 +286,7 @@ def _list_joins(topology: Topology) -> Iterator[Candidate]:
             yield promotion if is_ready else _remove(etcd, member)
         elif holder and is_ours and holder.address != member.address:
             yield _move(etcd, member, holder)
-    for machine in _list_outsiders(topology):
+    for machine in _list_non_members(topology):
         yield _join(topology, machine)
 
 
@@ -312,7 +312,7 @@ def _explain_majority(etcd: Etcd, member: Member, change: str) -> str:
     )
 
 
-def _hand_over(etcd: Etcd, member: Member, avoided: Sequence[Member] = ()) -> Step | None:
+def _transfer_leadership(etcd: Etcd, member: Member, avoided: Sequence[Member] = ()) -> Step | None:
     """Returns the step that moves the leadership away, because clients would otherwise wait for an election."""
     successors = [
         voter for voter in _list_voters(etcd) if voter.is_healthy and voter != member and voter not in avoided
@@ -326,10 +326,10 @@ def _remove(etcd: Etcd, member: Member, leaving: Sequence[Member] = ()) -> Candi
     if not may_remove(etcd, member):
         return _explain_majority(etcd, member, "left")
     removal = Step(Action.REMOVE_MEMBER, _join_names([member]), member.address, member.id)
-    return _hand_over(etcd, member, leaving) or removal
+    return _transfer_leadership(etcd, member, leaving) or removal
 
 
-def _move(etcd: Etcd, member: Member, machine: Machine) -> Candidate:
+def _move(etcd: Etcd, member: Member, machine: MachineState) -> Candidate:
     if others := [other for other in etcd.members if other.address == machine.address]:
         return Code.MEMBER_ADDRESS_CONFLICT.mark(
             f"{machine.name} cannot get the address {machine.address} of the etcd member {_join_names(others)}: move or"
@@ -337,10 +337,10 @@ def _move(etcd: Etcd, member: Member, machine: Machine) -> Candidate:
         )
     if not may_restart(etcd, member):
         return _explain_majority(etcd, member, "restarted with its new address")
-    return _hand_over(etcd, member) or Step(Action.MOVE, machine.name, machine.address, member.id)
+    return _transfer_leadership(etcd, member) or Step(Action.MOVE, machine.name, machine.address, member.id)
 
 
-def _join(topology: Topology, machine: Machine) -> Candidate:
+def _join(topology: Topology, machine: MachineState) -> Candidate:
     problem = f"{machine.name} cannot join etcd"
     for member in _get_etcd(topology).members:
         name = _join_names([member])
@@ -381,10 +381,10 @@ def predict(topology: Topology, step: Step) -> Topology:
                 machines[place] = replace(machine, data=data, is_etcd_started=data is not None)
 
     match step.action:
-        case Action.FOUND | Action.JOIN:
+        case Action.BOOTSTRAP | Action.JOIN:
             # Real IDs are positive.
             new = min([0, *members, *(machine.data.member_id for machine in machines if machine.data)]) - 1
-            is_first = step.action is Action.FOUND
+            is_first = step.action is Action.BOOTSTRAP
             members[new] = Member(
                 new, step.name, step.address, is_learner=not is_first, is_healthy=True, is_leader=is_first
             )

@@ -1,10 +1,10 @@
 """The machines, members of etcd and nodes of a cluster as the provisioner has observed them, and the steps that change
 them. `membership` and `departures` choose the steps.
 
-    the cluster file ──────────► Machine (MASTER, WORKER) ─┐
-    earlier deployments ───────► Machine (FORMER) ─────────┤
-    etcd, with a quorum ───────► Member ───────────────────┼─► Topology ─► Plan
-    an apiserver ──────────────► Node ─────────────────────┘
+    the cluster file ──────────► MachineState (MASTER, WORKER) ─┐
+    earlier deployments ───────► MachineState (FORMER) ─────────┤
+    etcd, with a quorum ───────► Member ────────────────────────┼─► Topology ─► Plan
+    an apiserver ──────────────► Node ──────────────────────────┘
 
 Nothing records a plan. Each run observes the cluster again, so it continues the work of a killed run.
 """
@@ -34,7 +34,7 @@ class EtcdData:
 
 
 @dataclass(frozen=True)
-class Machine:
+class MachineState:
     name: str
     address: str
     role: Role
@@ -90,7 +90,7 @@ class Node:
 
 @dataclass(frozen=True)
 class Topology:
-    machines: tuple[Machine, ...]
+    machines: tuple[MachineState, ...]
     etcd: Etcd | None
     """None if no member with a quorum responds."""
     nodes: tuple[Node, ...] = ()
@@ -105,19 +105,19 @@ class Topology:
     unmovable: Mapping[str, str] = field(default_factory=dict)
     """Name of a volume → why its data cannot move to another node."""
 
-    def select(self, *roles: Role) -> list[Machine]:
+    def select(self, *roles: Role) -> list[MachineState]:
         return [machine for machine in self.machines if machine.role in roles]
 
     @cached_property
-    def listed(self) -> list[Machine]:
+    def listed(self) -> list[MachineState]:
         return self.select(Role.MASTER, Role.WORKER)
 
     @cached_property
-    def holders(self) -> dict[int, list[Machine]]:
+    def holders(self) -> dict[int, list[MachineState]]:
         """The machines that have the data of each member. Names and addresses can change, so the ID decides."""
         if self.etcd is None:
             return {}
-        found: dict[int, list[Machine]] = {member.id: [] for member in self.etcd.members}
+        found: dict[int, list[MachineState]] = {member.id: [] for member in self.etcd.members}
         for machine in self.machines:
             if machine.data and machine.data.cluster_id == self.etcd.cluster_id:
                 found.get(machine.data.member_id, []).append(machine)
@@ -135,7 +135,7 @@ class Topology:
 class Action(Enum):
     """The values are a verb, its object and the effect, for the plan that the user reads."""
 
-    FOUND = ("create", "etcd member", "the first member of a new cluster")
+    BOOTSTRAP = ("create", "etcd member", "the first member of a new cluster")
     JOIN = ("add", "etcd member", "as a learner, which copies the data and does not vote")
     PROMOTE = ("promote", "etcd member", "it votes from now on")
     MOVE = ("move", "etcd member", "it restarts with the new address")
@@ -177,7 +177,7 @@ class Plan:
     joins: tuple[Step, ...] = ()
     """Before the control plane starts: changes of etcd's members, except the removal of working ones."""
     replacements: tuple[Step, ...] = ()
-    """Before the kubelets start: nodes make way whose name or address another machine gets."""
+    """Before the kubelets start: removes the nodes whose name or address another machine gets."""
     removals: tuple[Step, ...] = ()
     """When all other machines are healthy and no longer use those that leave."""
     kept: tuple[str, ...] = ()

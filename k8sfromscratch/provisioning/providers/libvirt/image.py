@@ -72,7 +72,7 @@ def ensure(image: str, debian: str, checksum: str = "") -> VmImage:
     if not image:
         built_box = box.ensure(debian)
         return VmImage(built_box.name.rpartition("-")[2], built_box.disk, built_box.kernel, built_box.initrd)
-    with _explaining(image):
+    with _converting_errors(image):
         tag = hashlib.sha256((checksum.lower() or _identify(Path(image))).encode()).hexdigest()[:12]
         disk = CACHE_DIR / "cloud-image" / f"{tag}.qcow2"
         with cache_lock("cloud-image", CACHE_DIR):
@@ -85,13 +85,13 @@ def ensure(image: str, debian: str, checksum: str = "") -> VmImage:
 def check_file(image: str) -> None:
     """Raises SpecError if the image is a file that `ensure` would refuse. Does not read all of it for the checksum."""
     if image and not is_url(image):
-        with _explaining(image):
+        with _converting_errors(image):
             Path(image).stat()
             _read_format(Path(image))
 
 
 @contextmanager
-def _explaining(image: str) -> Iterator[None]:
+def _converting_errors(image: str) -> Iterator[None]:
     try:
         yield
     except (OSError, HTTPException, ValueError) as error:

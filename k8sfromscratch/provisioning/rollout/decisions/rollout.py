@@ -138,7 +138,7 @@ def describe_effect(unit: str, *, masters: int, is_drained: bool) -> str:
     return "the node is drained, so its pods restart" if unit == KUBELET and is_drained else "pods keep running"
 
 
-def check_way_back(machines: Mapping[str, History]) -> str | None:
+def check_rollback_format(machines: Mapping[str, History]) -> str | None:
     """Returns why the stored data do not allow the earlier release, or None. Only masters store data."""
     for name, history in machines.items():
         if (
@@ -163,7 +163,7 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
         name: history for name, history in machines.items() if history.is_unfinished and not history.is_going_back
     }
     if chosen:
-        return check_way_back(chosen) or list(reversed(chosen))
+        return check_rollback_format(chosen) or list(reversed(chosen))
     # The masters are upgraded first and go back last, so the first machine knows the last upgrade.
     first = next((history for history in machines.values() if history.earlier or history.is_going_back), None)
     target = (first.earlier or first.current) if first else None
@@ -191,4 +191,4 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
                 f"{name} has had other changes since the upgrade ({', '.join(history.changed_since)}), which a rollback"
                 f" would lose: take them back in the cluster's file and deploy first, or {instead}"
             )
-    return check_way_back(chosen) or list(reversed(chosen))
+    return check_rollback_format(chosen) or list(reversed(chosen))

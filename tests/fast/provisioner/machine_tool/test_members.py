@@ -31,7 +31,7 @@ from k8sfromscratch.provisioning.members.decisions.topology import (
     Action,
     Etcd,
     EtcdData,
-    Machine,
+    MachineState,
     Refused,
     Role,
     Topology,
@@ -64,7 +64,7 @@ class Box:
 
 
 class Processes:
-    """The members, and the parts of a `Survey` that the steps use."""
+    """The members, and the parts of an `ObservedCluster` that the steps use."""
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.boxes, self.effects = folder, {}, []
@@ -115,7 +115,7 @@ class Processes:
             views += [view] if view else []
             held = data if (box.data / "db").exists() else None
             found = {"is_read": True, "is_usable": True, "data": held, "is_etcd_started": box.process is not None}
-            machines.append(Machine(name, box.address, box.role, **found))
+            machines.append(MachineState(name, box.address, box.role, **found))
         return Topology(tuple(machines), views[0] if views else None, may_prune=True)
 
     def end(self, effect: str) -> None:

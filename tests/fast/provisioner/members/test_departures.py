@@ -8,30 +8,43 @@ import pytest
 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
-from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData, Machine, Member, Node, Role, Topology
+from k8sfromscratch.provisioning.members.decisions.topology import (
+    Etcd,
+    EtcdData,
+    MachineState,
+    Member,
+    Node,
+    Role,
+    Topology,
+)
 from tests.support.checks.error_codes import naming
 
 NODES = (Node("m1", frozenset({"a1"}), is_master=True), Node("w", frozenset({"a9"})))
 
 
-def machine(name: str, address: str, role: Role = Role.WORKER, **changes: Any) -> Machine:
+def machine(name: str, address: str, role: Role = Role.WORKER, **changes: Any) -> MachineState:
     """Returns a machine that is installed with this name."""
     own = frozenset({address})
-    installed = Machine(name, address, role, own, is_read=True, is_usable=True, own_addresses=own, node_name=name)
+    installed = MachineState(name, address, role, own, is_read=True, is_usable=True, own_addresses=own, node_name=name)
     return replace(installed, **changes)
 
 
-def master(number: int, role: Role = Role.MASTER, **changes: Any) -> Machine:
+def master(number: int, role: Role = Role.MASTER, **changes: Any) -> MachineState:
     found = {"was_master": True, "has_control_plane": True, "data": EtcdData(7, number), "is_etcd_started": True}
     return machine(f"m{number}", f"a{number}", role, **found | changes)
 
 
-def unread(name: str, address: str, role: Role = Role.FORMER, **changes: Any) -> Machine:
-    return Machine(name, address, role, frozenset({address}), **changes)
+def unread(name: str, address: str, role: Role = Role.FORMER, **changes: Any) -> MachineState:
+    return MachineState(name, address, role, frozenset({address}), **changes)
 
 
 def plan(
-    *machines: Machine, size: int = 1, down: int = 0, nodes: tuple[Node, ...] = NODES, prune: bool = False, **more: Any
+    *machines: MachineState,
+    size: int = 1,
+    down: int = 0,
+    nodes: tuple[Node, ...] = NODES,
+    prune: bool = False,
+    **more: Any,
 ) -> str:
     """Returns the three parts of the plan, what it keeps, and its problems. The last member leads."""
     members = tuple(Member(n, f"m{n}", f"a{n}", False, n != down, n == size) for n in range(1, size + 1))
@@ -103,7 +116,7 @@ def test_no_machine_is_removed_while_the_members_are_unknown() -> None:
     ],
     ids=["renamed", "renamed and moved", "moved", "another machine has its name", "another machine has its address"],
 )
-def test_a_changed_name_or_address_is_followed(machines: list[Machine], steps: str) -> None:
+def test_a_changed_name_or_address_is_followed(machines: list[MachineState], steps: str) -> None:
     assert plan(master(1), *machines, unread("w", "a9")) == steps
 
 
@@ -127,7 +140,7 @@ DATA = "pv-1 of the claim shop/data"
     ],
     ids=["leaves", "its Node was deleted by hand", "dead", "renamed", "replaced"],
 )
-def test_lost_volumes_need_a_consent_of_their_own(machines: list[Machine], nodes: tuple[Node, ...]) -> None:
+def test_lost_volumes_need_a_consent_of_their_own(machines: list[MachineState], nodes: tuple[Node, ...]) -> None:
     options = {"nodes": nodes, "prune": True, "volumes": {"w": (DATA,)}}
     assert re.match(naming(Code.VOLUME_AT_RISK, DATA, "--discard-volumes"), plan(master(1), *machines, **options))
     assert "DISCARD_VOLUME w" in plan(master(1), *machines, **options, may_discard_volumes=True)
@@ -157,7 +170,7 @@ def test_the_question_names_the_volumes_that_no_other_node_can_use() -> None:
         ([master(2, data=EtcdData(7, 3)), master(3)], True, naming(Code.ETCD_DATA_CONFLICT, "m2, m3")),
     ],
 )
-def test_unsafe_changes_of_the_masters_are_refused(others: list[Machine], prune: bool, said: str) -> None:
+def test_unsafe_changes_of_the_masters_are_refused(others: list[MachineState], prune: bool, said: str) -> None:
     found = plan(master(1), *others, size=3, down=2, prune=prune)
     assert re.match(said, found) and "REMOVE_MEMBER" not in found
 

@@ -17,7 +17,7 @@ from k8sfromscratch.provisioning.members.decisions.topology import (
     Action,
     Etcd,
     EtcdData,
-    Machine,
+    MachineState,
     Member,
     Role,
     Step,
@@ -27,7 +27,15 @@ from k8sfromscratch.provisioning.members.decisions.topology import (
 CHANGES, CHANGES_OF_A_CLUSTER = 10_000, 20
 RARE_SEED = 276
 """The first cluster that needs `explain_lost_address`. It runs first, so that the test of that condition ends early."""
-OF_ETCD = (Action.FOUND, Action.JOIN, Action.PROMOTE, Action.MOVE, Action.LEAD, Action.REMOVE_MEMBER, Action.DISCARD)
+OF_ETCD = (
+    Action.BOOTSTRAP,
+    Action.JOIN,
+    Action.PROMOTE,
+    Action.MOVE,
+    Action.LEAD,
+    Action.REMOVE_MEMBER,
+    Action.DISCARD,
+)
 
 
 @dataclass(eq=False)
@@ -148,7 +156,7 @@ class World:
         """A killed step does only its first half."""
         box = next((box for box in self.list_boxes(Role.MASTER) if box.name == step.name), None)
         match step.action:
-            case Action.FOUND:
+            case Action.BOOTSTRAP:
                 assert not any(map(self.find_box, self.seats)), "a second cluster"
                 self.cluster_id, self.leader = next(self.numbers), next(self.numbers)
                 self.seats = {self.leader: Seat(step.name, step.address, False)}
@@ -179,13 +187,13 @@ class World:
     # A deployment
 
     def observe(self, may_prune: bool, excluded: list[Box]) -> Topology:
-        def read(name: str, address: str, role: Role, box: Box | None) -> Machine:
+        def read(name: str, address: str, role: Role, box: Box | None) -> MachineState:
             listed = (name, address, role, frozenset({address}), self.known.get((name, address), False))
             if box is None or not (box.is_up and box.has_ssh):
-                return Machine(*listed)
+                return MachineState(*listed)
             has_data = box.data is not None
             found = (frozenset(box.addresses), box.node_name, has_data, box.data, has_data)
-            return Machine(*listed, True, box not in excluded, *found)
+            return MachineState(*listed, True, box not in excluded, *found)
 
         machines = [read(box.name, box.address, box.role, box) for box in self.boxes if box.role]
         for name, address in sorted(self.known.keys() - {(each.name, each.address) for each in machines}):

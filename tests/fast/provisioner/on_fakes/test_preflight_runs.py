@@ -9,7 +9,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import RESPONSE_S
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.preflight.checks import preflight
-from k8sfromscratch.provisioning.preflight.survey import PAUSE_S, READINGS, Survey, get_survey
+from k8sfromscratch.provisioning.preflight.observed_cluster import PAUSE_S, READINGS, ObservedCluster, observe_cluster
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
 from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, refuse, use_external_etcd
 from tests.support.checks.error_codes import naming
@@ -20,7 +20,9 @@ from tests.support.fake_machines.site import NEXT_RELEASE, Site
 OTHERS = ("master-2", "master-3")
 
 
-def check(site: Site, absent: dict[str, Presence] | None = None, *, is_restore: bool = False, **options: Any) -> Survey:
+def check(
+    site: Site, absent: dict[str, Presence] | None = None, *, is_restore: bool = False, **options: Any
+) -> ObservedCluster:
     """`absent` are the machines of a lab that a dry run does not create or start."""
 
     def run() -> None:
@@ -31,7 +33,7 @@ def check(site: Site, absent: dict[str, Presence] | None = None, *, is_restore: 
         preflight.check(site.deployment.masters[0])
 
     site.run(run, **options)
-    return get_survey(site.deployment)
+    return observe_cluster(site.deployment)
 
 
 def reject(site: Site, problem: str, **options: Any) -> str:
@@ -147,8 +149,8 @@ def test_masters_that_reject_sudo_do_not_count_as_down(three: Site) -> None:
 
 def test_the_plan_of_a_lab_accepts_a_stopped_master_and_does_not_replace_it(site: Site) -> None:
     stop(site, off=("master-1",))
-    survey = check(site, {"master-1": Presence.TO_START}, is_dry=True)
-    assert survey.get_found("master-1", "192.0.2.11") == "it does not run" and survey.plan.joins == ()
+    cluster = check(site, {"master-1": Presence.TO_START}, is_dry=True)
+    assert cluster.get_found("master-1", "192.0.2.11") == "it does not run" and cluster.plan.joins == ()
 
 
 def test_excluded_machines_that_hang_cause_at_most_a_short_delay(three: Site) -> None:
@@ -201,9 +203,9 @@ def test_an_outdated_directory_gets_the_keys_and_machines_of_the_masters(site: S
 def test_the_apiserver_of_a_leaving_master_is_not_used(site: Site) -> None:
     site.store.volumes["db"], site["master-1"].volumes["db"] = "master-1", b"rows"
     site.list_machines("master-2", "worker-1")
-    survey = check(site)
-    assert survey.find_apiserver() is None
-    assert all(each.is_usable for each in survey.read_again(with_nodes=True).topology.machines)
+    cluster = check(site)
+    assert cluster.find_apiserver() is None
+    assert all(each.is_usable for each in cluster.read_again(with_nodes=True).topology.machines)
 
 
 def test_a_plan_moves_a_volume_to_a_future_machine_but_not_with_a_limit_or_in_a_restore(site: Site) -> None:
@@ -211,5 +213,5 @@ def test_a_plan_moves_a_volume_to_a_future_machine_but_not_with_a_limit_or_in_a_
     site.list_machines("master-1", "worker-2")
     assert check(site, without=["master-1"]).moves.targets == check(site, is_restore=True).moves.targets == {}
     stop(site, off=("worker-2",))
-    survey = check(site, {"worker-2": Presence.TO_CREATE}, is_dry=True, prune=True)
-    assert list(survey.moves.targets.values()) == ["worker-2"]
+    cluster = check(site, {"worker-2": Presence.TO_CREATE}, is_dry=True, prune=True)
+    assert list(cluster.moves.targets.values()) == ["worker-2"]

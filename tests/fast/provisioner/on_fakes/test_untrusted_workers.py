@@ -15,7 +15,7 @@ from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import read_key_set
 from k8sfromscratch.provisioning.members.decisions.machine_list import format_machine_list, read_machine_list
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd, Member
-from k8sfromscratch.provisioning.preflight.survey import get_survey
+from k8sfromscratch.provisioning.preflight.observed_cluster import observe_cluster
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER
 from tests.fast.provisioner.on_fakes.conftest import THREE, back_up, build_restore, install, refuse, require_data
 from tests.fast.provisioner.on_fakes.test_volumes import ROWS
@@ -148,4 +148,4 @@ def test_an_earlier_master_is_an_ordinary_worker(three: Site, answer, is_from_0_
     for name in THREE[:2]:
         three[name].stop(APISERVER)
     three.apply(is_dry=True)
-    assert not get_survey(three.deployment).revoked
+    assert not observe_cluster(three.deployment).revoked

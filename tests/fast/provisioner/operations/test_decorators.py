@@ -12,7 +12,7 @@ from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File
-from k8sfromscratch.provisioning.operations.decorators import procedure, rehearsal, role
+from k8sfromscratch.provisioning.operations.decorators import checks_only, procedure, role
 from k8sfromscratch.provisioning.operations.files import files
 from k8sfromscratch.provisioning.operations.session import get_machine
 from k8sfromscratch.provisioning.plan import Change
@@ -73,9 +73,9 @@ def test_hooks_run_before_and_after_their_procedure(hosts: list[SimulatedHost], 
     assert hosts[1].ran == ["mkdir -p /before", "step", "mkdir -p /after"]
 
 
-def test_a_rehearsal_changes_nothing(hosts: list[SimulatedHost], tmp_path: Path) -> None:
+def test_roles_that_only_check_change_nothing(hosts: list[SimulatedHost], tmp_path: Path) -> None:
     def deploy() -> None:
-        with rehearsal():
+        with checks_only():
             pki()
             procedure(Procedure("Step", lambda _: hosts[1].ran.append("step")))
         mark()
@@ -86,9 +86,9 @@ def test_a_rehearsal_changes_nothing(hosts: list[SimulatedHost], tmp_path: Path)
     assert not (tmp_path / "pki").exists()
 
 
-def test_a_rehearsal_runs_the_checks_of_a_role(hosts: list[SimulatedHost]) -> None:
+def test_roles_that_only_check_still_refuse_a_problem(hosts: list[SimulatedHost]) -> None:
     def deploy() -> None:
-        with rehearsal():
+        with checks_only():
             api_address()
 
     hosts[0].data["api_virtual_address"], hosts[0].failing = "192.0.2.10", "ip route"

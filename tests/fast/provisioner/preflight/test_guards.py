@@ -17,7 +17,7 @@ from k8sfromscratch.provisioning.keys.fingerprints import CERTIFICATES, ENCRYPTI
 from k8sfromscratch.provisioning.members.decisions import topology
 from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData, Member
-from k8sfromscratch.provisioning.preflight import survey
+from k8sfromscratch.provisioning.preflight import observed_cluster
 from k8sfromscratch.provisioning.preflight.guards import ControlHost, find_problems
 from k8sfromscratch.provisioning.preflight.observed import Observation
 from tests.support.checks.error_codes import naming
@@ -168,7 +168,7 @@ def list_steps(*machines: Observation) -> list[str]:
 
 def test_a_new_cluster_is_created_on_one_master() -> None:
     steps = list_steps(*(master(FRESH, f"master-{number}", 10 + number) for number in (1, 2, 3)))
-    assert steps == ["FOUND master-1", "JOIN master-2", "PROMOTE master-2", "JOIN master-3", "PROMOTE master-3"]
+    assert steps == ["BOOTSTRAP master-1", "JOIN master-2", "PROMOTE master-2", "JOIN master-3", "PROMOTE master-3"]
 
 
 def test_no_cluster_is_created_while_a_former_master_may_have_the_data() -> None:
@@ -235,7 +235,9 @@ def test_no_step_uses_a_machine_that_lacks_its_address() -> None:
 )
 def test_only_the_former_machine_itself_is_cleaned(found: Installation, is_cleaned: bool) -> None:
     here = replace(HERE, rotated_keys=frozenset({("ca.crt", "before the rotation")}))
-    observed = survey._check_former(KnownMachine("worker-1", "192.0.2.101", was_master=False), found, [], here)
+    observed = observed_cluster._check_former(
+        KnownMachine("worker-1", "192.0.2.101", was_master=False), found, [], here
+    )
     assert (observed.found is found) == is_cleaned
 
 
@@ -253,7 +255,7 @@ def test_the_api_address_does_not_stay_with_a_former_master() -> None:
 
 
 @pytest.mark.parametrize("first", [master(), master(SILENT)], ids=["apiserver", "no apiserver"])
-def test_a_node_makes_way_for_another_name_or_machine(first: Observation) -> None:
+def test_a_node_is_replaced_for_another_name_or_machine(first: Observation) -> None:
     assert "DELETE_NODE worker-1" in list_steps(first, worker(name="renamed"))
     swapped = list_steps(first, worker(name="worker-2"), worker(OTHER_WORKER, "worker-1", 102))
     assert {"DELETE_NODE worker-1", "DELETE_NODE worker-2"} < set(swapped)
