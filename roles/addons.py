@@ -108,7 +108,7 @@ def render_addons(machine: Machine) -> dict[str, str]:
 def _render_workload(machine: Machine, name: str, **values: object) -> str:
     """On slow machines, a probe and its event in each second would delay the start for which they wait."""
     image = machine.artifacts.image("addons").reference
-    period_s = math.ceil(machine.deployment.data.patience)
+    period_s = math.ceil(machine.deployment.data.timeout_factor)
     replicas = 1 if len(machine.deployment.machines) == 1 and machine.is_tiny_master else 2
     return render(f"manifests/{name}.yaml.j2", image=image, replicas=replicas, startup_period_s=period_s, **values)
 

@@ -158,7 +158,7 @@ def _flannel(machine: Machine) -> Part:
         backend=machine.settings.backend,
         direct_routing=machine.settings.direct_routing,
         # A check after a change starts about 15 programs.
-        iptables_resync=FlannelFlags.iptables_resync * max(machine.data.patience, 1),
+        iptables_resync=FlannelFlags.iptables_resync * max(machine.data.timeout_factor, 1),
         **_select_runtime(machine),
     )
     return flags, [machine.pki.authority(), reader, writer]

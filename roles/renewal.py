@@ -24,5 +24,5 @@ def renewal(machine: Machine) -> None:
     flags = RenewFlags(node_name=machine.name, lifetime=lifetime_s, interval=interval_s)
     restarts_registry = machine.is_master and machine.settings.registry
     renewing = service("renew-certificates", python=PYTHON, argv=flags.argv(), restarts_registry=restarts_registry)
-    first_s = round(FIRST_RUN_S * max(machine.data.patience, 1))
+    first_s = round(FIRST_RUN_S * max(machine.data.timeout_factor, 1))
     timer("Certificates renew themselves", renewing, first_s=min(first_s, interval_s), interval_s=interval_s)

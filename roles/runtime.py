@@ -58,7 +58,7 @@ def runtime(machine: Machine) -> None:
     text = render(
         "containerd/config.toml.j2",
         pause_image=PAUSE_IMAGE,
-        patience=machine.data.patience,
+        timeout_factor=machine.data.timeout_factor,
         registries=f"{directory}:{CERTIFICATES}" if registries else CERTIFICATES,
         cgroup_driver=settings.cgroup_driver,
         plugins=USERS_PLUGINS,

@@ -21,10 +21,10 @@ import yaml
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 
-PATIENCE = float(os.environ.get("KFS_TOOL_PATIENCE", 1))
-"""`Shell` sets the variable to the machine's `patience`."""
-ANSWER_S = 30 * PATIENCE
-REUSE_S = min(PATIENCE, 10)
+TIMEOUT_FACTOR = float(os.environ.get("KFS_TOOL_TIMEOUT_FACTOR", 1))
+"""`Shell` sets the variable to the machine's `timeout_factor`."""
+ANSWER_S = 30 * TIMEOUT_FACTOR
+REUSE_S = min(TIMEOUT_FACTOR, 10)
 """A handshake costs more than a request. But after a longer pause, the server may have closed the connection."""
 EXEC_PROTOCOL = "v4.channel.k8s.io"
 STDOUT = 1

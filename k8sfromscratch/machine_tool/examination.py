@@ -36,15 +36,15 @@ def read(
     ports: Sequence[tuple[str, int]],
     sysctls: Mapping[str, str],
     records: Sequence[str],
-    patience: float,
+    timeout_factor: float,
 ) -> dict[str, Any]:
     """Returns the fields of `provisioning.check.decisions.observations.Examination`. `records` are names of files among the keys."""
     began_s = time.time()
     with ThreadPoolExecutor(len(checks) + len(ports) + 1) as pool:
-        installed = pool.submit(facts.read, patience, with_nodes=False, with_release=True)
-        errors = {name: pool.submit(probe.explain, words, patience) for name, (_, words) in checks.items()}
-        states = [(*target, pool.submit(_connect, *target, CONNECT_S * patience)) for target in ports]
-        services, drop_ins = _read_services({unit for unit, _ in checks.values()}, COMMAND_S * patience)
+        installed = pool.submit(facts.read, timeout_factor, with_nodes=False, with_release=True)
+        errors = {name: pool.submit(probe.explain, words, timeout_factor) for name, (_, words) in checks.items()}
+        states = [(*target, pool.submit(_connect, *target, CONNECT_S * timeout_factor)) for target in ports]
+        services, drop_ins = _read_services({unit for unit, _ in checks.values()}, COMMAND_S * timeout_factor)
         found = {"services": services, "disks": list(_read_disks()), "certificates": dict(_read_certificates())}
     edited = releases.list_differences(releases.ROOT, releases.GOOD) if releases.GOOD.exists() else []
     return {

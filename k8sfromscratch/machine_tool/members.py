@@ -1,6 +1,6 @@
 """Lists and changes the members of etcd. Runs on a master, with the certificate of its member.
 
-`patience` multiplies all time limits. All functions raise ToolError, and all changes can be repeated.
+`timeout_factor` multiplies all time limits. All functions raise ToolError, and all changes can be repeated.
 """
 
 import subprocess
@@ -29,24 +29,24 @@ CHANGE_S = 30.0
 POLL_S = 0.2
 
 
-def _call(method: str, request: Any, response: Any, patience: float, address: str = "") -> Any:
+def _call(method: str, request: Any, response: Any, timeout_factor: float, address: str = "") -> Any:
     """Calls the member at the address, by default that of this machine. Raises EtcdError, OSError."""
     access = Access([], *((CERTIFICATES / name).read_text() for name in ("ca.crt", "peer.crt", "peer.key")))
     with connect(f"https://{address or LOCAL}:{layout.ETCD_CLIENT_PORT}", access) as channel:
-        return call(channel, method, request, response, ANSWER_S * patience)
+        return call(channel, method, request, response, ANSWER_S * timeout_factor)
 
 
-def _find_status(patience: float, address: str = "") -> Any:
+def _find_status(timeout_factor: float, address: str = "") -> Any:
     """Returns the member's StatusResponse, or None if it does not respond."""
     try:
-        return _call("Maintenance/Status", m.StatusRequest(), m.StatusResponse, patience, address)
+        return _call("Maintenance/Status", m.StatusRequest(), m.StatusResponse, timeout_factor, address)
     except (EtcdError, OSError):
         return None
 
 
-def _list_members(patience: float) -> list[dict[str, Any]]:
+def _list_members(timeout_factor: float) -> list[dict[str, Any]]:
     """Raises EtcdError without a quorum."""
-    found = _call("Cluster/MemberList", m.MemberListRequest(linearizable=True), m.MemberListResponse, patience)
+    found = _call("Cluster/MemberList", m.MemberListRequest(linearizable=True), m.MemberListResponse, timeout_factor)
     return [
         {
             "id": member.ID,
@@ -58,33 +58,33 @@ def _list_members(patience: float) -> list[dict[str, Any]]:
     ]
 
 
-def _change(method: str, request: Any, patience: float, *done: str, address: str = "") -> None:
+def _change(method: str, request: Any, timeout_factor: float, *done: str, address: str = "") -> None:
     """Repeats a request while the cluster is not ready for it. The errors in `done` mean that an earlier attempt has
     succeeded.
     """
-    until_s = time.monotonic() + CHANGE_S * patience
+    until_s = time.monotonic() + CHANGE_S * timeout_factor
     while True:
         try:
-            _call(method, request, m.MembersResponse, patience, address)
+            _call(method, request, m.MembersResponse, timeout_factor, address)
             return
         except EtcdError as error:
             if str(error).endswith(done):
                 return
             if time.monotonic() > until_s:
                 raise ToolError(f"etcd rejects {method}: {error}") from error
-        time.sleep(POLL_S * patience)
+        time.sleep(POLL_S * timeout_factor)
 
 
-def describe(patience: float) -> dict[str, Any]:
+def describe(timeout_factor: float) -> dict[str, Any]:
     """Returns the `identity` of this machine's data (IDs of the cluster and the member), and the `members` if a quorum
     confirms them. If the member does not respond, it returns the result of `etcd_file.describe`.
     """
-    own = _find_status(patience)
+    own = _find_status(timeout_factor)
     if own is None:
         return etcd_file.describe(DATA / "db/data.mdb")
     found: dict[str, Any] = {"identity": (own.header.cluster_id, own.header.member_id)}
     try:
-        members = _list_members(patience)
+        members = _list_members(timeout_factor)
     except EtcdError:
         return found
 
@@ -92,7 +92,7 @@ def describe(patience: float) -> dict[str, Any]:
         status = (
             own
             if member["id"] == own.header.member_id
-            else _find_status(patience * PEER_S / ANSWER_S, member["address"])
+            else _find_status(timeout_factor * PEER_S / ANSWER_S, member["address"])
         )
         identity = status and (status.header.cluster_id, status.header.member_id)
         is_healthy = identity == (own.header.cluster_id, member["id"]) and status.leader != 0
@@ -103,66 +103,72 @@ def describe(patience: float) -> dict[str, Any]:
         return found | {"members": list(pool.map(add_health, members))}
 
 
-def _maintain(method: str, request: Any, response: Any, patience: float) -> Any:
+def _maintain(method: str, request: Any, response: Any, timeout_factor: float) -> Any:
     try:
-        return _call(method, request, response, patience * MAINTENANCE_S / ANSWER_S)
+        return _call(method, request, response, timeout_factor * MAINTENANCE_S / ANSWER_S)
     except EtcdError as error:
         if not str(error).endswith("has been compacted"):
             raise ToolError(f"etcd rejects {method}: {error}") from error
 
 
-def compact(patience: float) -> None:
+def compact(timeout_factor: float) -> None:
     """Deletes all earlier versions of the keys, on all members."""
-    revision = _maintain("Maintenance/Status", m.StatusRequest(), m.StatusResponse, patience).header.revision
-    _maintain("KV/Compact", m.CompactionRequest(revision=revision, physical=True), m.CompactionResponse, patience)
+    revision = _maintain("Maintenance/Status", m.StatusRequest(), m.StatusResponse, timeout_factor).header.revision
+    _maintain("KV/Compact", m.CompactionRequest(revision=revision, physical=True), m.CompactionResponse, timeout_factor)
 
 
-def defragment(patience: float) -> None:
-    _maintain("Maintenance/Defragment", m.DefragmentRequest(), m.DefragmentResponse, patience)
+def defragment(timeout_factor: float) -> None:
+    _maintain("Maintenance/Defragment", m.DefragmentRequest(), m.DefragmentResponse, timeout_factor)
 
 
-def clear_space_alarm(patience: float) -> None:
+def clear_space_alarm(timeout_factor: float) -> None:
     """Leaves an alarm about corrupt data."""
-    for alarm in _maintain("Maintenance/Alarm", m.AlarmRequest(), m.AlarmResponse, patience).alarms:
+    for alarm in _maintain("Maintenance/Alarm", m.AlarmRequest(), m.AlarmResponse, timeout_factor).alarms:
         if alarm.alarm == m.AlarmMember.NOSPACE:
             request = m.AlarmRequest(action=m.AlarmRequest.DEACTIVATE, memberID=alarm.memberID, alarm=alarm.alarm)
-            _maintain("Maintenance/Alarm", request, m.AlarmResponse, patience)
+            _maintain("Maintenance/Alarm", request, m.AlarmResponse, timeout_factor)
 
 
-def add(address: str, patience: float) -> str:
+def add(address: str, timeout_factor: float) -> str:
     """Adds a learner. Returns the other members in the format of --initial-cluster."""
     request = m.MemberAddRequest(peerURLs=[build_peer_url(address)], isLearner=True)
-    _change("Cluster/MemberAdd", request, patience, "Peer URLs already exists")
+    _change("Cluster/MemberAdd", request, timeout_factor, "Peer URLs already exists")
     try:
-        others = [other for other in _list_members(patience) if other["address"] != address]
+        others = [other for other in _list_members(timeout_factor) if other["address"] != address]
     except EtcdError as error:
         raise ToolError(f"etcd does not respond: {error}") from error
     # Only the own name matters, and a master that is replaced may have the same one.
     return ",".join(f"{other['id']:x}={build_peer_url(other['address'])}" for other in others)
 
 
-def promote(member: int, patience: float) -> None:
-    _change("Cluster/MemberPromote", m.MemberPromoteRequest(ID=member), patience, "can only promote a learner member")
+def promote(member: int, timeout_factor: float) -> None:
+    _change(
+        "Cluster/MemberPromote", m.MemberPromoteRequest(ID=member), timeout_factor, "can only promote a learner member"
+    )
 
 
-def move(member: int, address: str, patience: float) -> None:
-    _change("Cluster/MemberUpdate", m.MemberUpdateRequest(ID=member, peerURLs=[build_peer_url(address)]), patience)
+def move(member: int, address: str, timeout_factor: float) -> None:
+    _change(
+        "Cluster/MemberUpdate", m.MemberUpdateRequest(ID=member, peerURLs=[build_peer_url(address)]), timeout_factor
+    )
 
 
-def elect(member: int, leader_address: str, patience: float) -> None:
+def elect(member: int, leader_address: str, timeout_factor: float) -> None:
     request = m.MoveLeaderRequest(targetID=member)
-    _change("Maintenance/MoveLeader", request, patience, "not leader", address=leader_address)
+    _change("Maintenance/MoveLeader", request, timeout_factor, "not leader", address=leader_address)
 
 
-def remove(member: int, patience: float) -> None:
-    _change("Cluster/MemberRemove", m.MemberRemoveRequest(ID=member), patience, "member not found", "ID was removed")
+def remove(member: int, timeout_factor: float) -> None:
+    _change(
+        "Cluster/MemberRemove", m.MemberRemoveRequest(ID=member), timeout_factor, "member not found", "ID was removed"
+    )
 
 
-def wait(patience: float, process: str = "") -> None:
+def wait(timeout_factor: float, process: str = "") -> None:
     """Waits until this machine's member serves clients. Fails if its process ends, by default that of its unit."""
     show = ["systemctl", "show", "--value", "--property=MainPID", "etcd.service"]
     process = process or subprocess.run(show, capture_output=True, text=True, check=False).stdout.strip()
-    while _find_status(patience) is None:
+    while _find_status(timeout_factor) is None:
         if not Path("/proc", process, "exe").exists():
             problem = "the new member of etcd has ended before it had the cluster's data"
             raise ToolError(f"{problem}; end of its log:\n{read_log('etcd.service')}")

@@ -34,11 +34,11 @@ REACH_S = 10.0
 DELETE_S = 30.0
 LIFE_S = 600
 POLL_S = 0.3
-"""The machine's `patience` multiplies these times."""
+"""The machine's `timeout_factor` multiplies these times."""
 PROGRAM = [layout.PYTHON, "-I", "-S", "-c", "import os; exec(os.environ['PROGRAM'])"]
 
 
-def run(nodes: Sequence[str], addons: Collection[str], patience: float) -> dict[str, Any]:
+def run(nodes: Sequence[str], addons: Collection[str], timeout_factor: float) -> dict[str, Any]:
     """`addons` are some of `dns`, `ingress`, `volumes` and `metrics`. Each text in the result is an error, or empty:
 
     refused, volume, metrics
@@ -46,7 +46,7 @@ def run(nodes: Sequence[str], addons: Collection[str], patience: float) -> dict[
     left        the namespace, if it still exists
     """
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
-    test = PodTest(nodes, addons, patience)
+    test = PodTest(nodes, addons, timeout_factor)
     try:
         test.result["refused"] = _attempt(test.create)
         if not test.result["refused"]:
@@ -98,11 +98,11 @@ def list_serving_nodes(api: Api, namespace: str, service: str) -> set[str]:
 
 
 class PodTest:
-    def __init__(self, nodes: Sequence[str], addons: Collection[str], patience: float) -> None:
+    def __init__(self, nodes: Sequence[str], addons: Collection[str], timeout_factor: float) -> None:
         self._nodes = nodes
         self._addons = addons
-        self._patience = patience
-        self._connect = cache(lambda _: connect(3 * REACH_S * patience))
+        self._timeout_factor = timeout_factor
+        self._connect = cache(lambda _: connect(3 * REACH_S * timeout_factor))
         """Each thread has its own client."""
         self._api: Api = self._connect("")
         self._namespace = ""
@@ -121,17 +121,17 @@ class PodTest:
         return dict(found)
 
     def _wait(self, within_s: float, find_problem: Callable[[], str]) -> str:
-        until_s = time.monotonic() + within_s * self._patience
+        until_s = time.monotonic() + within_s * self._timeout_factor
         while True:
             asked_s = time.monotonic()
             if not (problem := _attempt(find_problem)) or (now_s := time.monotonic()) >= until_s:
                 return problem
-            time.sleep(min(pace_s(POLL_S * self._patience, now_s - asked_s), POLL_S * self._patience**2))
+            time.sleep(min(pace_s(POLL_S * self._timeout_factor, now_s - asked_s), POLL_S * self._timeout_factor**2))
 
     def create(self) -> None:
         api = self._api
         named = {"metadata": {"name": NAME}}
-        life_s = round(LIFE_S * self._patience)
+        life_s = round(LIFE_S * self._timeout_factor)
         for namespace in api.list_items(f"{NAMESPACES}?labelSelector={LABEL}"):
             old = namespace["metadata"]
             is_ours = old.get("generateName") == f"{NAME}-" and "deletionTimestamp" not in old
@@ -241,7 +241,12 @@ class PodTest:
         self._wait(ENDPOINTS_S, lambda: self._explain_endpoints(node))
         peers = [address for other, addresses in self._addresses.items() if other != node for address in addresses]
         others = {f"to {other}": (ips[0], PORT, NAME) for other, ips in self._addresses.items() if other != node}
-        job = {"node": node, "peers": peers, "targets": self._targets | others, "within_s": REACH_S * self._patience}
+        job = {
+            "node": node,
+            "peers": peers,
+            "targets": self._targets | others,
+            "within_s": REACH_S * self._timeout_factor,
+        }
 
         def test() -> None:
             output = self._connect(node).execute(f"{self._root}/pods/{node}", [*PROGRAM, "test", json.dumps(job)])

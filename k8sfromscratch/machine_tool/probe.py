@@ -7,7 +7,7 @@ dns SERVER NAME ADDRESS           the DNS server returns ADDRESS for NAME
 run COMMAND                       the command succeeds
 
 The tool repeats the checks itself, because starting it ten times a second would overload a machine that is starting
-all its services. `patience` multiplies the time limit of each single answer, for slow machines.
+all its services. `timeout_factor` multiplies the time limit of each single answer, for slow machines.
 """
 
 import contextlib
@@ -73,8 +73,8 @@ def answers(url: str, ca: str = "", *client: str) -> Check:
     if tls and client:
         tls.load_cert_chain(*client)
 
-    def check(patience: float) -> bool:
-        status, body = get(url, tls, ANSWER_S * patience)
+    def check(timeout_factor: float) -> bool:
+        status, body = get(url, tls, ANSWER_S * timeout_factor)
         if status != 200:
             raise CheckFailed(f"{url}: {status} {body.decode(errors='replace').strip()[-300:]}")
         return True
@@ -88,8 +88,8 @@ def node_is_ready(name: str, networks: str = "") -> Check:
 
     connect = cache(partial(Api, Path(layout.KUBELET_KUBECONFIG)))  # a handshake costs more than many requests
 
-    def check(patience: float) -> bool:
-        node = connect(ANSWER_S * patience).request("GET", f"/api/v1/nodes/{name}")
+    def check(timeout_factor: float) -> bool:
+        node = connect(ANSWER_S * timeout_factor).request("GET", f"/api/v1/nodes/{name}")
         ready = condition_of(node or {}, "Ready") or {
             "status": "Unknown",
             "message": "the kubelet has not reported yet",
@@ -111,9 +111,9 @@ def dns_resolves(server: str, name: str, address: str) -> Check:
         + struct.pack("!HH", kind, 1)
     )
 
-    def check(patience: float) -> bool:
+    def check(timeout_factor: float) -> bool:
         with socket.socket(family, socket.SOCK_DGRAM) as client:
-            client.settimeout(DNS_ANSWER_S * patience)
+            client.settimeout(DNS_ANSWER_S * timeout_factor)
             client.sendto(struct.pack("!HHHHHH", 4711, 0x0100, 1, 0, 0, 0) + question, (server, DNS_PORT))
             answer = client.recv(512)
         identifier, flags, _questions, answers = struct.unpack("!HHHH", answer[:8])
@@ -128,13 +128,13 @@ def dns_resolves(server: str, name: str, address: str) -> Check:
 
 
 def succeeds(*command: str) -> Check:
-    def check(patience: float) -> bool:
+    def check(timeout_factor: float) -> bool:
         result = subprocess.run(
             command,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
             text=True,
-            timeout=COMMAND_S * patience,
+            timeout=COMMAND_S * timeout_factor,
             check=False,
         )
         if result.returncode != 0:
@@ -172,7 +172,7 @@ def watch_crashes(units: list[str], limit: int) -> Callable[[], None]:
     return raise_if_crashed
 
 
-def _repeat(words: str, until_s: float, every_s: float, patience: float, between: Callable[[], None]) -> str:
+def _repeat(words: str, until_s: float, every_s: float, timeout_factor: float, between: Callable[[], None]) -> str:
     """Returns "" when the check succeeds, or the last problem when the time is over. Creating the check is also repeated,
     because the files that it reads may not exist yet.
     """
@@ -183,7 +183,7 @@ def _repeat(words: str, until_s: float, every_s: float, patience: float, between
         used_s = time.thread_time()
         try:
             check = check or create(*arguments)
-            if check(patience):
+            if check(timeout_factor):
                 return ""
             why = "the response is wrong"
         except Exception as error:
@@ -192,12 +192,12 @@ def _repeat(words: str, until_s: float, every_s: float, patience: float, between
             return why
         between()
         # A handshake costs the server as much as this client.
-        time.sleep(pace_s(every_s, 2 * (time.thread_time() - used_s)) if patience > 1 else every_s)
+        time.sleep(pace_s(every_s, 2 * (time.thread_time() - used_s)) if timeout_factor > 1 else every_s)
 
 
-def explain(words: str, patience: float) -> str:
+def explain(words: str, timeout_factor: float) -> str:
     """Runs a check once. Returns its problem in one line, or ""."""
-    return " ".join(_repeat(words, 0, 0, patience, lambda: None).removeprefix("CheckFailed: ").split())
+    return " ".join(_repeat(words, 0, 0, timeout_factor, lambda: None).removeprefix("CheckFailed: ").split())
 
 
 def read_log(unit: str) -> str:
@@ -208,7 +208,9 @@ def read_log(unit: str) -> str:
         return str(error)
 
 
-def wait(checks: Sequence[Sequence[str]], within_s: float, every_s: float, patience: float, crashes: int = 0) -> None:
+def wait(
+    checks: Sequence[Sequence[str]], within_s: float, every_s: float, timeout_factor: float, crashes: int = 0
+) -> None:
     """Waits until all checks (unit, words) have succeeded. Raises ToolError with the end of the unit's log.
 
     With `crashes`, it gives up as soon as systemd has restarted one of the units this often.
@@ -217,17 +219,17 @@ def wait(checks: Sequence[Sequence[str]], within_s: float, every_s: float, patie
     raise_if_crashed = watch_crashes([unit for unit, _ in checks], crashes) if crashes else lambda: None
     for unit, words in checks:
         try:
-            why = _repeat(words, until_s, every_s, patience, raise_if_crashed)
+            why = _repeat(words, until_s, every_s, timeout_factor, raise_if_crashed)
         except Crashed as crashed:
             raise ToolError(f"{crashed} has ended {crashes} times; end of its log:\n{read_log(str(crashed))}") from None
         if why:
             raise ToolError(f"{unit} {TIMED_OUT} {within_s:g} s ({why}); end of its log:\n{read_log(unit)}")
 
 
-def test(checks: Sequence[str], within_s: float, patience: float) -> list[bool]:
+def test(checks: Sequence[str], within_s: float, timeout_factor: float) -> list[bool]:
     """Runs the checks (words) at the same time. Returns whether each has succeeded in time."""
     from concurrent.futures import ThreadPoolExecutor
 
     until_s = time.monotonic() + within_s
     with ThreadPoolExecutor(len(checks) or 1) as pool:
-        return list(pool.map(lambda words: not _repeat(words, until_s, 1, patience, lambda: None), checks))
+        return list(pool.map(lambda words: not _repeat(words, until_s, 1, timeout_factor, lambda: None), checks))

@@ -141,7 +141,7 @@ def _build_leader_flags(machine: Machine) -> dict[str, Any]:
     """Returns the flags for /metrics and for leader election. On slow machines, a leader may not renew its lease within
     the default times and would restart again and again.
     """
-    factor = max(1.0, machine.data.patience)
+    factor = max(1.0, machine.data.timeout_factor)
     return {
         "bind_address": "0.0.0.0" if machine.settings.monitoring else str(machine.settings.metrics_address),
         "client_ca_file": f"{PKI}/trusted-ca.crt",

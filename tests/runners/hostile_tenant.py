@@ -161,7 +161,7 @@ def run_cases(cluster: Cluster, options: argparse.Namespace) -> Iterator[tuple[s
     yield f"{len(cases)} cases", not cases
     start_components(cluster)
     leases, blocks, started = cluster.read_leases(), cluster.ask("blocks", cluster.components), cluster.settle()
-    idle = start_neighbor(cluster, max(options.idle_s, 2 * options.patience * max(PERIODS_S.values())))
+    idle = start_neighbor(cluster, max(options.idle_s, 2 * options.timeout_factor * max(PERIODS_S.values())))
     failed, turns_s = 0, dict.fromkeys(cluster.components, 0.0)
     suspects: list[tuple[Case, Steps, Faults]] = []
     for number, case in enumerate(cases, 1):
@@ -199,12 +199,14 @@ def main(argv: Sequence[str]) -> int:
     parser.add_argument("--rounds", type=int, default=1, help="how often all cases run")
     parser.add_argument("--attempts", type=int, default=3, help="a garbage collection can fall into any request")
     parser.add_argument("--idle-s", type=float, default=20, help="how long the second tenant measures the idle cluster")
-    parser.add_argument("--patience", type=float, default=1, help="factor for leases and periods on a busy machine")
+    parser.add_argument(
+        "--timeout-factor", type=float, default=1, help="factor for leases and periods on a busy machine"
+    )
     parser.add_argument("--verbose", action="store_true", help="print a line for each case")
     options, has_failed = parser.parse_args(argv), False
     with (
         tempfile.TemporaryDirectory(prefix="tenant-") as folder,
-        run_cluster(Path(folder), options.patience) as cluster,
+        run_cluster(Path(folder), options.timeout_factor) as cluster,
     ):
         try:
             for line, is_failure in run_cases(cluster, options):

@@ -44,7 +44,7 @@ def record_scenarios(flags: argparse.Namespace) -> int:
     results: dict[str, Result] = {}
     for has_heartbeats in (False, True):  # apart, because a busy machine delays heartbeats and then fails all nodes
         if part := [each for each in scenarios if each.has_heartbeats == has_heartbeats]:
-            results |= run_theirs(part, flags.parallel, flags.patience)
+            results |= run_theirs(part, flags.parallel, flags.timeout_factor)
     for theme in THEMES:
         path = locate_recording(theme)
         known = read_results(path) | results
@@ -61,7 +61,7 @@ def search_cases(flags: argparse.Namespace) -> int:
         for first in range(0, len(missing), CASES_PER_CONTROL_PLANE):
             print(f"upstream: {len(missing) - first} cases left", flush=True)
             part = missing[first : first + CASES_PER_CONTROL_PLANE]
-            results |= run_theirs(part, flags.parallel, flags.patience * (2 if repetition else 1))
+            results |= run_theirs(part, flags.parallel, flags.timeout_factor * (2 if repetition else 1))
             if path:
                 path.parent.mkdir(parents=True, exist_ok=True)
                 write_results(path, results)
@@ -92,7 +92,9 @@ def main(argv: Sequence[str]) -> int:
     replaying.add_argument("--seed", type=int, default=0, help="selects random names and breaks ties")
     for command, parallel in ((recording, 12), (generating, 40)):
         command.add_argument("--parallel", type=int, default=parallel, help="number of scenarios at the same time")
-        command.add_argument("--patience", type=float, default=1.0, help="multiplies waiting times, for a busy machine")
+        command.add_argument(
+            "--timeout-factor", type=float, default=1.0, help="multiplies waiting times, for a busy machine"
+        )
     generating.add_argument("--first", type=int, default=FIRST_SEED, help="first seed")
     generating.add_argument("--count", type=int, default=2000, help="number of seeds")
     generating.add_argument("--prefix", default="", help="run only cases whose names begin with it, such as job")

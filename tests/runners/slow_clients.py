@@ -103,7 +103,7 @@ def run_case(
         return f"{grown_mb:.0f} MB more; a request of others failed: {error!r}", True
     wait_s, processor_s = others.result()
     figures = f"{grown_mb:.0f} MB more; others waited at most {wait_s:.2f} s, or {processor_s:.2f} s of processor time"
-    return figures, grown_mb > GROWTH_MAX_MB or wait_s > WAIT_MAX_S * options.patience or processor_s > WAIT_MAX_S
+    return figures, grown_mb > GROWTH_MAX_MB or wait_s > WAIT_MAX_S * options.timeout_factor or processor_s > WAIT_MAX_S
 
 
 def main(argv: Sequence[str]) -> int:
@@ -111,7 +111,7 @@ def main(argv: Sequence[str]) -> int:
     parser.add_argument("--clients", type=int, default=500, help="number of connections in each case")
     parser.add_argument("--seconds", type=float, default=40, help="duration of each case")
     parser.add_argument("--match", default="", help="regular expression for the names of the cases")
-    parser.add_argument("--patience", type=float, default=1, help="factor for the allowed wait on a busy machine")
+    parser.add_argument("--timeout-factor", type=float, default=1, help="factor for the allowed wait on a busy machine")
     parser.add_argument("--lab", action="store_true", help="use the first master of a new nspawn lab")
     options, has_failed = parser.parse_args(argv), False
     with temporary_folder() as folder, use_lab() if options.lab else run_apiserver(folder) as server:

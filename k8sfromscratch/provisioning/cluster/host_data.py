@@ -21,7 +21,7 @@ class HostData(BaseModel):
     dns_address: str = Field(description="address 10 of `service_cidr`")
     pki_directory: Path = Field(description="`pki` in the cluster's directory")
     admin_kubeconfig: Path = Field(description="`admin.kubeconfig` in the cluster's directory")
-    patience: float = Field(1, gt=0, description="1; it multiplies most time limits, for slow machines")
+    timeout_factor: float = Field(1, gt=0, description="1; it multiplies most time limits, for slow machines")
     node_monitor_grace_period_s: float = Field(NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="40")
     is_lab: bool = False
     shares_disk: bool = False

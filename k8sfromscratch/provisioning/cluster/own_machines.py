@@ -114,7 +114,12 @@ class OwnMachines(ClusterSettings):
     node_monitor_grace_period_s: float = Field(
         NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="time without a heartbeat after which a node is not ready"
     )
-    patience: float = Field(1.0, gt=0, description="factor for the time limits of health checks, for slow machines")
+    timeout_factor: float = Field(
+        1.0,
+        gt=0,
+        validation_alias=AliasChoices("timeout_factor", "patience"),
+        description="factor for the time limits of health checks, for slow machines",
+    )
     directory: OptionalPath = Field(
         "",
         description="directory for the kubeconfig, certificates and the CAs' private keys; by default in the state directory",
@@ -185,7 +190,7 @@ class OwnMachines(ClusterSettings):
             self.name,
             self.masters[0].address,
             self.find_directory(),
-            patience=self.patience,
+            timeout_factor=self.timeout_factor,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
         ) | {"bundle": self.bundle}
 

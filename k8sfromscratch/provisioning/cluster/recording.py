@@ -122,7 +122,7 @@ def _describe_cluster(hosts: Sequence[Host], first: Host) -> dict[str, Any]:
         del values["api_address"]
     values |= {
         name: first.data.get(name)
-        for name in ("patience", "node_monitor_grace_period_s", "bundle")
+        for name in ("timeout_factor", "node_monitor_grace_period_s", "bundle")
         if first.data.get(name)
     }
     values |= {"name": first.data.cluster_name, "provider": OWN_PROVIDER, "masters": [], "workers": []}

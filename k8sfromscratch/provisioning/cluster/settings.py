@@ -355,7 +355,7 @@ class ClusterSettings(ComponentFlags):
         first_master: IPv4Address | str,
         directory: Path,
         *,
-        patience: float = 1,
+        timeout_factor: float = 1,
         node_monitor_grace_period_s: float = NODE_MONITOR_GRACE_PERIOD_S,
         shares_disk: bool = False,
     ) -> dict[str, Any]:
@@ -363,7 +363,7 @@ class ClusterSettings(ComponentFlags):
 
         `first_master` is the address of the first master.
 
-        The deployment writes the certificates and the kubeconfig to `directory`. `patience` multiplies the time limits
+        The deployment writes the certificates and the kubeconfig to `directory`. `timeout_factor` multiplies the time limits
         of health checks. `shares_disk` is true if others can fill the machines' disk.
         """
         return self.dump_for_hosts() | {
@@ -373,7 +373,7 @@ class ClusterSettings(ComponentFlags):
             "dns_address": self.dns_address,
             "pki_directory": str(directory / "pki"),
             "admin_kubeconfig": str(directory / "admin.kubeconfig"),
-            "patience": patience,
+            "timeout_factor": timeout_factor,
             "node_monitor_grace_period_s": node_monitor_grace_period_s,
             "shares_disk": shares_disk,
         }

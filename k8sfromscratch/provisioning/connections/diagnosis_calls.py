@@ -21,7 +21,7 @@ class DiagnosisCalls:
     ) -> Examination | None:
         """`checks` are units with the words of their check. Returns None if the machine lacks our Python."""
         arguments: dict[str, Any] = {"checks": checks, "ports": ports, "sysctls": sysctls}
-        arguments |= {"records": (MACHINES, DUE), "patience": self._shell.patience}
+        arguments |= {"records": (MACHINES, DUE), "timeout_factor": self._shell.timeout_factor}
         output = self._shell.run_with_tool(build_optional_call("examination.read"), arguments, EXAMINE_S)
         found = json.loads(output.rpartition("\n")[2])
         return _parse_examination(found) if found else None
@@ -30,7 +30,9 @@ class DiagnosisCalls:
         return dict(self._shell.call("cluster_objects.read", EXAMINE_S, namespaces=namespaces))
 
     def test_pods(self, nodes: Sequence[str], addons: Sequence[str]) -> dict[str, Any]:
-        return dict(self._shell.call("pod_test.run", nodes=nodes, addons=addons, patience=self._shell.patience))
+        return dict(
+            self._shell.call("pod_test.run", nodes=nodes, addons=addons, timeout_factor=self._shell.timeout_factor)
+        )
 
 
 def _parse_examination(found: Mapping[str, Any]) -> Examination:

@@ -98,7 +98,7 @@ def build_command(
     configuration: str = "",
     *,
     is_interactive: bool = False,
-    patience: float = 1,
+    timeout_factor: float = 1,
 ) -> list[str]:
     """Returns the words of `ssh` without the destination. `options` have names in lower case, and override the user's
     configuration. `configuration` is a file that replaces it. Raises SshError if ssh rejects one of them.
@@ -110,7 +110,7 @@ def build_command(
     )
     if configuration and not os.path.isfile(configuration):
         raise SshError(f"the configuration file {configuration} does not exist")
-    ours = DEFAULTS | {"connecttimeout": str(round(int(DEFAULTS["connecttimeout"]) * max(patience, 1)))}
+    ours = DEFAULTS | {"connecttimeout": str(round(int(DEFAULTS["connecttimeout"]) * max(timeout_factor, 1)))}
     # ssh uses the first value of each option. So this file shows our default only if the user's files have no value.
     with tempfile.NamedTemporaryFile("w") as combined:
         combined.writelines(f'Include "{file}"\n' for file in files)

@@ -3,7 +3,7 @@
     procedure ─► Remote ─► `shell` ─► a script of templates/scripts, or the machine tool
 
 Tests replace this class by fake machines, and run the same contract tests against both. All methods raise StepFailed,
-and all changes can be repeated. The machine's `patience` multiplies all time limits.
+and all changes can be repeated. The machine's `timeout_factor` multiplies all time limits.
 """
 
 import base64
@@ -62,7 +62,7 @@ class StoreMember(NamedTuple):
 class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
     def __init__(self, shell: Shell) -> None:
         self._shell = shell
-        self._patience = shell.patience
+        self._timeout_factor = shell.timeout_factor
 
     @property
     def presence(self) -> Presence:
@@ -127,7 +127,7 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
         )
         tool = build_optional_call("facts.read")
         both = f'{{\n{script}}} 2>/dev/null & facts=$({tool}) || exit; wait; printf "%s\\n" "$facts"'
-        arguments = {"patience": self._patience, "with_nodes": with_nodes, "with_release": with_release}
+        arguments = {"timeout_factor": self._timeout_factor, "with_nodes": with_nodes, "with_release": with_release}
         *lines, facts = self._shell.run_with_tool(both, arguments).splitlines()
         return installation.parse_installation(lines, json.loads(facts))
 
@@ -156,7 +156,7 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
 
     def read_diagnostics(self) -> dict[str, str]:
         """Returns states and logs by their names in a bug report. The part `secrets` has values that the others must lose."""
-        script = f"set -- {round(DIAGNOSTIC_S * self._patience)}\n{build_script('diagnostics')}"
+        script = f"set -- {round(DIAGNOSTIC_S * self._timeout_factor)}\n{build_script('diagnostics')}"
         parts = re.findall(r"(?m)^@@@ (\S+)$([^@]*)", self._read_secret(script, "the machine", DIAGNOSTIC_S * 30))
         return {name: base64.b64decode(encoded).decode(errors="replace") for name, encoded in parts}
 
@@ -229,15 +229,21 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
     def wait_until_healthy(self, checks: Sequence[Check], *, crashes_max: int = 0) -> None:
         """Fails with the end of the unit's log, at once if systemd has restarted a unit `crashes_max` times."""
         within_s = max(check.timeout_s for check in checks)
-        patience = self._patience
-        times = {"within_s": within_s * patience, "every_s": POLL_S * patience, "patience": patience}
+        timeout_factor = self._timeout_factor
+        times = {
+            "within_s": within_s * timeout_factor,
+            "every_s": POLL_S * timeout_factor,
+            "timeout_factor": timeout_factor,
+        }
         self._shell.call(
             "probe.wait", within_s + 120, checks=[check[:2] for check in checks], crashes=crashes_max, **times
         )
 
     def test_health(self, checks: Sequence[Check], within_s: float = 0) -> list[bool]:
         words = [check.words for check in checks]
-        return list(self._shell.call("probe.test", checks=words, within_s=within_s, patience=self._patience))
+        return list(
+            self._shell.call("probe.test", checks=words, within_s=within_s, timeout_factor=self._timeout_factor)
+        )
 
     def list_rotation_obstacles(self, expected: Expectation) -> list[str]:
         # Writing all Secrets of a large cluster takes longer than the wait.
@@ -283,22 +289,24 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
 
     def read_members(self) -> Etcd | None:
         """Returns None if this machine's member has no quorum."""
-        return installation.parse_etcd(self._shell.call("members.describe", patience=self._patience))
+        return installation.parse_etcd(self._shell.call("members.describe", timeout_factor=self._timeout_factor))
 
     def add_member(self, address: str) -> str:
-        return str(self._shell.call("members.add", address=address, patience=self._patience))
+        return str(self._shell.call("members.add", address=address, timeout_factor=self._timeout_factor))
 
     def promote_member(self, member: int) -> None:
-        self._shell.call("members.promote", member=member, patience=self._patience)
+        self._shell.call("members.promote", member=member, timeout_factor=self._timeout_factor)
 
     def move_member(self, member: int, address: str) -> None:
-        self._shell.call("members.move", member=member, address=address, patience=self._patience)
+        self._shell.call("members.move", member=member, address=address, timeout_factor=self._timeout_factor)
 
     def elect_member(self, member: int, leader_address: str) -> None:
-        self._shell.call("members.elect", member=member, leader_address=leader_address, patience=self._patience)
+        self._shell.call(
+            "members.elect", member=member, leader_address=leader_address, timeout_factor=self._timeout_factor
+        )
 
     def remove_member(self, member: int) -> None:
-        self._shell.call("members.remove", member=member, patience=self._patience)
+        self._shell.call("members.remove", member=member, timeout_factor=self._timeout_factor)
 
     def start_member(self, files: Sequence[File], variables: Mapping[str, str]) -> None:
         """Writes the member's files and unit, and restarts it. Only this start has the variables."""
@@ -313,16 +321,16 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
         self._shell.run(command, stdin=archive([*files, first_start]))
 
     def wait_for_member(self) -> None:
-        self._shell.call("members.wait", JOIN_S, patience=self._patience)
+        self._shell.call("members.wait", JOIN_S, timeout_factor=self._timeout_factor)
 
     def compact_store(self) -> None:
-        self._shell.call("members.compact", patience=self._patience)
+        self._shell.call("members.compact", timeout_factor=self._timeout_factor)
 
     def defragment_member(self) -> None:
-        self._shell.call("members.defragment", patience=self._patience)
+        self._shell.call("members.defragment", timeout_factor=self._timeout_factor)
 
     def clear_space_alarm(self) -> None:
-        self._shell.call("members.clear_space_alarm", patience=self._patience)
+        self._shell.call("members.clear_space_alarm", timeout_factor=self._timeout_factor)
 
     def discard_member(self) -> None:
         """Stops the member, and moves its data into a folder `removed-TIME`."""

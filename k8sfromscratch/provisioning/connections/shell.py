@@ -101,13 +101,19 @@ def build_script(*names: str, **variables: str) -> str:
     return assignments + "".join(map(_read_script, names))
 
 
-class Shell:
-    """All methods raise StepFailed. `patience` multiplies their time limits. Secrets belong in `stdin`."""
+def read_timeout_factor(data: Any) -> Any:
+    """Returns the unchecked value in a host's data, or None. Inventories and records of 0.37.1 name it `patience`."""
+    earlier = data.get("patience")
+    return data.get("timeout_factor") if earlier is None else earlier
 
-    def __init__(self, name: str, connection: Connection, patience: float) -> None:
+
+class Shell:
+    """All methods raise StepFailed. `timeout_factor` multiplies their time limits. Secrets belong in `stdin`."""
+
+    def __init__(self, name: str, connection: Connection, timeout_factor: float) -> None:
         self.name = name
         self.connection = connection
-        self.patience = patience
+        self.timeout_factor = timeout_factor
         self.unreachable_reason = ""
         """Why the run has given the machine up. Later commands then fail at once."""
 
@@ -115,7 +121,7 @@ class Shell:
         """Runs a command that may fail. Raises only Unreachable."""
         if self.unreachable_reason:
             raise Unreachable(self.name, self.unreachable_reason)
-        return self.connection.run(command, stdin, timeout_s * self.patience)
+        return self.connection.run(command, stdin, timeout_s * self.timeout_factor)
 
     def succeeds(self, command: str) -> bool:
         try:
@@ -140,7 +146,7 @@ class Shell:
         name, content = pack_tool()
         path = f"{TOOL_DIRECTORY}/{name}"
         stdin = json.dumps(arguments)
-        script = f"export KFS_TOOL_PATIENCE={self.patience}\n{script}"
+        script = f"export KFS_TOOL_TIMEOUT_FACTOR={self.timeout_factor}\n{script}"
         guard = f'[ -d {path} ] || [ ! -x {layout.PYTHON} ] || {{ cat >/dev/null; echo "{_NO_TOOL}" >&2; exit 1; }}\n'
         result = self.attempt(guard + script, stdin=stdin, timeout_s=timeout_s)
         if not result.succeeded and result.stderr.endswith(_NO_TOOL):

@@ -107,7 +107,7 @@ def _wait_for_conditions(deployment: Deployment, keys: KeySet) -> None:
 
 def _check(machine: Machine, expected: Expectation, within_s: float) -> list[str]:
     return machine.remote.list_rotation_obstacles(
-        expected.model_copy(update={"within_s": within_s * machine.data.patience})
+        expected.model_copy(update={"within_s": within_s * machine.data.timeout_factor})
     )
 
 

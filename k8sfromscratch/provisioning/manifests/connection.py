@@ -40,7 +40,7 @@ def connect(master: Machine) -> Iterator[Path]:
             config["clusters"][0]["cluster"]["server"] = server
             kubeconfig.write_text(yaml.safe_dump(config))
             try:
-                Api(kubeconfig, ANSWER_S * master.data.patience).request("GET", "/api")
+                Api(kubeconfig, ANSWER_S * master.data.timeout_factor).request("GET", "/api")
             except (OSError, ApiFailure) as error:
                 problems.append(f"{server}: {error}")
                 continue

@@ -54,7 +54,7 @@ def _remember_machines(cluster: ObservedCluster) -> None:
 
 def _read_nodes(cluster: ObservedCluster) -> ObservedCluster:
     """Waits for an apiserver, which may have just started."""
-    for _ in cluster.deployment.clock.repeat(SETTLE_S * cluster.deployment.data.patience, POLL_S):
+    for _ in cluster.deployment.clock.repeat(SETTLE_S * cluster.deployment.data.timeout_factor, POLL_S):
         cluster = cluster.read_again(with_nodes=True)
         if cluster.find_apiserver() is not None:
             break
@@ -124,7 +124,7 @@ def _remove(deployment: Deployment) -> None:
     if not (cluster.plan.removals or (cluster.topology.may_prune and cluster.plan.kept)):
         return
     cluster = replace(cluster, moves=Placement({}, {}))  # a volume that is still on its node has not moved
-    for is_last in deployment.clock.repeat(SETTLE_S * deployment.data.patience, POLL_S):
+    for is_last in deployment.clock.repeat(SETTLE_S * deployment.data.timeout_factor, POLL_S):
         cluster = _read_nodes(cluster)
         if cluster.unfinished_moves:  # no apiserver has responded to the preflight
             raise StepFailed(

@@ -58,7 +58,7 @@ def report_step(deployment: Deployment, step: Step) -> None:
 
 def _wait_for_plan(cluster: ObservedCluster, with_removals: bool) -> tuple[ObservedCluster, tuple[Step, ...]]:
     """Returns no steps if etcd has no quorum and no change depends on it, because a later restart may repair it."""
-    for is_last in cluster.deployment.clock.repeat(SETTLE_S * cluster.deployment.data.patience, POLL_S):
+    for is_last in cluster.deployment.clock.repeat(SETTLE_S * cluster.deployment.data.timeout_factor, POLL_S):
         present = cluster.read_again(with_nodes=False)
         try:
             plan = plan_members(present.topology)

@@ -47,7 +47,7 @@ def _plan(master: Machine) -> Iterator[Change]:
 
 def _read_members(master: Machine) -> Etcd:
     """Waits until this master's member has a leader."""
-    for _ in master.deployment.clock.repeat(SETTLE_S * master.data.patience, POLL_S):
+    for _ in master.deployment.clock.repeat(SETTLE_S * master.data.timeout_factor, POLL_S):
         if etcd := master.remote.read_members():
             return etcd
     raise StepFailed(
@@ -60,7 +60,7 @@ def _observe(deployment: Deployment) -> Mapping[Machine, Etcd | None]:
     topology = observe_cluster(deployment).topology
     found: Mapping[Machine, Etcd | None] = {master: master.installation.etcd for master in deployment.active_masters}
     if topology.is_etcd_unknown and any(machine.data for machine in topology.machines):
-        for _ in deployment.clock.repeat(START_S * deployment.data.patience, POLL_S):
+        for _ in deployment.clock.repeat(START_S * deployment.data.timeout_factor, POLL_S):
             found = run_on_all(lambda master: master.remote.read_members(), found)
             if all(found.values()):
                 break

@@ -22,7 +22,7 @@ ELEVATION = ("_sudo", "_sudo_password", "_use_sudo_login", "_doas", "_su_user", 
 """pyinfra's arguments that make a command run as root."""
 ACCESS = (
     *(f"ssh_{name}" for name in ("hostname", "port", "user", "key", "config_file", "allow_agent", "look_for_keys")),
-    *("ssh_known_hosts_file", "ssh_strict_host_key_checking", "_sudo", "_doas", "_su_user", "patience"),
+    *("ssh_known_hosts_file", "ssh_strict_host_key_checking", "_sudo", "_doas", "_su_user", "timeout_factor"),
 )
 """The host data with which a later run reaches a machine that has left the inventory."""
 PASSWORDS = ("_sudo_password", "ssh_password", "ssh_key_password")

@@ -27,7 +27,7 @@ def containerd_images(machine: Machine, wanted: Sequence[Image]) -> Commands:
     present = read_fact(machine, ContainerdImages, ())
     # Images are unpacked when the first container uses them, because most machines never run most images. On slow
     # machines they are unpacked here: otherwise creating the first container would exceed its time limit again and again.
-    unpacking = "" if machine.data.patience > 1 else "--no-unpack "
+    unpacking = "" if machine.data.timeout_factor > 1 else "--no-unpack "
 
     def load(image: Image, path: str) -> str:
         # The label keeps the kubelet from deleting the image if the disk is full.

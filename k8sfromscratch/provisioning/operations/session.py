@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.recording import record_cluster
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
-from k8sfromscratch.provisioning.connections.shell import Presence, Shell
+from k8sfromscratch.provisioning.connections.shell import Presence, Shell, read_timeout_factor
 from k8sfromscratch.provisioning.dry_run import CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.notices import report_fatal
@@ -61,13 +61,13 @@ class Session(BaseStateCallback):
 
     def _load(self) -> None:
         for host, (data, settings) in load_inventory(self._state).items():
-            remote = Remote(Shell(data.node_name, HostConnection(host), data.patience))
+            remote = Remote(Shell(data.node_name, HostConnection(host), data.timeout_factor))
             self.machines[host] = Machine(self.deployment, data, settings, remote, describe_login(host))
         self.deployment.machines = list(self.machines.values())
 
     def _connect_former(self, machine: KnownMachine) -> Remote:
         host = build_former_host(machine, next(candidate for candidate in self._hosts if "masters" in candidate.groups))
-        return Remote(Shell(machine.name, HostConnection(host), machine.access.get("patience") or 1))
+        return Remote(Shell(machine.name, HostConnection(host), read_timeout_factor(machine.access) or 1))
 
     @contextmanager
     def ending_on_errors(self) -> Iterator[None]:

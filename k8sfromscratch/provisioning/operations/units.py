@@ -25,7 +25,7 @@ from k8sfromscratch.provisioning.files import File, render
 PROGRAMS = "/usr/local/lib/k8sfromscratch/programs"
 """Each version of a program has its own directory here, so that a deployment can go back to the earlier one."""
 WATCHDOG_S = 60
-"""Time for which an event loop may stand still, also while the service imports its modules. The machine's `patience`
+"""Time for which an event loop may stand still, also while the service imports its modules. The machine's `timeout_factor`
 multiplies it.
 """
 Part = tuple[Flags, Sequence[File]]
@@ -125,14 +125,14 @@ def python_service(
         description=description,
         stop_s=stop_s,
         start_s=find_start_s(machine),
-        watchdog_s=round(WATCHDOG_S * max(machine.data.patience, 1)),
+        watchdog_s=round(WATCHDOG_S * max(machine.data.timeout_factor, 1)),
         **values,
     )
 
 
 def find_start_s(machine: Machine) -> int:
     """Returns the time limit for the start of a service. 0 keeps systemd's default of 90 s."""
-    return round(90 * machine.data.patience) if machine.data.patience > 1 else 0
+    return round(90 * machine.data.timeout_factor) if machine.data.timeout_factor > 1 else 0
 
 
 @cache

@@ -28,7 +28,7 @@ from k8sfromscratch.provisioning.preflight.requirements import (
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, check_downgrade, check_version
 
 CONNECT_S = 8
-"""The machine's `patience` multiplies this time. It passes only if a port is blocked."""
+"""The machine's `timeout_factor` multiplies this time. It passes only if a port is blocked."""
 
 
 @once
@@ -165,7 +165,7 @@ def _check_firewall(machine: Machine) -> list[str]:
     if machine.is_master:
         ports += [API_PORT, *((ETCD_CLIENT_PORT, ETCD_PEER_PORT) if peer.is_master else ())]
     try:
-        found = peer.remote.probe_ports([machine.address], ports, CONNECT_S * machine.data.patience)
+        found = peer.remote.probe_ports([machine.address], ports, CONNECT_S * machine.data.timeout_factor)
     except StepFailed:
         return []  # the peer's own check reports why it runs no commands
     if blocked := [str(port) for _, port, state in found if state == "blocked"]:

@@ -211,7 +211,7 @@ def _judge(cluster: ObservedCluster) -> ObservedCluster:
         may_recover = is_plan_refused and is_started and not is_settled
         if not may_recover or not remaining:
             break
-        cluster.deployment.clock.sleep(PAUSE_S * cluster.deployment.data.patience)
+        cluster.deployment.clock.sleep(PAUSE_S * cluster.deployment.data.timeout_factor)
         cluster = cluster.read_again(with_nodes=True)
     refuse(problems)
     return cluster

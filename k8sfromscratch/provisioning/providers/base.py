@@ -28,7 +28,7 @@ from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.shell import require_programs
 
 RESPONSE_S = 6
-"""Time limit for SSH on a machine that has booted earlier. The provider's `patience` multiplies it."""
+"""Time limit for SSH on a machine that has booted earlier. The provider's `timeout_factor` multiplies it."""
 SSH_POLL_S = 0.05
 CONTROL_PLANE_WEIGHT = 8
 """Processor weight of a master compared with a worker on a busy host. With equal weights, etcd and the apiserver would
@@ -137,7 +137,7 @@ class Provider(ABC):
     """The programs that this host needs, and the Debian package of each."""
     # Virtual machines may run without KVM and are then ten times slower. Health checks get six times as much time, and
     # leases twice as much.
-    patience: ClassVar[int] = 6
+    timeout_factor: ClassVar[int] = 6
     node_monitor_grace_period_s: ClassVar[float] = 2 * NODE_MONITOR_GRACE_PERIOD_S
 
     def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
@@ -163,7 +163,7 @@ class Provider(ABC):
             self.spec.name,
             self.spec.machines[0].address,
             self.directory,
-            patience=self.patience,
+            timeout_factor=self.timeout_factor,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
             shares_disk=self.shares_disk(),
         ) | {"is_lab": True, "published_api_ports": self.get_api_ports()}
@@ -271,9 +271,9 @@ class Provider(ABC):
         if is_started:
             booting.touch(0o600)
         is_booting = booting.exists()
-        timeout_s = boot_timeout_s if is_booting else RESPONSE_S * self.patience
+        timeout_s = boot_timeout_s if is_booting else RESPONSE_S * self.timeout_factor
         deadline_s = time.monotonic() + timeout_s
-        while not answers_ssh(access.address, access.port, self.patience):
+        while not answers_ssh(access.address, access.port, self.timeout_factor):
             if not self.is_running(name):
                 raise NotReady(f"machine {name} ended while it was booting; {self._describe_console(name)}")
             if time.monotonic() > deadline_s:
@@ -360,11 +360,11 @@ class Provider(ABC):
         """Lets `remove` and `tear_down` give up the machines of hosts that do not respond."""
 
 
-def answers_ssh(address: str, port: int = 22, patience: int = 1) -> bool:
-    """A slow machine needs `patience`, because each further connection starts another process there."""
+def answers_ssh(address: str, port: int = 22, timeout_factor: int = 1) -> bool:
+    """A slow machine needs `timeout_factor`, because each further connection starts another process there."""
     try:
-        with socket.create_connection((address, port), timeout=patience) as connection:
-            connection.settimeout(5 * patience)
+        with socket.create_connection((address, port), timeout=timeout_factor) as connection:
+            connection.settimeout(5 * timeout_factor)
             return connection.recv(4) == b"SSH-"
     except OSError:
         return False

@@ -56,9 +56,9 @@ def settle(deployment: Deployment) -> None:
     master = _find_master(deployment)
     if master is None:
         return
-    within_s = WAIT_S * master.data.patience
+    within_s = WAIT_S * master.data.timeout_factor
     moves: Counter[str] = Counter()
-    for _ in deployment.clock.repeat(within_s, POLL_S * master.data.patience):
+    for _ in deployment.clock.repeat(within_s, POLL_S * master.data.timeout_factor):
         began_s = deployment.clock.monotonic()
         try:
             found = _read(master)
@@ -74,8 +74,8 @@ def settle(deployment: Deployment) -> None:
         if not problems:
             deployment.report.changes[master.name] += _describe_moves(moves)
             return _report_remaining(deployment, found)
-        if master.data.patience > 1:  # without KVM, a reading takes longer than the pause
-            deployment.clock.sleep(min(deployment.clock.monotonic() - began_s, 2 * POLL_S * master.data.patience))
+        if master.data.timeout_factor > 1:  # without KVM, a reading takes longer than the pause
+            deployment.clock.sleep(min(deployment.clock.monotonic() - began_s, 2 * POLL_S * master.data.timeout_factor))
     title = Code.ADDONS_UNAVAILABLE.mark(
         f"the add-ons' pods are not available after {within_s:g} s (see `kubectl describe pod`)"
     )

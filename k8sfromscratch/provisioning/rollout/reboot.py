@@ -23,7 +23,7 @@ from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 from k8sfromscratch.provisioning.rollout.restarts import require_quorum
 
 BOOT_S = 900
-"""The firmware of a server can need minutes. The machine's `patience` multiplies this time and the next one."""
+"""The firmware of a server can need minutes. The machine's `timeout_factor` multiplies this time and the next one."""
 POLL_S = 2
 REFUSED = "the reboot stops before any change"
 
@@ -58,7 +58,7 @@ def _resize_all(deployment: Deployment) -> None:
 
 def _resize(machine: Machine) -> str:
     try:
-        shell.run(machine.data.machine_resize_command, timeout_s=BOOT_S * machine.data.patience)
+        shell.run(machine.data.machine_resize_command, timeout_s=BOOT_S * machine.data.timeout_factor)
     except CommandFailed as error:
         raise StepFailed(f"{machine.name} cannot be resized: {error}", code=Code.REBOOT_FAILED) from error
     return ""  # the earlier boot has ended already
@@ -139,12 +139,12 @@ def _reboot(machine: Machine, master: Machine, has_update: bool, restart: Callab
 
 
 def _wait_for_boot(machine: Machine, before: str) -> None:
-    patience = machine.data.patience
-    for _ in machine.deployment.clock.repeat(BOOT_S * patience, POLL_S * patience):
+    timeout_factor = machine.data.timeout_factor
+    for _ in machine.deployment.clock.repeat(BOOT_S * timeout_factor, POLL_S * timeout_factor):
         with suppress(StepFailed):
             if machine.remote.reconnect() != before:
                 return
     raise StepFailed(
-        f"{machine.name} is not back {BOOT_S * patience:g} s after its reboot: look at its console",
+        f"{machine.name} is not back {BOOT_S * timeout_factor:g} s after its reboot: look at its console",
         code=Code.REBOOT_FAILED,
     )

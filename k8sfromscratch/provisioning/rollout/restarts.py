@@ -45,7 +45,7 @@ def wait_until_healthy(machine: Machine, checks: Sequence[Check]) -> None:
         with raising_machine_broken(machine):
             wait_or_explain(machine, new)
     if old:  # the restart may have repaired it, and the next machine may need it
-        machine.remote.test_health(old, FIRST_WAIT_S * machine.data.patience)
+        machine.remote.test_health(old, FIRST_WAIT_S * machine.data.timeout_factor)
 
 
 def _read_health(master: Machine, within_s: float = 0) -> dict[str, bool]:

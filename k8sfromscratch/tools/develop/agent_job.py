@@ -38,7 +38,7 @@ PUBLIC_IMAGE = "docker.io/library/python:3.13-slim"
 """For clusters that name no image in the ConfigMap kube-public/kfs-agent."""
 START_TIMEOUT_S = 180.0
 """Includes the download of the image."""
-PATIENCE_S = 10.0
+REPORT_AFTER_S = 10.0
 """After this time, the command prints what it waits for."""
 JOIN_TIMEOUT_S = 20.0
 POLL_S = 0.2
@@ -82,7 +82,7 @@ class AgentJob:
                 except _NotYet as reason:
                     if loop.time() - began_s > START_TIMEOUT_S:
                         raise Fatal(f"the agent has not started within {START_TIMEOUT_S:g} s: {reason}") from None
-                    if loop.time() - began_s > PATIENCE_S and not is_reported:
+                    if loop.time() - began_s > REPORT_AFTER_S and not is_reported:
                         is_reported = True
                         report(f"waiting for the agent: {reason}")
                 await asyncio.sleep(POLL_S)

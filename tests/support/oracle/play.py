@@ -29,7 +29,7 @@ class Player:
 
     world: World
     parallel: int
-    patience: float = 1.0
+    timeout_factor: float = 1.0
     """Multiplies the waiting times."""
 
     async def play_all(self, scenarios: Sequence[Scenario]) -> dict[str, Result]:
@@ -47,7 +47,7 @@ class Player:
         return results | dict(await asyncio.gather(*map(play_queued, shared)))
 
     async def _play(self, scenario: Scenario) -> Result:
-        trial = self.world.spaces[scenario.name] = Trial(self.world, scenario, self.patience)
+        trial = self.world.spaces[scenario.name] = Trial(self.world, scenario, self.timeout_factor)
         started_at = self.world.clock.now()
         try:
             async with asyncio.timeout(SCENARIO_MAX_S):

@@ -58,10 +58,10 @@ def scenario(**options: Any) -> Callable[[Story], Scenario]:
 
 
 class Trial(Space):
-    def __init__(self, world: World, scenario: Scenario, patience: float) -> None:
+    def __init__(self, world: World, scenario: Scenario, timeout_factor: float) -> None:
         super().__init__()
         self.world, self.namespace = world, scenario.name
-        self._patience, self._quiet_s = patience, scenario.quiet_s * patience
+        self._timeout_factor, self._quiet_s = timeout_factor, scenario.quiet_s * timeout_factor
         self._pool = None if scenario.is_alone else SHARED
         self.masks = Masks(scenario.name)
         self.steps: list[Step] = []
@@ -242,7 +242,7 @@ class Trial(Space):
 
     async def until(self, check: Callable[[], object], timeout_s: float = 20) -> bool:
         """Waits until `check` returns a true value. Returns false after the timeout."""
-        for _ in range(int(timeout_s * self._patience / POLL_S)):
+        for _ in range(int(timeout_s * self._timeout_factor / POLL_S)):
             if check():
                 return True
             await asyncio.sleep(POLL_S)

@@ -47,7 +47,7 @@ def find_programs() -> Path:
     return conda.install(f"kubernetes-server-{VERSION}", f"kubernetes-server={VERSION}")
 
 
-def run_theirs(scenarios: Sequence[Scenario], parallel: int, patience: float) -> dict[str, Result]:
+def run_theirs(scenarios: Sequence[Scenario], parallel: int, timeout_factor: float) -> dict[str, Result]:
     """Starts a new control plane and returns the result of each scenario. `parallel` scenarios run at the same time."""
     programs = find_programs()
     flags = (_GATES, "--service-cluster-ip-range=10.96.0.0/16", "--enable-priority-and-fairness=false")
@@ -57,7 +57,7 @@ def run_theirs(scenarios: Sequence[Scenario], parallel: int, patience: float) ->
         with run_upstream(folder, *flags, program=str(programs / "kube-apiserver")) as port:
             url = f"https://127.0.0.1:{port}"
             with _run_controllers(programs, folder, url, tls.cert_file, choose_grace_s(scenarios)):
-                return asyncio.run(_play(url, tls, scenarios, parallel, patience))
+                return asyncio.run(_play(url, tls, scenarios, parallel, timeout_factor))
 
 
 @contextmanager
@@ -96,7 +96,7 @@ def _run_controllers(programs: Path, folder: Path, url: str, ca_file: str, grace
 
 
 async def _play(
-    url: str, tls: TlsFiles, scenarios: Sequence[Scenario], parallel: int, patience: float
+    url: str, tls: TlsFiles, scenarios: Sequence[Scenario], parallel: int, timeout_factor: float
 ) -> dict[str, Result]:
     client = Client(HttpsTransport(url, tls=client_context(ca_file=tls.cert_file), token=_TOKEN))
     world = World(client, SystemClock(), defaultdict(Space))
@@ -109,7 +109,7 @@ async def _play(
             while not 0 < world.idle_since_s < float("inf"):
                 await asyncio.sleep(1)
         await asyncio.sleep(_START_S)
-        return await Player(world, parallel, patience).play_all(scenarios)
+        return await Player(world, parallel, timeout_factor).play_all(scenarios)
 
     try:
         return await run_beside(

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from k8sfromscratch.linux import network_namespaces
 
 PREFIX = f"kfs-test-pods-{os.getpid()}"
-PATIENCE_S = 20
+WAIT_MAX_S = 20
 
 
 class Place(NamedTuple):
@@ -153,9 +153,9 @@ class Servers:
 
 
 def find_wrong_results(
-    servers: Servers, attempts: Iterable[Attempt], *, patience_s: float = PATIENCE_S
+    servers: Servers, attempts: Iterable[Attempt], *, timeout_s: float = WAIT_MAX_S
 ) -> list[Attempt]:
-    """Starts all connections and returns those with an unexpected result. Waits up to `patience_s` for the next event if
+    """Starts all connections and returns those with an unexpected result. Waits up to `timeout_s` for the next event if
     a connection that is allowed does not succeed.
 
     The connections that must fail start first. The kernel processes packets in order. If a later connection succeeds,
@@ -175,7 +175,7 @@ def find_wrong_results(
     succeeded = set[int]()
     waiting = {descriptor for descriptor, (attempt, _) in open_attempts.items() if attempt.is_allowed}
     while waiting:
-        events = poll.poll(patience_s * 1000)
+        events = poll.poll(timeout_s * 1000)
         if not events:
             break
         for descriptor, _ in events:

@@ -100,7 +100,7 @@ class Process:
     folder: Path
     api_port: int
     kubelet_port: int
-    patience: float
+    timeout_factor: float
     """The factor for the times after which leaders and nodes lose their leases, and for the second tenant's periods."""
     pids: Mapping[str, int]
     """The components that have started before this one."""
@@ -117,9 +117,9 @@ class Process:
         return client_from_kubeconfig(self.folder / user)
 
     def relax(self, flags: F, *more: str) -> F:
-        """Returns the flags with `patience` times the duration of the lease, and of the flags in `more`."""
+        """Returns the flags with `timeout_factor` times the duration of the lease, and of the flags in `more`."""
         names = ("leader_elect_lease_duration", "leader_elect_renew_deadline", "leader_elect_retry_period", *more)
-        return replace(flags, **{name: getattr(flags, name) * self.patience for name in names})
+        return replace(flags, **{name: getattr(flags, name) * self.timeout_factor for name in names})
 
     def find_certificate(self, name: str) -> TlsFiles:
         """Returns files that `embedded.keys.Keys` has created."""
@@ -286,7 +286,7 @@ async def _run_ingress(process: Process) -> None:
 async def _run_neighbor(process: Process) -> None:
     neighbor = Neighbor(process.connect("neighbor"), process.pids)
     process.commands["waits"] = neighbor.take_waits
-    await neighbor.run(process.patience)
+    await neighbor.run(process.timeout_factor)
 
 
 COMPONENTS: Mapping[str, Callable[[Process], Coroutine[None, None, None]]] = {

@@ -69,8 +69,8 @@ class Neighbor:
         self._waits: dict[str, list[Wait]] = {action: [] for action in PERIODS_S}
         self._running: dict[object, tuple[str, list[float]]] = {}
 
-    async def run(self, patience: float) -> None:
-        """Runs until canceled, or until a request fails. `patience` is a factor for the periods.
+    async def run(self, timeout_factor: float) -> None:
+        """Runs until canceled, or until a request fails. `timeout_factor` is a factor for the periods.
 
         An action starts although the previous one has not ended. A blocked component thus delays as many actions as it
         would for many clients.
@@ -80,7 +80,7 @@ class Neighbor:
             async def repeat(action: Callable[[], Coroutine[None, None, None]], period_s: float) -> None:
                 while True:
                     tasks.create_task(action())
-                    await self._pause(period_s * patience)
+                    await self._pause(period_s * timeout_factor)
 
             tasks.create_task(repeat(self._get, PERIODS_S["GET"]))
             tasks.create_task(repeat(self._start_pod, PERIODS_S["pod start"]))

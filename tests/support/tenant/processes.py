@@ -52,10 +52,10 @@ class Work(NamedTuple):
 
 
 class Cluster:
-    def __init__(self, folder: Path, stack: ExitStack, patience: float) -> None:
-        """`folder` receives the keys and logs. `stack` ends the processes. `Process` describes `patience`."""
+    def __init__(self, folder: Path, stack: ExitStack, timeout_factor: float) -> None:
+        """`folder` receives the keys and logs. `stack` ends the processes. `Process` describes `timeout_factor`."""
         self._folder, self._stack, self._ports = folder, stack, (free_port(), free_port())
-        self._patience = patience
+        self._timeout_factor = timeout_factor
         self._processes: dict[str, BaseProcess] = {}
         self._meters: dict[str, tuple[socket.socket, io.BufferedReader]] = {}
         self.watches = stack.enter_context(ExitStack())
@@ -76,7 +76,7 @@ class Cluster:
 
         def run() -> None:
             ours.close()
-            run_component(name, Process(self._folder, *self._ports, self._patience, pids), theirs)
+            run_component(name, Process(self._folder, *self._ports, self._timeout_factor, pids), theirs)
 
         process = self._processes[name] = multiprocessing.get_context("fork").Process(target=run, name=name)
         with theirs:
@@ -164,10 +164,10 @@ class Cluster:
 
 
 @contextmanager
-def run_cluster(folder: Path, patience: float) -> Iterator[Cluster]:
+def run_cluster(folder: Path, timeout_factor: float) -> Iterator[Cluster]:
     """Yields a cluster in which only the apiserver runs. Ends all processes afterwards."""
     with ExitStack() as stack:
-        cluster = Cluster(folder, stack, patience)
+        cluster = Cluster(folder, stack, timeout_factor)
         cluster.start("apiserver")
         cluster.settle()
         yield cluster

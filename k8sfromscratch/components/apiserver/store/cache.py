@@ -53,12 +53,12 @@ class ResourceCache:
         window: int = WINDOW_EVENTS,
         read_stored: Callable[[bytes], bytes] | None = None,
         upgrade: Callable[[bytes], bytes] = lambda stored: stored,
-        patience_s: float = 0.0,
+        pause_min_s: float = 0.0,
     ) -> None:
         """`read_stored` prunes a stored custom resource and adds default values, according to the current schema.
 
         `upgrade` changes a value that another apiserver has stored into the value that this one would store.
-        For `patience_s`, see `Listeners`.
+        For `pause_min_s`, see `Listeners`.
         """
         self.read_fields = read_fields
         self._read_stored, self.upgrade = read_stored, upgrade
@@ -88,7 +88,7 @@ class ResourceCache:
         # The log contains all events after this revision.
         self._log_after = 0
         self._epoch = 0
-        self.listeners = Listeners(patience_s)
+        self.listeners = Listeners(pause_min_s)
         self._joined_lines = BoundedCache[tuple[int, int, str | None], bytes](_ENCODED_BYTES_MAX)
 
     # Objects

@@ -29,7 +29,7 @@ from k8sfromscratch.core.apiserver.authz.view import Delta
 if TYPE_CHECKING:
     from k8sfromscratch.core.apiserver.custom.version import CustomVersion
 
-LEASES_PATIENCE_S = 0.2
+LEASES_PAUSE_S = 0.2
 """5,000 nodes renew 500 Leases in each second. Their watchers get these events together, because none is urgent."""
 DECODED_PODS_BYTES_MAX = 1024**2
 """The JSON of the pods that stay decoded: about 150 of them. A decoded pod needs six times the memory of its JSON."""
@@ -121,8 +121,8 @@ class Catalog:
             read_fields = field_labels.build_field_reader(stored.group_resource)
             # Definitions are so large that this would double the time of a start.
             upgrade = bytes if stored == CUSTOM_RESOURCE_DEFINITIONS else partial(upgrade_stored, stored)
-            patience_s = LEASES_PATIENCE_S if stored == LEASES else 0.0
-            self.caches[directory] = ResourceCache(read_fields, upgrade=upgrade, patience_s=patience_s)
+            pause_min_s = LEASES_PAUSE_S if stored == LEASES else 0.0
+            self.caches[directory] = ResourceCache(read_fields, upgrade=upgrade, pause_min_s=pause_min_s)
         cache = self.caches[directory]
         self._served[resource.group, resource.version, resource.plural] = Served(resource, stored, directory, cache)
         self.changes += 1

@@ -30,9 +30,9 @@ Term = tuple[str, str]
 
 
 class Listeners:
-    def __init__(self, patience_s: float = 0.0) -> None:
-        """`patience_s` is the pause between two writes to watchers while the resource is busy, also after single events."""
-        self._patience_s = patience_s
+    def __init__(self, pause_min_s: float = 0.0) -> None:
+        """`pause_min_s` is the pause between two writes to watchers while the resource is busy, also after single events."""
+        self._pause_min_s = pause_min_s
         self._next: dict[Listener, None] = {}
         """The listeners that the next `wake` wakes."""
         self._by_term: dict[str, dict[str, dict[Listener, None]]] = {}
@@ -122,7 +122,7 @@ class Listeners:
         now_s = asyncio.get_running_loop().time()
         if self._measure_load(now_s):
             are_several = self._changes - self._changes_at_wake > 1
-            pause_s = max(pause_s, self._patience_s, BUSY_PAUSE_S if are_several else 0.0)
+            pause_s = max(pause_s, self._pause_min_s, BUSY_PAUSE_S if are_several else 0.0)
         self._pause_end_s, self._changes_at_wake = now_s + pause_s, self._changes
         is_scheduled = bool(self._unwoken)
         self._unwoken.extend(listeners)

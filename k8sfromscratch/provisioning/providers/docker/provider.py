@@ -67,7 +67,7 @@ SYSTEMD_OPTIONS: dict[str, Any] = {
 
 
 class DockerProvider(Provider):
-    patience = 1
+    timeout_factor = 1
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
 
     def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:

@@ -71,7 +71,7 @@ class NspawnProvider(Provider):
         "ip": "iproute2",
         "nft": "nftables",
     }
-    patience = 1
+    timeout_factor = 1
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
 
     def shares_disk(self) -> bool:

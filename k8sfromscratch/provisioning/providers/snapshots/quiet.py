@@ -29,7 +29,7 @@ GRACE_S = 10
 STEP_TIMEOUT_S = 120
 START_TIMEOUT_S = 240
 DNS_CHECK_S = 5
-PROBE_PATIENCE = 0.3
+PROBE_TIMEOUT_FACTOR = 0.3
 """A query that is sent before the network is ready gets no answer, so the probe does not wait long for one."""
 
 STOP_PODS = f"""
@@ -111,12 +111,12 @@ def _build_dns_check(provider: Provider) -> tuple[str, str]:
 
 
 def _probe(provider: Provider, machine: Machine, checks: Sequence[tuple[str, str]], within_s: float) -> None:
-    within_s *= provider.patience
+    within_s *= provider.timeout_factor
     try:
         times = {
             "within_s": within_s,
-            "every_s": 0.1 * provider.patience,
-            "patience": PROBE_PATIENCE * provider.patience,
+            "every_s": 0.1 * provider.timeout_factor,
+            "timeout_factor": PROBE_TIMEOUT_FACTOR * provider.timeout_factor,
         }
         _open_shell(provider, machine).call("probe.wait", within_s + STEP_TIMEOUT_S, checks=checks, **times)
     except StepFailed as error:
@@ -126,7 +126,7 @@ def _probe(provider: Provider, machine: Machine, checks: Sequence[tuple[str, str
 def _run(provider: Provider, machine: Machine, script: str) -> None:
     try:
         _open_shell(provider, machine).run(
-            script, timeout_s=STEP_TIMEOUT_S * provider.patience + provider.spec.shutdown_grace_s
+            script, timeout_s=STEP_TIMEOUT_S * provider.timeout_factor + provider.spec.shutdown_grace_s
         )
     except StepFailed as error:
         raise ProvisioningError(f"the services cannot be stopped on {error}") from error

@@ -81,7 +81,9 @@ def mark_stopped(name: str) -> None:
 def deploy_if_all_run(
     name: str,
     spec: ClusterSpec,
-    responds: Callable[[str], bool] = lambda address: answers_ssh(address, patience=VagrantProvider.patience),
+    responds: Callable[[str], bool] = lambda address: answers_ssh(
+        address, timeout_factor=VagrantProvider.timeout_factor
+    ),
     deploy: Callable[[], int] = _apply,
 ) -> int:
     """Returns the exit code of the deployment, or 0 if no deployment was necessary."""

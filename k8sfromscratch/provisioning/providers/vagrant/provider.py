@@ -124,7 +124,7 @@ class VagrantProvider(Provider):
         self._start(machine.name)
         # `_wait_for_ssh` would ask Vagrant again and again, which locks the machines that other threads start.
         deadline = time.monotonic() + BOOT_TIMEOUT_S
-        while not answers_ssh(str(machine.address), patience=self.patience):
+        while not answers_ssh(str(machine.address), timeout_factor=self.timeout_factor):
             if time.monotonic() > deadline:
                 raise NotReady(
                     f"machine {machine.name} did not respond to SSH at {machine.address} within {BOOT_TIMEOUT_S} s;"

@@ -75,7 +75,7 @@ def test_a_plain_inventory_is_recorded_without_its_password(tmp_path: Path, noti
 def test_a_file_of_machines_is_recorded_with_the_same_data(notices: list[str]) -> None:
     machines = [{"name": f"m{n}", "address": f"192.0.2.{n}", "address_ipv6": f"fd01::{n}"} for n in (1, 2)]
     machines[1] |= {"taints": ["gpu=true:NoSchedule"], "kubelet_flags": "--max-pods=20"}
-    values = {"ip_families": "ipv6,ipv4", "patience": 3, "node_labels": {"a": "b"}, "ssh": {"user": "admin"}}
+    values = {"ip_families": "ipv6,ipv4", "timeout_factor": 3, "node_labels": {"a": "b"}, "ssh": {"user": "admin"}}
     own = OwnMachines.model_validate({"name": "mine", "masters": machines[:1], "workers": machines[1:], **values})
     record(own.list_hosts("master"), own.list_hosts("worker"))
     assert notices == []

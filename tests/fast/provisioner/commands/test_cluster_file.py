@@ -44,7 +44,7 @@ def parse(path: Path, text: str | bytes) -> Any:
         (OWN + "workers:\n  - {name: first, address: 192.0.2.2}\n", ":6: name first is used twice"),
         (OWN + "ssh: {port: none}\n", ":5: ssh of first: port: "),
         (OWN + "directory: ~no-such-user/keys\n", ":5: directory: ~no-such-user/keys names the home directory"),
-        (OWN + "patience: .inf\n", ":5: patience: Input should be a finite number"),
+        (OWN + "timeout_factor: .inf\n", ":5: timeout_factor: Input should be a finite number"),
         ("provider: ssh\nmasters: 3\n", ":2: masters: Input should be a valid list (got 3)"),
     ],
 )

@@ -1,4 +1,4 @@
-"""A machine's `patience` multiplies the time limits of its health checks."""
+"""A machine's `timeout_factor` multiplies the time limits of its health checks."""
 
 import json
 import sys
@@ -10,13 +10,13 @@ from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.connections.shell import Result, Shell, SshCommand
 
 
-@pytest.mark.parametrize(("patience", "within_s", "every_s"), [(1, 60, 0.1), (5, 300, 0.5)])
-def test_a_slow_machine_gets_more_time_and_fewer_checks(patience: int, within_s: int, every_s: float) -> None:
+@pytest.mark.parametrize(("timeout_factor", "within_s", "every_s"), [(1, 60, 0.1), (5, 300, 0.5)])
+def test_a_slow_machine_gets_more_time_and_fewer_checks(timeout_factor: int, within_s: int, every_s: float) -> None:
     connection = Mock(**{"run.return_value": Result(True, "null", "")})
-    Remote(Shell("master-1", connection, patience)).wait_until_healthy([Check("etcd.service", "run true", 60)])
+    Remote(Shell("master-1", connection, timeout_factor)).wait_until_healthy([Check("etcd.service", "run true", 60)])
     _, stdin, limit_s = connection.run.call_args.args
     sent = json.loads(stdin)
-    assert (sent["within_s"], sent["every_s"], sent["patience"]) == (within_s, every_s, patience)
+    assert (sent["within_s"], sent["every_s"], sent["timeout_factor"]) == (within_s, every_s, timeout_factor)
     assert limit_s > within_s
 
 

@@ -41,7 +41,7 @@ from tests.support.programs.etcd_cluster import until
 
 NETWORK = f"127.{64 + os.getpid() // 256 % 128}.{os.getpid() % 256}"
 """The ports are fixed, so each test process has its own addresses."""
-PATIENCE = 3
+TIMEOUT_FACTOR = 3
 
 
 class Killed(Exception):
@@ -88,7 +88,7 @@ class Processes:
         """Returns None if the member rejects the request."""
         try:
             with self.enter(box):
-                return members._call(method, request, response, PATIENCE)
+                return members._call(method, request, response, TIMEOUT_FACTOR)
         except EtcdError:
             return None
 
@@ -97,7 +97,7 @@ class Processes:
             SimpleNamespace(name=name, remote=MemberRemote(self, name), member_files=(), pending=Mock())
             for name in self.boxes
         ]
-        deployment = Mock(masters=masters, clock=Clock(), data=Mock(patience=PATIENCE))
+        deployment = Mock(masters=masters, clock=Clock(), data=Mock(timeout_factor=TIMEOUT_FACTOR))
         remotes = {(each.name, self.boxes[each.name].address): each.remote for each in masters}
 
         def read_again(*, with_nodes: bool) -> SimpleNamespace:
@@ -110,7 +110,7 @@ class Processes:
         machines, views = [], []
         for name, box in self.boxes.items():
             with self.enter(box):
-                described = members.describe(PATIENCE)
+                described = members.describe(TIMEOUT_FACTOR)
             data, view = EtcdData(*described.get("identity", (0, 0))), parse_etcd(described)
             views += [view] if view else []
             held = data if (box.data / "db").exists() else None
@@ -177,7 +177,7 @@ class MemberRemote:
 
     def _change(self, function: Callable[..., Any], *arguments: object) -> Any:
         with self._processes.enter(self._box):
-            result = function(*arguments, PATIENCE)
+            result = function(*arguments, TIMEOUT_FACTOR)
         self._processes.end(function.__name__)
         return result
 
@@ -204,7 +204,7 @@ class MemberRemote:
 
     def wait_for_member(self) -> None:
         with self._processes.enter(self._box):
-            members.wait(PATIENCE, str(self._box.process.pid))
+            members.wait(TIMEOUT_FACTOR, str(self._box.process.pid))
 
     def discard_member(self) -> None:
         self._box.stop()
@@ -290,15 +290,15 @@ def test_an_interrupted_first_start_leaves_no_data(masters: Processes) -> None:
     box.data.mkdir()
     LmdbBackend(box.data / "db", 1 << 20).close()
     with masters.enter(box):
-        assert members.describe(PATIENCE) == {"is_blank": True}
+        assert members.describe(TIMEOUT_FACTOR) == {"is_blank": True}
     backend = LmdbBackend(box.data / "db", 1 << 20)
     backend.identify(Identity(10, 11))
     backend.close()
     with masters.enter(box):
-        assert members.describe(PATIENCE) == {"identity": [10, 11]}
+        assert members.describe(TIMEOUT_FACTOR) == {"identity": [10, 11]}
     (box.data / "db/data.mdb").write_bytes(b"damaged" * 4096)
     with masters.enter(box):
-        assert members.describe(PATIENCE) == {"is_damaged": True}
+        assert members.describe(TIMEOUT_FACTOR) == {"is_damaged": True}
 
 
 def test_the_tool_survives_a_library_that_ends_its_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -53,10 +53,10 @@ def test_it_contains_each_module_that_it_imports(tool: Path) -> None:
 
 
 def test_the_last_line_is_the_result(tool: Path) -> None:
-    done = call(tool, "probe.test", checks=["run true", "run false"], within_s=0, patience=1)
+    done = call(tool, "probe.test", checks=["run true", "run false"], within_s=0, timeout_factor=1)
     assert json.loads(done.stdout.splitlines()[-1]) == [True, False]
 
 
 def test_a_failure_has_a_reason_and_no_traceback(tool: Path) -> None:
-    done = call(tool, "probe.wait", checks=[["a.service", "run false"]], within_s=0, every_s=1, patience=1)
+    done = call(tool, "probe.wait", checks=[["a.service", "run false"]], within_s=0, every_s=1, timeout_factor=1)
     assert done.returncode == 1 and done.stderr.startswith("a.service is not healthy")

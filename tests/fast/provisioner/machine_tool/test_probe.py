@@ -48,12 +48,12 @@ def server(request: pytest.FixtureRequest) -> Iterator[Server]:
 
 def test_each_check_has_its_own_result(server: Server) -> None:
     checks = [http_check("a", server.url).words, "run true", "run false"]
-    assert probe.test(checks, within_s=0, patience=100) == [True, True, False]
+    assert probe.test(checks, within_s=0, timeout_factor=100) == [True, True, False]
 
 
 @pytest.mark.parametrize("server", [3], indirect=True)
 def test_it_repeats_checks_until_they_succeed(server: Server) -> None:
-    probe.wait([http_check("a", server.url)[:2]], within_s=60, every_s=0.01, patience=100)
+    probe.wait([http_check("a", server.url)[:2]], within_s=60, every_s=0.01, timeout_factor=100)
     assert server.failures == -1
 
 
@@ -62,10 +62,10 @@ def test_it_names_the_unhealthy_unit_and_the_reason(server: Server, monkeypatch:
     monkeypatch.setattr(probe, "read_log", lambda unit: f"the log of {unit}")
     checks = [("good.service", "run true"), ("bad.service", f"http {server.url}")]
     with pytest.raises(ToolError, match=r"^bad.service is not healthy after 0 s .*500 etcd failed.*\nthe log of bad"):
-        probe.wait(checks, within_s=0, every_s=0.01, patience=100)
+        probe.wait(checks, within_s=0, every_s=0.01, timeout_factor=100)
 
 
-def test_patience_multiplies_the_time_for_one_answer(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_timeout_factor_multiplies_the_time_for_one_answer(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise the first check of a slow, healthy machine fails, and a second deployment reports a change."""
     respond = Handler.do_GET
 
@@ -77,8 +77,8 @@ def test_patience_multiplies_the_time_for_one_answer(server: Server, monkeypatch
     monkeypatch.setattr(probe, "ANSWER_S", 0.001)
     monkeypatch.setattr(probe, "COMMAND_S", 0.001)
     checks = ["run sleep 0.1", f"http {server.url}"]
-    assert probe.test(checks, within_s=0, patience=1) == [False, False]
-    assert probe.test(checks, within_s=0, patience=30000) == [True, True]
+    assert probe.test(checks, within_s=0, timeout_factor=1) == [False, False]
+    assert probe.test(checks, within_s=0, timeout_factor=30000) == [True, True]
 
 
 def test_files_of_a_check_may_be_created_later(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -92,11 +92,11 @@ def test_files_of_a_check_may_be_created_later(tmp_path: Path, monkeypatch: pyte
         return lambda _: True
 
     monkeypatch.setitem(probe.KINDS, "late", make)
-    probe.wait([("a.service", "late")], within_s=float("inf"), every_s=0, patience=1)
+    probe.wait([("a.service", "late")], within_s=float("inf"), every_s=0, timeout_factor=1)
     assert len(made) == 3
     del made[:]
     with pytest.raises(ToolError, match="FileNotFoundError"):
-        probe.wait([("a.service", "late")], within_s=0, every_s=1, patience=1)
+        probe.wait([("a.service", "late")], within_s=0, every_s=1, timeout_factor=1)
 
 
 @pytest.mark.parametrize(
@@ -124,4 +124,4 @@ def test_dns_must_return_the_expected_address(
 
 def test_an_unknown_kind_of_check_is_an_error() -> None:
     with pytest.raises(KeyError, match="ping"):
-        probe.test(["ping x"], within_s=0, patience=1)
+        probe.test(["ping x"], within_s=0, timeout_factor=1)

@@ -67,7 +67,7 @@ def _dual_stack(folder: Path) -> list[SimulatedHost]:
         certificate_lifetime_hours=6,
         history_minutes=30,
         flannel_flags="--iptables-resync=20",
-    ) | {"patience": 10, "node_monitor_grace_period_s": 200}
+    ) | {"timeout_factor": 10, "node_monitor_grace_period_s": 200}
     return [
         replace(host, data=data | {"node_ips": [host.address, f"2001:db8::{number}"]})
         for number, host in enumerate(build_hosts(data), 1)

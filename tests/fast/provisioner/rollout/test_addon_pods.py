@@ -44,10 +44,10 @@ class Addons(Running):
             }
         list(objects.converge(Api(Path(self.cluster.kubeconfig)), manifests, is_dry=False))
 
-    def build_master(self, *deployed: str, patience: float = 1) -> SimpleNamespace:
+    def build_master(self, *deployed: str, timeout_factor: float = 1) -> SimpleNamespace:
         """Returns a master whose `Remote` calls the machine tool in this process."""
         remote = SimpleNamespace(list_workloads=nodes.list_workloads, evict=failing_as_a_step()(nodes.evict))
-        master = SimpleNamespace(name="master", remote=remote, data=SimpleNamespace(patience=patience))
+        master = SimpleNamespace(name="master", remote=remote, data=SimpleNamespace(timeout_factor=timeout_factor))
         master.deployment = SimpleNamespace(
             active=[SimpleNamespace(name=name) for name in deployed],
             active_masters=[master],
@@ -60,9 +60,9 @@ class Addons(Running):
         )
         return master
 
-    def settle(self, *deployed: str, patience: float = 1) -> list[str]:
+    def settle(self, *deployed: str, timeout_factor: float = 1) -> list[str]:
         """Returns the moves."""
-        deployment = self.build_master(*deployed, patience=patience).deployment
+        deployment = self.build_master(*deployed, timeout_factor=timeout_factor).deployment
         addon_pods.settle(deployment)
         self.notes = deployment.report.notes
         return [change.subject for change in deployment.report.changes["master"]]
@@ -103,7 +103,7 @@ def test_replicas_spread_and_a_dead_node_fails_only_its_own_deployment(addons: A
     addons.install("local-path", image="addons:2")
     addons.settle("node-1")
     with pytest.raises(StepFailed, match=naming(Code.ADDONS_UNAVAILABLE, "DaemonSet/local-path-provisioner: 1 of 2")):
-        addons.settle(*BOTH, patience=0)
+        addons.settle(*BOTH, timeout_factor=0)
 
 
 @pytest.mark.parametrize("name", ["dns", "ingress", "local-path"])
@@ -114,7 +114,7 @@ def test_a_dead_node_hides_no_broken_addon(addons: Addons, name: str) -> None:
     addons.install(name, is_broken=True)
     addons.cluster.advance(seconds=5)
     with pytest.raises(StepFailed, match=naming(Code.ADDONS_UNAVAILABLE, "on node-1")):
-        addons.settle("node-1", patience=0)
+        addons.settle("node-1", timeout_factor=0)
 
 
 def test_what_no_deployment_can_repair_is_a_notice(addons: Addons) -> None:

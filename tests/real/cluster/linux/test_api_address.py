@@ -13,7 +13,7 @@ from pathlib import Path
 import certifi
 import pytest
 
-from tests.real.cluster.linux.test_speaker import ADDRESS, NODES, PATIENCE_S, PREFIX, network, run, wait_for_holder
+from tests.real.cluster.linux.test_speaker import ADDRESS, NODES, PREFIX, WAIT_MAX_S, network, run, wait_for_holder
 
 __all__ = ["network"]
 
@@ -38,7 +38,7 @@ def services(network: None, tmp_path: Path) -> Iterator[dict[str, subprocess.Pop
 
 
 def wait_until_released(name: str) -> None:
-    limit_s = time.monotonic() + PATIENCE_S
+    limit_s = time.monotonic() + WAIT_MAX_S
     while run("ip", "-n", f"{PREFIX}-{name}", "address", "show", "to", ADDRESS):
         assert time.monotonic() < limit_s, f"{name} keeps the address"
         threading.Event().wait(0.1)
@@ -55,6 +55,6 @@ def test_the_address_moves_to_a_ready_master(
         (tmp_path / "node-1" / "readyz").unlink()
     else:
         services["node-1"].send_signal(signal.Signals[event])
-        assert services["node-1"].wait(PATIENCE_S) == (0 if event == "SIGTERM" else -signal.SIGKILL)
+        assert services["node-1"].wait(WAIT_MAX_S) == (0 if event == "SIGTERM" else -signal.SIGKILL)
     wait_for_holder({"node-2"}, ADDRESS, is_cached=True)
     wait_until_released("node-1")

@@ -18,7 +18,7 @@ import pytest
 PREFIX = f"kfs-test-speaker-{os.getpid()}"
 ADDRESS, ADDRESS_IPV6 = "192.0.2.200", "fd00:2::200"
 NODES = {"node-1": "192.0.2.1", "node-2": "192.0.2.2"}
-PATIENCE_S = 60
+WAIT_MAX_S = 60
 SPEAKER = """
 import asyncio, sys
 from k8sfromscratch.components.proxy.speaker import Speaker
@@ -100,7 +100,7 @@ def wait_for_holder(expected: set[str], address: str, *, is_cached: bool = False
     With `is_cached`, the client does not ask: only the announcement of the new holder can change its entry.
     """
     nodes = {hardware_of(name): name for name in NODES}
-    client, limit_s = f"{PREFIX}-client", time.monotonic() + PATIENCE_S
+    client, limit_s = f"{PREFIX}-client", time.monotonic() + WAIT_MAX_S
     while time.monotonic() < limit_s:
         if not is_cached:
             subprocess.run(["ip", "-n", client, "neighbor", "flush", "to", address], capture_output=True, check=False)

@@ -9,7 +9,7 @@ from k8sfromscratch.provisioning.files import render
 
 def test_containerd_reads_the_directories(needs: Callable[..., None], tmp_path: Path) -> None:
     needs("containerd")
-    values = {"pause_image": "pause", "patience": 1, "cgroup_driver": "cgroupfs", "plugins": "/usr/lib/cni"}
+    values = {"pause_image": "pause", "timeout_factor": 1, "cgroup_driver": "cgroupfs", "plugins": "/usr/lib/cni"}
     text = render("containerd/config.toml.j2", registries="/a:/b", uses_crun=False, **values)
     (tmp_path / "config.toml").write_text(text)
     command = ["containerd", "--config", tmp_path / "config.toml", "config", "dump"]

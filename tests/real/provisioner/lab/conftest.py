@@ -1,7 +1,7 @@
 """Fixtures for the running lab: kubectl from this host, SSH to the machines, and a namespace for each test module.
 
 Time limits are for machines that share this host's kernel. For virtual machines, which may run without KVM, they are
-multiplied by `Lab.patience`.
+multiplied by `Lab.timeout_factor`.
 
 The tests run in any order. Fixtures undo what a test changes outside its namespace, also if the test fails.
 """
@@ -81,7 +81,7 @@ class Lab:
     def __init__(self, provider: Provider, program: Path) -> None:
         self.provider = provider
         self.spec = provider.spec
-        self.patience = provider.patience
+        self.timeout_factor = provider.timeout_factor
         self.masters = [machine.name for machine in self.spec.machines if machine.role == "master"]
         self.workers = [machine.name for machine in self.spec.machines if machine.role == "worker"]
         self._kubectl = [str(program), f"--kubeconfig={provider.kubeconfig}"]
@@ -120,12 +120,12 @@ class Lab:
             input=given,
             stdin=subprocess.DEVNULL if given is None else None,
             capture_output=True,
-            timeout=timeout_s * self.patience,
+            timeout=timeout_s * self.timeout_factor,
             check=False,
         )
 
     def _longer(self, option: re.Match[str]) -> str:
-        return f"--timeout={int(option[1]) * self.patience}s"
+        return f"--timeout={int(option[1]) * self.timeout_factor}s"
 
     def kubectl_process(self, *words: str) -> subprocess.Popen[bytes]:
         return subprocess.Popen(
@@ -142,7 +142,7 @@ class Lab:
     def remote(self, machine: str) -> Remote:
         """Returns the calls that procedures make on a machine."""
         return Remote(
-            Shell(machine, SshCommand(machine, lambda command: self.ssh_argv(machine, command)), self.patience)
+            Shell(machine, SshCommand(machine, lambda command: self.ssh_argv(machine, command)), self.timeout_factor)
         )
 
     def ssh(self, machine: str, command: str, *, timeout_s: float = 60) -> str:
@@ -152,7 +152,7 @@ class Lab:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            timeout=timeout_s * self.patience,
+            timeout=timeout_s * self.timeout_factor,
             check=False,
         )
         if done.returncode != 0:
@@ -163,10 +163,10 @@ class Lab:
 
     def wait_until(self, holds: Callable[[], object], what: str, timeout_s: float = 60) -> None:
         """Repeats a check until it returns a true value. Fails the test with `what` after the time limit."""
-        limit_s = time.monotonic() + timeout_s * self.patience
+        limit_s = time.monotonic() + timeout_s * self.timeout_factor
         while not holds():
-            assert time.monotonic() < limit_s, f"{what}: not within {timeout_s * self.patience:g} s"
-            threading.Event().wait(0.05 * self.patience**2)  # each check also costs an emulated master time
+            assert time.monotonic() < limit_s, f"{what}: not within {timeout_s * self.timeout_factor:g} s"
+            threading.Event().wait(0.05 * self.timeout_factor**2)  # each check also costs an emulated master time
 
     def start_worker(self, worker: str) -> None:
         """Starts a worker unless it runs, and waits until it accepts pods."""

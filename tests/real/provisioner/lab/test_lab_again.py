@@ -18,7 +18,7 @@ def pyinfra(lab: Lab, *words: str) -> str:
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
-        timeout=120 * lab.patience,
+        timeout=120 * lab.timeout_factor,
         check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr

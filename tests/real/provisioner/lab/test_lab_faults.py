@@ -32,13 +32,14 @@ def kill(lab: Lab, machine: str, unit: str) -> None:
     main_pid = f"$(systemctl show -p MainPID --value {unit})"
     another = f"until new={main_pid} && [ $new -gt 0 ] && [ $new -ne '$old' ]; do sleep 0.1; done"
     lab.ssh(
-        machine, f"old={main_pid} && [ $old -gt 0 ] && kill -KILL $old && timeout {50 * lab.patience} sh -c '{another}'"
+        machine,
+        f"old={main_pid} && [ $old -gt 0 ] && kill -KILL $old && timeout {50 * lab.timeout_factor} sh -c '{another}'",
     )
 
 
 def apiserver_is_ready(lab: Lab) -> None:
     """Reads /readyz until it succeeds, because `kubectl wait` cannot wait for it."""
-    program, limit_s = " ".join(lab._kubectl), 60 * lab.patience
+    program, limit_s = " ".join(lab._kubectl), 60 * lab.timeout_factor
     asked = f"until {program} get --raw /readyz; do sleep 0.2; done"
     done = subprocess.run(["timeout", str(limit_s), "sh", "-c", asked], capture_output=True, check=False)
     assert done.returncode == 0, f"the apiserver is not ready {limit_s} s after the kill"
@@ -116,7 +117,7 @@ def test_pods_of_a_powered_off_worker_are_replaced_and_it_gets_new_ones_later(
     )
     assert powered_off not in {pod["spec"]["nodeName"] for pod in deployed.pods("app=web")}
     # The kernel keeps the entries for two minutes, and a new connection from the same port would use them.
-    lab.ssh(client, f"timeout {20 * lab.patience} sh -c 'while {waiting} | grep -q SYN_SENT; do sleep 0.2; done'")
+    lab.ssh(client, f"timeout {20 * lab.timeout_factor} sh -c 'while {waiting} | grep -q SYN_SENT; do sleep 0.2; done'")
 
     lab.start_worker(powered_off)
     check_that_pods_run_again(lab, deployed, powered_off)
@@ -159,15 +160,17 @@ def test_pods_of_a_node_that_returns_with_another_subnet_are_reachable(lab: Lab,
         lab.kubectl("wait", f"node/{worker}", "--for=jsonpath={.spec.podCIDR}", "--timeout=60s", timeout_s=70)
         moved = ip_network(lab.get("node", worker)["spec"]["podCIDR"])
         assert str(moved) not in subnets
-        limit_s = time.monotonic() + 90 * lab.patience
+        limit_s = time.monotonic() + 90 * lab.timeout_factor
         while not (pods := running_on(tolerant, worker)) or any(ip_address(ip) not in moved for ip in pods.values()):
             assert time.monotonic() < limit_s, pods
         client = next(iter(running_on(tolerant, lab.workers[0])))
         for name, ip in pods.items():
-            fetch = f"until timeout {2 * lab.patience} wget -q -O - http://{in_url(ip)}:{PORT}/; do sleep 0.2; done"
+            fetch = (
+                f"until timeout {2 * lab.timeout_factor} wget -q -O - http://{in_url(ip)}:{PORT}/; do sleep 0.2; done"
+            )
             assert (
                 tolerant.kubectl(
-                    "exec", client, "--", "timeout", str(60 * lab.patience), "sh", "-c", fetch, timeout_s=70
+                    "exec", client, "--", "timeout", str(60 * lab.timeout_factor), "sh", "-c", fetch, timeout_s=70
                 ).strip()
                 == name
             )

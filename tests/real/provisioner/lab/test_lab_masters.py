@@ -25,7 +25,7 @@ class Etcd:
         self.addresses = {
             machine.name: str(machine.address) for machine in lab.spec.machines if machine.role == "master"
         }
-        self._patience = lab.patience
+        self._timeout_factor = lab.timeout_factor
         pki = lab.provider.kubeconfig.parent / "pki"
         certificate = (f"--cert={pki / 'apiserver-etcd-client.crt'}", f"--key={pki / 'apiserver-etcd-client.key'}")
         self._etcdctl = ["etcdctl", f"--cacert={pki / 'etcd' / 'ca.crt'}", *certificate, "--write-out=json"]
@@ -38,7 +38,7 @@ class Etcd:
             env={**os.environ, "ETCDCTL_API": "3"},
             capture_output=True,
             text=True,
-            timeout=60 * self._patience,
+            timeout=60 * self._timeout_factor,
             check=False,
         )
         if done.returncode != 0:

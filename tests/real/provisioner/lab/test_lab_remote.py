@@ -15,7 +15,9 @@ from tests.support.fake_machines.contract import Machines, RemoteContract
 @pytest.fixture(scope="module")
 def machines(lab: Lab) -> Machines:
     def connect(name: str) -> Remote:
-        return Remote(Shell(name, SshCommand(name, lab.provider.access(lab.spec.machine(name)).argv), lab.patience))
+        return Remote(
+            Shell(name, SshCommand(name, lab.provider.access(lab.spec.machine(name)).argv), lab.timeout_factor)
+        )
 
     if not lab.workers:
         pytest.skip("the lab has no worker")

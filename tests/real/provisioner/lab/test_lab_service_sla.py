@@ -29,7 +29,7 @@ def test_a_bad_release_is_rolled_back(namespace: Namespace) -> None:
     namespace.kubectl(*wait, "--for=condition=AgreementMet", timeout_s=70)
 
     container["command"] = ["sh", "-c", FAILING]
-    deadline = time.monotonic() + 60 * namespace.lab.patience
+    deadline = time.monotonic() + 60 * namespace.lab.timeout_factor
     while namespace.get("servicesla", "web")["status"]["requests"] < REQUESTS_MIN:
         assert time.monotonic() < deadline
     namespace.apply(good)

@@ -12,13 +12,13 @@ from k8sfromscratch.roles.runtime import runtime
 from tests.support.deploys.run import build_hosts, cluster_data, run_role
 
 
-@pytest.mark.parametrize(("patience", "load", "state"), [(1, "5s", "2s"), (1.5, "7.5s", "3s"), (6, "30s", "12s")])
+@pytest.mark.parametrize(("timeout_factor", "load", "state"), [(1, "5s", "2s"), (1.5, "7.5s", "3s"), (6, "30s", "12s")])
 def test_on_a_slow_machine_shims_have_more_time_to_respond(
-    needs: Callable[..., None], tmp_path: Path, patience: float, load: str, state: str
+    needs: Callable[..., None], tmp_path: Path, timeout_factor: float, load: str, state: str
 ) -> None:
     needs("containerd")
     file = tmp_path / "config.toml"
-    (master,) = build_hosts(cluster_data(tmp_path) | {"patience": patience}, workers=0)
+    (master,) = build_hosts(cluster_data(tmp_path) | {"timeout_factor": timeout_factor}, workers=0)
     run_role(runtime, master)
     file.write_text(master.files["/etc/containerd/config.toml"])
     read = subprocess.run(

@@ -23,7 +23,7 @@ from k8sfromscratch.storage.interface import Storage
 from k8sfromscratch.storage.local import LocalStorage
 from tests.support.faults.virtual import run_virtual
 
-_PATIENCE_S = 3600  # in virtual time: by then, a watch has sent all of its events
+_WAIT_MAX_S = 3600  # in virtual time: by then, a watch has sent all of its events
 
 
 @dataclass
@@ -91,7 +91,7 @@ class Events:
 
     async def next(self) -> dict[str, Any]:
         while not self._lines:
-            self._lines += (await asyncio.wait_for(anext(self._chunks), _PATIENCE_S)).splitlines()
+            self._lines += (await asyncio.wait_for(anext(self._chunks), _WAIT_MAX_S)).splitlines()
         return orjson.loads(self._lines.pop(0))
 
     async def take(self, count: int) -> list[tuple[str, str]]:

@@ -30,7 +30,7 @@ from tests.support.fakes.tls_server import TlsServer, tls_server
 SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
 REMOTE = f"{SERVICES}/v1beta1.metrics.k8s.io"
 NODES = "/apis/metrics.k8s.io/v1beta1/nodes"
-PATIENCE_S = 30
+WAIT_MAX_S = 30
 
 
 class Setting:
@@ -57,7 +57,7 @@ class Setting:
 
     async def condition(self, reason: str) -> dict[str, Any]:
         """Waits until the condition Available has this reason, and returns it."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_MAX_S):
             while True:
                 await self.api.server.feed.caught_up()
                 seen = self.api.server.view.changes(API_SERVICES)
@@ -66,7 +66,7 @@ class Setting:
                     if condition["reason"] == reason:
                         return condition
                 if self.api.server.view.changes(API_SERVICES) == seen:
-                    await self.api.server.view.wait_for_change(API_SERVICES, PATIENCE_S)
+                    await self.api.server.view.wait_for_change(API_SERVICES, WAIT_MAX_S)
 
 
 @pytest.fixture

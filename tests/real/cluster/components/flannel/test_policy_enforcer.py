@@ -71,7 +71,7 @@ class Node:
             Attempt("node-1", SERVER.addresses[0], "TCP", 80, True),
         ]
         async with asyncio.timeout(60):
-            while await asyncio.to_thread(find_wrong_results, self._servers, attempts, patience_s=0.5):
+            while await asyncio.to_thread(find_wrong_results, self._servers, attempts, timeout_s=0.5):
                 await asyncio.sleep(0.05)
 
     @asynccontextmanager

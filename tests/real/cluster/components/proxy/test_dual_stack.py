@@ -22,7 +22,7 @@ from tests.fast.cluster.components.proxy.test_dual_stack import (
     build_objects,
 )
 from tests.support.runtimes.pod_networks import (
-    PATIENCE_S,
+    WAIT_MAX_S,
     Attempt,
     Servers,
     built,
@@ -147,9 +147,9 @@ def test_all_endpoints_get_an_equal_share_unless_there_is_affinity(
         received = Counter[int]()
         for _ in range(200 * count):
             with open_socket(CLIENT.name, address, "TCP") as client:
-                client.settimeout(PATIENCE_S)
+                client.settimeout(WAIT_MAX_S)
                 client.connect((CLUSTER_IPS[place], 80))
-                (listener,), _, _ = select.select(listeners, [], [], PATIENCE_S)
+                (listener,), _, _ = select.select(listeners, [], [], WAIT_MAX_S)
                 listener.accept()[0].close()
                 received[listener.getsockname()[1]] += 1
     if affinity == "ClientIP":

@@ -80,7 +80,7 @@ class Cluster:
         async with asyncio.timeout(120):
             while True:
                 attempt = Attempt(CLIENT, ADDRESS, "TCP", 80, True)
-                wrong = await asyncio.to_thread(find_wrong_results, self._servers, [attempt], patience_s=0.5)
+                wrong = await asyncio.to_thread(find_wrong_results, self._servers, [attempt], timeout_s=0.5)
                 if (not wrong) == connects:
                     return
                 await asyncio.sleep(0.05)

@@ -54,7 +54,7 @@ def test_all_addresses_work(lab: Lab, served: Namespace) -> None:
         for machine in lab.spec.machines
         for address in lab.spec.node_addresses(machine)
     ]
-    once = f"timeout {2 * lab.patience} wget -q -O /dev/null $url"
+    once = f"timeout {2 * lab.timeout_factor} wget -q -O /dev/null $url"
     again = f"for i in $(seq 10); do {once} && continue 2; sleep 1; done; echo $url"
     assert run(served, f"for url in {' '.join(urls)}; do {again}; done") == ""
 
@@ -68,7 +68,7 @@ def test_names_have_a_record_of_each_family(lab: Lab, served: Namespace) -> None
 
 
 def test_this_host_reaches_the_load_balancer_with_each_family(lab: Lab, served: Namespace) -> None:
-    limit_s = time.monotonic() + 30 * lab.patience
+    limit_s = time.monotonic() + 30 * lab.timeout_factor
     count = len(list_versions(lab.spec.ip_families))
     while True:
         ingress = (served.get("service", "web")["status"].get("loadBalancer") or {}).get("ingress") or []

@@ -63,7 +63,7 @@ def test_the_host_reaches_an_exposed_deployment(lab: Lab, deployed: Namespace, r
     )
     address = address_of(deployed, "exposed")
     while (answer := fetch(address)) is None:
-        assert time.monotonic() < started_s + 60 * lab.patience
+        assert time.monotonic() < started_s + 60 * lab.timeout_factor
     request.node.user_properties.append(("first_answer_s", time.monotonic() - started_s))  # for `make bench`
     assert answer in {pod["metadata"]["name"] for pod in deployed.pods("app=web")}
 
@@ -107,7 +107,7 @@ def test_only_the_source_ranges_can_connect(lab: Lab, deployed: Namespace) -> No
     suffix = "/128" if ":" in lab.host_address else "/32"
     for ranges, is_allowed in ((["203.0.113.0/24", "2001:db8::/64"], False), ([lab.host_address + suffix], True)):
         deployed.kubectl("patch", "service/limited", "-p", json.dumps({"spec": {"loadBalancerSourceRanges": ranges}}))
-        limit_s = time.monotonic() + 60 * lab.patience
+        limit_s = time.monotonic() + 60 * lab.timeout_factor
         while (fetch(address) is not None) != is_allowed:
             assert time.monotonic() < limit_s
 
@@ -127,7 +127,7 @@ def announced(lab: Lab, namespace: Namespace) -> Iterator[tuple[str, Machine]]:
     machine = lab.spec.machine(lab.workers[-1])
     try:
         address = address_of(namespace, "remote")
-        limit_s = time.monotonic() + 60 * lab.patience
+        limit_s = time.monotonic() + 60 * lab.timeout_factor
         while fetch(address) is None or holder_of(lab, address) != machine.name:
             assert time.monotonic() < limit_s
         lab.kubectl("label", "node", keep, *lab.masters, f"{label}-")
@@ -184,7 +184,7 @@ def test_another_node_takes_the_address_of_a_powered_off_one(
 ) -> None:
     address, machine = announced
     with Traffic(address) as traffic:
-        traffic.wait_for_answers(REQUESTS_PER_S, 30 * lab.patience)
+        traffic.wait_for_answers(REQUESTS_PER_S, 30 * lab.timeout_factor)
         lab.provider.stop(machine, power_off=True)
-        traffic.wait_for_answers(2 * REQUESTS_PER_S, 60 * lab.patience)
+        traffic.wait_for_answers(2 * REQUESTS_PER_S, 60 * lab.timeout_factor)
     request.node.user_properties.append(("failover_s", traffic.find_longest_gap_s()))  # for `make bench`

@@ -27,7 +27,7 @@ def served(lab: Lab, namespace: Namespace) -> Namespace:
 def fetch(namespace: Namespace, client: str, url: str) -> str:
     """Returns the output of `wget` in the pod. Retries up to 20 times until routes and rules are complete."""
     loop = (
-        f"for i in $(seq 20); do timeout {2 * namespace.lab.patience} wget -q -O - {url} && exit 0; sleep 1; done;"
+        f"for i in $(seq 20); do timeout {2 * namespace.lab.timeout_factor} wget -q -O - {url} && exit 0; sleep 1; done;"
         " exit 1"
     )
     return namespace.kubectl("exec", client, "--", "sh", "-c", loop).strip()
@@ -58,7 +58,7 @@ def test_packets_between_machines_are_vxlan_on_the_wire(lab: Lab, served: Namesp
         pytest.skip(f"the lab uses the backend {lab.spec.backend} or direct routes")
     client, _, address = on_other_machine(lab, served)
     source = lab.node_address(lab.workers[0])
-    capture = f"timeout {60 * lab.patience} tcpdump -n -l -T vxlan -i any src host {source} and udp port 8472"
+    capture = f"timeout {60 * lab.timeout_factor} tcpdump -n -l -T vxlan -i any src host {source} and udp port 8472"
     with subprocess.Popen(
         lab.ssh_argv(lab.workers[0], capture),
         stdin=subprocess.DEVNULL,
@@ -98,7 +98,7 @@ def test_service_by_cluster_ip(lab: Lab, served: Namespace) -> None:
 
 def test_a_service_balances_over_machines(lab: Lab, served: Namespace) -> None:
     cluster_ip = served.get("service", "web")["spec"]["clusterIP"]
-    loop = f"for i in $(seq 40); do timeout {2 * lab.patience} wget -q -O - http://{in_url(cluster_ip)}/ || true; done"
+    loop = f"for i in $(seq 40); do timeout {2 * lab.timeout_factor} wget -q -O - http://{in_url(cluster_ip)}/ || true; done"
     pods = pods_of(served)
 
     def find_machines() -> set[str]:
@@ -121,7 +121,7 @@ def test_a_node_port_works_on_every_machine_from_outside(lab: Lab, served: Names
 
     def is_served(url: str) -> bool:
         try:
-            with urllib.request.urlopen(url, timeout=10 * lab.patience) as answer:
+            with urllib.request.urlopen(url, timeout=10 * lab.timeout_factor) as answer:
                 return answer.read().decode().strip() in pods
         except OSError:
             return False  # kube-proxy has not added the rule yet
@@ -133,6 +133,6 @@ def test_a_node_port_works_on_every_machine_from_outside(lab: Lab, served: Names
 
 def test_a_pod_reaches_the_apiserver_by_its_service(lab: Lab, served: Namespace) -> None:
     # The apiserver answers to a line that is not TLS, and closes the connection. Without it, nc waits for its time limit.
-    reach = f"echo | nc -w {20 * lab.patience} {lab.spec.api_service_address} 443"
+    reach = f"echo | nc -w {20 * lab.timeout_factor} {lab.spec.api_service_address} 443"
     done = lab.kubectl_result("--namespace", served.name, "exec", f"client-{lab.workers[0]}", "--", "sh", "-c", reach)
     assert done.returncode == 0, done.stderr.decode()

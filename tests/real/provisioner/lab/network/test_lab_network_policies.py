@@ -40,7 +40,7 @@ def wait_until(namespace: Namespace, client: str, *, reaches: bool) -> None:
     """Waits until the client reaches the Service `web` and all addresses of its pods, or neither."""
     addresses = [entry["ip"] for pod in namespace.pods("app=web") for entry in pod["status"]["podIPs"]]
     urls = [*(f"http://{in_url(address)}:{PORT}/" for address in addresses), "http://web/"]
-    attempt = f"timeout {(5 if reaches else 1) * namespace.lab.patience} wget -q -O - $url >/dev/null 2>&1"
+    attempt = f"timeout {(5 if reaches else 1) * namespace.lab.timeout_factor} wget -q -O - $url >/dev/null 2>&1"
     wrong = f"{'!' if reaches else ''} {attempt}"
     # The attempts run at the same time, because each blocked one lasts until its time limit.
     check = f"""[ -z "$(for url in {" ".join(urls)}; do (if {wrong}; then echo $url; fi) & done; wait)" ]"""

@@ -39,7 +39,7 @@ def test_a_worker_whose_pods_cannot_be_evicted_stays_in_use(lab: Lab, namespace:
     namespace.apply({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "web"}, **budget})
     namespace.kubectl("wait", "pdb/web", "--for=jsonpath={.status.expectedPods}=4", "--timeout=60s", timeout_s=70)
     # The drain always lasts until its limit. Within it, the apiserver must refuse one eviction.
-    assert "disruption budget" in drain(lab, worker, 15 * lab.patience)
+    assert "disruption budget" in drain(lab, worker, 15 * lab.timeout_factor)
     assert not lab.get("node", worker)["spec"].get("unschedulable")
     assert len(namespace.pods("app=web")) == 4
 

@@ -105,7 +105,7 @@ def test_a_chart_with_claims_is_installed(lab: Lab, namespace: Namespace) -> Non
     values = (f"--set=image={IMAGE}", f"--set-json=command={command}")
     base = [clients.ensure("helm"), f"--kubeconfig={lab.provider.kubeconfig}", f"--namespace={namespace.name}"]
     for words in (("install", "shop", CHART, *values, "--wait", "--timeout=120s"), ("uninstall", "shop", "--wait")):
-        done = subprocess.run([*base, *words], capture_output=True, text=True, timeout=150 * lab.patience)
+        done = subprocess.run([*base, *words], capture_output=True, text=True, timeout=150 * lab.timeout_factor)
         assert done.returncode == 0, done.stderr
     claims = namespace.get("pvc")["items"]
     assert {claim["status"]["phase"] for claim in claims} == {"Bound"} and len(claims) == 3

@@ -106,7 +106,7 @@ def cluster(clusters: Clusters) -> Iterator[Cluster]:
             machines,
             masters=[{"name": "master-1", "address": "m.kfs.test", "ssh": {"host": master}}],
             workers=[{"name": "worker-1", "address": "w.kfs.test", "ssh": {"host": worker}, "labels": {"disk": "ssd"}}],
-            patience=3,
+            timeout_factor=3,
             api_address="api.kfs.test",
             api_names=["other.kfs.test", "192.0.2.9"],
             node_labels={"zone": "a"},

@@ -20,7 +20,7 @@ def test_docker_pulls_through_the_proxy_and_a_chart_comes_from_a_repository(clus
         cluster = clusters.own(
             machines,
             runtime="docker",
-            patience=3,
+            timeout_factor=3,
             addons={"ingress": False, "gateway_api": False},
             http_proxy=f"http://user:{PASSWORD}@{gateway}:3128",
             manifests=[{"chart": "shop", "release": "shop", "repository": repository, "version": VERSIONS[0]}],

@@ -54,13 +54,14 @@ def test_frequent_events_are_sent_together() -> None:
 
 
 @pytest.mark.parametrize(
-    ("together", "patience_s", "wakes"), [(1, 0, range(1000, 1001)), (2, 0, range(100, 200)), (1, 0.2, range(100, 110))]
+    ("together", "pause_min_s", "wakes"),
+    [(1, 0, range(1000, 1001)), (2, 0, range(100, 200)), (1, 0.2, range(100, 110))],
 )
 def test_events_of_a_busy_resource_wait_if_several_arrive_together_or_none_is_urgent(
-    together: int, patience_s: float, wakes: range
+    together: int, pause_min_s: float, wakes: range
 ) -> None:
     async def main(env: Env) -> None:
-        loop, cache, woken = asyncio.get_running_loop(), ResourceCache(FieldReader({}), patience_s=patience_s), []
+        loop, cache, woken = asyncio.get_running_loop(), ResourceCache(FieldReader({}), pause_min_s=pause_min_s), []
 
         async def watch() -> None:
             listener = Listener(cache.listeners)
@@ -74,7 +75,7 @@ def test_events_of_a_busy_resource_wait_if_several_arrive_together_or_none_is_ur
             for revision in range(step * together + 1, (step + 1) * together + 1):
                 cache.put(f"default/{revision}", STORED % b"a", revision)
             cache.listeners.wake_soon()
-        await asyncio.sleep(listeners.BUSY_PAUSE_S + patience_s + 0.001)
+        await asyncio.sleep(listeners.BUSY_PAUSE_S + pause_min_s + 0.001)
         assert len(woken) in wakes and woken[-1] == 1000 * together
         watching.cancel()
 
