@@ -100,7 +100,7 @@ def _run_named(arguments: argparse.Namespace) -> int:
             if arguments.detach:
                 detach(named.log)
             named.write_pid()
-            arguments.data_dir = named.home.path
+            arguments.data_dir = named.state_directory.path
             return _run_cluster(arguments, named)
     except (ProvisioningError, OSError) as error:
         print(f"kfs: {error}", file=sys.stderr)

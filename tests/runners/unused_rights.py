@@ -17,7 +17,7 @@ from typing import NamedTuple
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.machine_tool.layout import MANIFESTS
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from k8sfromscratch.provisioning.shell import run
@@ -77,7 +77,7 @@ def find_reason(right: Right) -> str:
 
 
 def main() -> int:
-    provider = provider_for(load_spec(), ClusterHome.of_lab())
+    provider = provider_for(load_spec(), StateDirectory.of_lab())
     masters = [provider.access(machine) for machine in provider.spec.machines if machine.role == "master"]
     manifests = run(masters[0].argv(f"for file in {MANIFESTS}/*.yaml; do echo; echo ---; cat $file; done"))
     log = "\n".join(run(master.argv("cat /var/log/kube-apiserver/audit*.log")) for master in masters)

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.libvirt.provider import LibvirtProvider
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.shell import run
@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.vm, pytest.mark.timeout(2400), pytest.mark.usefixtures
 def test_a_cloud_image_becomes_the_configured_machine(tmp_path: Path, firmware: str) -> None:
     values = {"name": "kfsi", "provider": "libvirt", "workers": 0, "cpus": 1, "machine_cidr": "10.87.0.0/24"}
     values |= {"image": str(plain_images.ensure_cloud_image("amd64")), "firmware": firmware, "ip_families": "ipv4,ipv6"}
-    provider = LibvirtProvider(ClusterSpec.model_validate(values), ClusterHome(tmp_path))
+    provider = LibvirtProvider(ClusterSpec.model_validate(values), StateDirectory(tmp_path))
     (machine,) = provider.spec.machines
 
     def ssh(command: str) -> str:

@@ -160,7 +160,7 @@ class Inventory:
         if not self._slices[pool_id]:
             del self._slices[pool_id]
             return
-        home = self._home[pool_id] = _find_home(self._slices[pool_id].values())
+        home = self._home[pool_id] = _find_state_directory(self._slices[pool_id].values())
         self._pools_of_node.setdefault(home, set()).add(pool_id)
         self._changed(home)
 
@@ -190,7 +190,7 @@ class Inventory:
             self._changed(self._home.get(device[:2], ""))
 
 
-def _find_home(slices: Iterable[Object]) -> str:
+def _find_state_directory(slices: Iterable[Object]) -> str:
     nodes = {obj["spec"].get("nodeName") or "" for obj in slices}
     return nodes.pop() if len(nodes) == 1 else ""
 

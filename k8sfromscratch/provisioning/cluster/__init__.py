@@ -1,1 +1,1 @@
-"""One cluster on the control host: its `home`, its checked settings (`load`), and one run on it (`deployment`)."""
+"""One cluster on the control host: its `state_directory`, its checked settings (`load`), and one run on it (`deployment`)."""

@@ -20,8 +20,8 @@ from typing import Any, Self
 import yaml
 
 from k8sfromscratch.api.encoding import yaml_limits
-from k8sfromscratch.provisioning.cluster.home import FILE_NAME
 from k8sfromscratch.provisioning.cluster.settings import describe_problem
+from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.permissions import write_private

@@ -32,7 +32,6 @@ from pydantic import (
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import MACHINES_VARIABLE
 from k8sfromscratch.provisioning.cluster.inventory import Group
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
 from k8sfromscratch.provisioning.cluster.sections.addresses import Host, resolve_machine
@@ -45,6 +44,7 @@ from k8sfromscratch.provisioning.cluster.settings import (
     check_odd,
     describe_problem,
 )
+from k8sfromscratch.provisioning.cluster.state_directory import MACHINES_VARIABLE
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import paths_relative_to, resolve_path
 

@@ -1,7 +1,7 @@
 """Writes the cluster file of a deployment that `kfs cluster` did not start, so that `kfs cluster` can manage the cluster.
 
-    a lab          its file, LAB_* and --data ─► a copy in its home, as `kfs cluster apply` writes it
-    other hosts    their data ─► a recorded file with the provider ssh, in the state directory
+    a lab          its file, LAB_* and --data ─► a copy in its state directory, as `kfs cluster apply` writes it
+    other hosts    their data ─► a recorded file with the provider ssh
 
 A recorded file is its own original (`ClusterFile.original`), and each deployment replaces it. It never replaces the copy
 of a user's file. `kfs cluster apply` must deploy the same cluster from a recorded file, so the file is converted back to
@@ -18,11 +18,11 @@ from pyinfra.api import Host
 from pyinfra.connectors.ssh import SSHConnector
 
 from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, RECORDED_HEADER, ClusterFile
-from k8sfromscratch.provisioning.cluster.home import IS_MANAGED, LAB_DATA, ClusterHome
 from k8sfromscratch.provisioning.cluster.load import load_settings
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.cluster.state_directory import IS_MANAGED, LAB_DATA, StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.own_connector import UNSUPPORTED, OwnConnector
 from k8sfromscratch.provisioning.errors import ProvisioningError
@@ -53,29 +53,31 @@ def record_cluster(hosts: Sequence[Host]) -> None:
 
 
 def _record_lab(host: Host) -> None:
-    home = ClusterHome(Path(host.data.get(LAB_DATA)))
+    state_directory = StateDirectory(Path(host.data.get(LAB_DATA)))
     file = ClusterFile.read(Path(host.data.cluster_file))
     data = host.inventory.override_data
     settings = {name: value for name, value in data.items() if name in ClusterSettings.model_fields}
-    file.override(file.saved_overrides | settings, "this deployment").save(home.applied_file)
-    home.register(host.data.cluster_name)
+    file.override(file.saved_overrides | settings, "this deployment").save(state_directory.applied_file)
+    state_directory.register(host.data.cluster_name)
 
 
 def _record_machines(hosts: Sequence[Host], first: Host) -> None:
     name = first.data.cluster_name
     directory = Path(first.data.pki_directory).expanduser().absolute().parent
-    home = ClusterHome.find(name)
-    other = _find_keys(home)
+    state_directory = StateDirectory.find(name)
+    other = _find_keys(state_directory)
     if other is not None and other.resolve() != directory.resolve():
         raise ProvisioningError(f"the name {name} belongs to the cluster in {other}", code=Code.NAME_TAKEN)
-    if _has_users_file(home):
+    if _has_users_file(state_directory):
         return
-    if home.is_lab:
+    if state_directory.is_lab:
         raise ProvisioningError(f"the cluster {name} is a lab, and keeps the lab's settings")
-    values = _describe_cluster(hosts, first) | ({} if directory == home.path else {"directory": str(directory)})
-    file = ClusterFile(home.applied_file, values=values)
+    values = _describe_cluster(hosts, first) | (
+        {} if directory == state_directory.path else {"directory": str(directory)}
+    )
+    file = ClusterFile(state_directory.applied_file, values=values)
     _compare(parse_machines(file), hosts)
-    _save(home.applied_file, values)
+    _save(state_directory.applied_file, values)
 
 
 def _save(path: Path, values: dict[str, Any]) -> None:
@@ -96,19 +98,23 @@ def _hash(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:8]
 
 
-def _has_users_file(home: ClusterHome) -> bool:
-    file = home.applied_file
+def _has_users_file(state_directory: StateDirectory) -> bool:
+    file = state_directory.applied_file
     return file.exists() and ClusterFile(file).original.resolve() != file.resolve()
 
 
-def _find_keys(home: ClusterHome) -> Path | None:
-    """Returns the directory of the cluster that has this home, or None if there is no such cluster."""
-    file = ClusterFile.read(home.applied_file) if home.applied_file.exists() else ClusterFile(home.applied_file)
+def _find_keys(state_directory: StateDirectory) -> Path | None:
+    """Returns the directory of the cluster that has this state directory, or None if there is no such cluster."""
+    file = (
+        ClusterFile.read(state_directory.applied_file)
+        if state_directory.applied_file.exists()
+        else ClusterFile(state_directory.applied_file)
+    )
     if directory := file.values.get("directory"):
         found = file.original.parent / Path(directory).expanduser()
         return found if (found / "pki").exists() else None
-    is_used = any((home.path / name).exists() for name in ("pki", "record.json", "up.lock", "process.lock"))
-    return home.path if is_used else None
+    is_used = any((state_directory.path / name).exists() for name in ("pki", "record.json", "up.lock", "process.lock"))
+    return state_directory.path if is_used else None
 
 
 def _describe_cluster(hosts: Sequence[Host], first: Host) -> dict[str, Any]:

@@ -47,7 +47,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _confirm_file(cluster: ManagedCluster, arguments: argparse.Namespace) -> bool:
     """Asks the user if the cluster was last applied from another file."""
-    other = loader.find_other_file(cluster.source, cluster.home)
+    other = loader.find_other_file(cluster.source, cluster.state_directory)
     return other is None or selection.confirm(
         f"The cluster {cluster.name} was last applied from another file, {other}. A second cluster needs another"
         f" `name`.\nChange the existing cluster so that it matches {cluster.source.path}?",

@@ -9,8 +9,8 @@ from pydantic import BaseModel, ValidationError
 
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.machine_tool.api import Object
-from k8sfromscratch.provisioning.cluster.home import FILE_NAME
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source, Sources
+from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME
 from k8sfromscratch.provisioning.commands import sources
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.manifests import downloads

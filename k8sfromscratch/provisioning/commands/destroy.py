@@ -18,9 +18,9 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.name is None:
         sources.refuse_namesake(arguments.file)
     if arguments.if_exists and not isinstance(cluster, ProcessCluster) and not cluster.exists:
-        if cluster.home.path.exists():  # it has the logs of a first run that has failed
-            with cluster.home.lock():
-                cluster.home.remove()
+        if cluster.state_directory.path.exists():  # it has the logs of a first run that has failed
+            with cluster.state_directory.lock():
+                cluster.state_directory.remove()
         return _report_absence(arguments, cluster.name)
     return _destroy(cluster, arguments)
 

@@ -22,7 +22,7 @@ def run_ssh(arguments: argparse.Namespace) -> NoReturn:
 def run_kubectl(arguments: argparse.Namespace) -> NoReturn:
     """Runs kubectl as the cluster's administrator, with a master that is ready."""
     cluster = selection.select_any(arguments)
-    kubeconfigs = failover.list_kubeconfigs(cluster.require_kubeconfig(), cluster.home)
+    kubeconfigs = failover.list_kubeconfigs(cluster.require_kubeconfig(), cluster.state_directory)
     command = [str(kubectl.find()), *selection.drop_separator(arguments.words)]
     _execute(command, KUBECONFIG=os.pathsep.join(map(str, kubeconfigs)))
 

@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.commands.schema import build_schema
@@ -91,7 +91,7 @@ def _count_machines(arguments: argparse.Namespace) -> dict[str, Any]:
     for group in ("masters", "workers"):
         count = getattr(arguments, group) or str(fields[group].default)
         values[group] = int(count) if count.isdecimal() else count
-    copies = [ClusterFile.read(ClusterHome.find(name).applied_file) for name in sources.list_names()]
+    copies = [ClusterFile.read(StateDirectory.find(name).applied_file) for name in sources.list_names()]
     default = fields["machine_cidr"].default
     taken = {str(copy.values.get("machine_cidr", default)) for copy in copies if not copy.lists_own_machines}
     ranges = (f"{default.network_address + 256 * number}/24" for number in itertools.count())

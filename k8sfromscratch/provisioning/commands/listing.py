@@ -9,8 +9,8 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.client.kubeconfig_files import read_kubeconfig
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.commands import processes, selection, sources
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.providers import loader
@@ -33,9 +33,9 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _describe(name: str) -> dict[str, Any]:
-    home = ClusterHome.find(name)
+    state_directory = StateDirectory.find(name)
     try:
-        file = sources.build_applied(ClusterFile.read(home.applied_file), home)
+        file = sources.build_applied(ClusterFile.read(state_directory.applied_file), state_directory)
         spec = loader.parse_file(file)
         if isinstance(spec, OwnMachines):
             masters = len(spec.masters)
@@ -44,7 +44,10 @@ def _describe(name: str) -> dict[str, Any]:
         else:
             masters = spec.masters
             workers = len(spec.machines) - masters
-            kubeconfigs = [*home.path.glob("admin.kubeconfig"), *home.path.glob("*/cluster/admin.kubeconfig")]
+            kubeconfigs = [
+                *state_directory.path.glob("admin.kubeconfig"),
+                *state_directory.path.glob("*/cluster/admin.kubeconfig"),
+            ]
         return {
             "name": name,
             "provider": spec.provider,

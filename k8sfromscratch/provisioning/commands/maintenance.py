@@ -45,8 +45,8 @@ def take_over(arguments: argparse.Namespace) -> int:
     if arguments.backup:
         cluster.variables |= ask_passphrase(arguments.backup)
     status = cluster.run_on_running(TAKE_OVER, backup=arguments.backup or "", identity=arguments.identity)
-    if status == 0 and not cluster.home.applied_file.exists():
-        cluster.source.save(cluster.home.applied_file)
+    if status == 0 and not cluster.state_directory.applied_file.exists():
+        cluster.source.save(cluster.state_directory.applied_file)
     return status
 
 
@@ -54,4 +54,4 @@ def collect_report(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
     cluster.require_machines()
     file = arguments.archive or Path(f"{cluster.name}-support-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.tar.gz")
-    return cluster.run_on_running(SUPPORT, file=file, logs=cluster.home.logs)
+    return cluster.run_on_running(SUPPORT, file=file, logs=cluster.state_directory.logs)

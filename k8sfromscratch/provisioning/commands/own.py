@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import MACHINES_VARIABLE, ClusterHome
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
+from k8sfromscratch.provisioning.cluster.state_directory import MACHINES_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.connections.openssh import build_command, select_options
 from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
 from k8sfromscratch.provisioning.paths import PACKAGE
@@ -23,10 +23,10 @@ class OwnCluster(ManagedCluster):
     spec: OwnMachines
     inventory = PACKAGE / "provisioning/providers/files/inventory.py"
 
-    def __init__(self, source: ClusterFile, home: ClusterHome) -> None:
+    def __init__(self, source: ClusterFile, state_directory: StateDirectory) -> None:
         self.spec = parse_machines(source)
         variables = {**os.environ, MACHINES_VARIABLE: str(source.path.absolute())}
-        super().__init__(source, self.spec.name, home, variables)
+        super().__init__(source, self.spec.name, state_directory, variables)
 
     @property
     def directory(self) -> Path:
@@ -69,8 +69,8 @@ class OwnCluster(ManagedCluster):
         if self.outcome.status != 0 and not (skips_unreachable and unreachable >= set(self.machine_names)):
             return self.outcome.status
         # The directory can be one of the user's, with other files.
-        self.home.applied_file.unlink(missing_ok=True)
-        for folder in (directory / "pki", *([] if self.home.is_lab else [self.home.path])):
+        self.state_directory.applied_file.unlink(missing_ok=True)
+        for folder in (directory / "pki", *([] if self.state_directory.is_lab else [self.state_directory.path])):
             with suppress(FileNotFoundError):
                 shutil.rmtree(folder)
         for name in ("admin.kubeconfig", "pki.machines.json"):

@@ -3,7 +3,7 @@
 import argparse
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster, find_process
@@ -49,7 +49,7 @@ def start(arguments: argparse.Namespace) -> int:
     provider, machines = find_machines(cluster, arguments.nodes)
     names = [machine.name for machine in machines]
     status = 0
-    with provider.home.lock():
+    with provider.state_directory.lock():
         with ThreadPoolExecutor() as pool:
             list(pool.map(provider.ensure, machines))
         running = provider.names()
@@ -74,7 +74,7 @@ def stop(arguments: argparse.Namespace) -> int:
     from k8sfromscratch.provisioning.providers.cluster import find_machines
 
     provider, machines = find_machines(cluster, arguments.nodes)
-    with provider.home.lock(is_shared=arguments.power_off), ThreadPoolExecutor() as pool:
+    with provider.state_directory.lock(is_shared=arguments.power_off), ThreadPoolExecutor() as pool:
         # The kubelets of the workers report to the masters until their end.
         stops: list[Future[None]] = []
         for role in ("worker", "master"):
@@ -84,7 +84,7 @@ def stop(arguments: argparse.Namespace) -> int:
     for future in stops:
         future.result()  # only now, so that one unreachable host does not keep the others' machines running
     names = [machine.name for machine in machines]
-    is_found_by_name = ClusterHome.find(cluster.name) == cluster.home
+    is_found_by_name = StateDirectory.find(cluster.name) == cluster.state_directory
     option = f"--name {cluster.name}" if is_found_by_name else f"-f {cluster.source.original}"
     command = " ".join(("kfs cluster start", option, *arguments.nodes))
     message = f"Stopped: {', '.join(names)}. `{command}` starts the machines again."

@@ -1,4 +1,4 @@
-"""Clusters of `kfs up --name`, each of which is one process. Their homes are next to those of clusters on machines.
+"""Clusters of `kfs up --name`, each of which is one process. Their state is next to that of clusters on machines.
 
     clusters/NAME/process.lock   locked as long as the process runs; contains its pid
                   up.json        the runtime, and the flags with which `kfs cluster start` runs `kfs up` again
@@ -23,15 +23,15 @@ from pathlib import Path
 from typing import IO, Any
 
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 LOCK = "process.lock"
-"""It identifies a cluster of `kfs up`, so it must differ from the `up.lock` in the home of every lab."""
+"""It identifies a cluster of `kfs up`, so it must differ from the `up.lock` in the state directory of every lab."""
 NAME = re.compile(r"[a-z0-9][-a-z0-9]{0,31}")
-"""The home contains a Unix socket, whose path has at most 107 bytes."""
+"""The state directory contains a Unix socket, whose path has at most 107 bytes."""
 POLL_S = 0.02
 LOCK_ATTEMPTS_MAX = 25
 """`is_running` of another command holds the lock for a moment."""
@@ -59,11 +59,11 @@ class ProcessCluster:
                 f"--name: {name!r} must have 1 to 32 lowercase letters, digits and hyphens", code=Code.INVALID_ARGUMENTS
             )
         self.name = name
-        self.home = ClusterHome.find(name)
-        self.kubeconfig = self.home.path / "admin.kubeconfig"
-        self.log = self.home.path / "up.log"
-        self._lock = self.home.path / LOCK
-        self._record = self.home.path / "up.json"
+        self.state_directory = StateDirectory.find(name)
+        self.kubeconfig = self.state_directory.path / "admin.kubeconfig"
+        self.log = self.state_directory.path / "up.log"
+        self._lock = self.state_directory.path / LOCK
+        self._record = self.state_directory.path / "up.json"
         self.context = f"kfs-{name}"
 
     def require_kubeconfig(self) -> Path:
@@ -90,20 +90,22 @@ class ProcessCluster:
 
     @contextmanager
     def hold(self, runtime: str) -> Iterator[None]:
-        """Creates the home if necessary, and locks it for this process and its forks. The process that runs the cluster
-        must call `write_pid`. Deletes a new home if the cluster never becomes ready.
+        """Creates the state directory if necessary, and locks it for this process and its forks.
+
+        The process that runs the cluster must call `write_pid`. Deletes a new directory if the cluster never becomes ready.
         """
         is_new = not self._lock.exists()
-        if is_new and self.home.path.exists() and any(self.home.path.iterdir()):
+        if is_new and self.state_directory.path.exists() and any(self.state_directory.path.iterdir()):
             raise SpecError(
-                f"--name: {self.home.path} belongs to a cluster on machines: choose another name", code=Code.NAME_TAKEN
+                f"--name: {self.state_directory.path} belongs to a cluster on machines: choose another name",
+                code=Code.NAME_TAKEN,
             )
         if (previous := self.read_record().get("runtime", runtime)) != runtime:
             raise SpecError(
                 f"the cluster {self.name} has another runtime: add --runtime={previous}, or use another name",
                 code=Code.IMMUTABLE_SETTING,
             )
-        ensure_private_directory(self.home.path)
+        ensure_private_directory(self.state_directory.path)
         with self._lock.open("a") as lock:
             for _ in range(LOCK_ATTEMPTS_MAX):
                 if _try_lock(lock, fcntl.LOCK_EX):
@@ -120,7 +122,7 @@ class ProcessCluster:
                 yield
             finally:
                 if is_new and not self._record.exists():
-                    shutil.rmtree(self.home.path)
+                    shutil.rmtree(self.state_directory.path)
 
     def write_pid(self) -> None:
         self._lock.write_text(f"{os.getpid()}\n")
@@ -161,12 +163,12 @@ class ProcessCluster:
         from k8sfromscratch.component_base.temporary_folder import has_mounts
 
         self.stop()
-        if has_mounts(self.home.path):
+        if has_mounts(self.state_directory.path):
             raise ProvisioningError(
                 f"the cluster {self.name} was killed, and the volumes of its pods are still mounted: run `kfs cluster"
                 f" start --name {self.name}`, then this command again"
             )
-        shutil.rmtree(self.home.path)
+        shutil.rmtree(self.state_directory.path)
 
 
 def _try_lock(file: IO[str], kind: int) -> bool:

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
-from k8sfromscratch.provisioning.cluster.home import FILE_NAME as FILE_NAME
+from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME as FILE_NAME
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster, find_process
 from k8sfromscratch.provisioning.errors import SpecError
@@ -103,23 +103,23 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> "Manag
     from k8sfromscratch.provisioning.commands import sources
 
     if arguments.name is None:
-        source, home = sources.find_by_path(arguments.file, is_existing=as_applied)
+        source, state_directory = sources.find_by_path(arguments.file, is_existing=as_applied)
     else:
-        source, home = sources.find_by_name(arguments.name)
-    if home.is_in_state_directory:
-        refuse_process(home.path.name)
+        source, state_directory = sources.find_by_name(arguments.name)
+    if state_directory.is_in_default_place:
+        refuse_process(state_directory.path.name)
     require_provisioner()
     if as_applied:
-        source = sources.build_applied(source, home)
+        source = sources.build_applied(source, state_directory)
     else:
-        sources.check_provider(source, home)
+        sources.check_provider(source, state_directory)
     if source.lists_own_machines:
         from k8sfromscratch.provisioning.commands.own import OwnCluster
 
-        return OwnCluster(source, home)
+        return OwnCluster(source, state_directory)
     from k8sfromscratch.provisioning.providers.cluster import LabCluster
 
-    return LabCluster.from_file(source, home, as_applied=as_applied)
+    return LabCluster.from_file(source, state_directory, as_applied=as_applied)
 
 
 def refuse_process(name: str | None) -> None:

@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.errors import ProvisioningError
@@ -35,7 +35,7 @@ def save(arguments: argparse.Namespace) -> int:
     catalog = Catalog(SNAPSHOTS_DIR / cluster.name)
     if name in catalog.list_snapshots() and not selection.confirm(f"Replace the snapshot {name}?", arguments):
         return selection.report_refusal(arguments)
-    with provider.home.lock():
+    with provider.state_directory.lock():
         print("Copying the machines. They do not run meanwhile.", file=sys.stderr)
         operations.save(provider, catalog, name)
     return selection.report(arguments, f"The snapshot {name} is saved.", name=cluster.name, snapshot=name)
@@ -47,27 +47,29 @@ def restore(arguments: argparse.Namespace) -> int:
     # A file does not hide a snapshot of the same name, unless its path has a slash.
     is_file = "/" in name or (Path(name).is_file() and not _has_snapshot(arguments, name))
     description = archive.read_description(Path(name)) if is_file else None
-    cluster, home, source = _find_cluster(arguments, description.settings.get("name", "") if description else "")
+    cluster, state_directory, source = _find_cluster(
+        arguments, description.settings.get("name", "") if description else ""
+    )
     selection.refuse_process(cluster)
     catalog = Catalog(SNAPSHOTS_DIR / cluster)
     # Another file can have the name of an existing cluster, whose keys the restore would replace.
-    if any(file and file.lists_own_machines for file in (source, loader.read_copy(home))):
+    if any(file and file.lists_own_machines for file in (source, loader.read_copy(state_directory))):
         raise ProvisioningError(
             f"the cluster {cluster} runs on your own machines: choose another name with --name", code=Code.NAME_TAKEN
         )
     saved = description or catalog.get(name).description
-    provider = operations.build_target(saved, cluster, home, None if source is None else source.values)
+    provider = operations.build_target(saved, cluster, state_directory, None if source is None else source.values)
     question = f"Replace the cluster {cluster}, with its keys, objects and volumes, by the snapshot {saved.name}?"
     if provider.names() and not selection.confirm(question, arguments):
         return selection.report_refusal(arguments)
     if description is not None:
         name = operations.import_file(provider, catalog, Path(name), description)
-    with provider.home.lock(), operations.locked(catalog):
+    with provider.state_directory.lock(), operations.locked(catalog):
         snapshot = catalog.get(name)
         provider.get_store().check(snapshot.directory)
         _write_applied_file(snapshot, provider.spec, source, provider.directory)
         operations.restore(provider, snapshot)
-    restored = LabCluster.from_file(ClusterFile.read(home.applied_file), home, as_applied=True)
+    restored = LabCluster.from_file(ClusterFile.read(state_directory.applied_file), state_directory, as_applied=True)
     restored.register()
     refresh_contexts(restored)
     took_s = round(time.monotonic() - began_s, 1)
@@ -80,13 +82,15 @@ def restore(arguments: argparse.Namespace) -> int:
     )
 
 
-def _write_applied_file(snapshot: Snapshot, spec: ClusterSpec, source: ClusterFile | None, home: Path) -> None:
+def _write_applied_file(
+    snapshot: Snapshot, spec: ClusterSpec, source: ClusterFile | None, state_directory: Path
+) -> None:
     """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
     values = move_counts(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
     values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
     values |= spec.model_dump(mode="json", include={"pools"}, exclude_defaults=True)
     target = source or ClusterFile(Path(selection.FILE_NAME))
-    target.save(home / selection.FILE_NAME, values)
+    target.save(state_directory / selection.FILE_NAME, values)
 
 
 def export(arguments: argparse.Namespace) -> int:
@@ -139,19 +143,19 @@ def _has_snapshot(arguments: argparse.Namespace, name: str) -> bool:
     return (SNAPSHOTS_DIR / cluster / name).is_symlink()
 
 
-def _find_cluster(arguments: argparse.Namespace, default: str) -> tuple[str, ClusterHome, ClusterFile | None]:
-    """Returns the cluster's name and home, and its file if it has one. The cluster need not exist.
+def _find_cluster(arguments: argparse.Namespace, default: str) -> tuple[str, StateDirectory, ClusterFile | None]:
+    """Returns the cluster's name and state directory, and its file if it has one. The cluster need not exist.
 
     `default` is the name if there is neither a file nor `--name`.
     """
     if not arguments.name and (arguments.file or not default or Path(selection.FILE_NAME).exists()):
-        source, home = sources.find_by_path(arguments.file)
-        return loader.read_name(source), home, source
+        source, state_directory = sources.find_by_path(arguments.file)
+        return loader.read_name(source), state_directory, source
     name = loader.read_name(ClusterFile(Path("--name"), values={"name": arguments.name or default}))
     if name not in sources.list_names():
-        return name, ClusterHome.find(name), None
-    source, home = sources.find_by_name(name)
-    return name, home, source
+        return name, StateDirectory.find(name), None
+    source, state_directory = sources.find_by_name(name)
+    return name, state_directory, source
 
 
 def _find_catalog(arguments: argparse.Namespace) -> Catalog:

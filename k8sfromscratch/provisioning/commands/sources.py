@@ -12,9 +12,9 @@ from typing import Any
 from pydantic import ValidationError
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import FILE_NAME, ClusterHome
-from k8sfromscratch.provisioning.cluster.home import list_names as list_names
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME, StateDirectory
+from k8sfromscratch.provisioning.cluster.state_directory import list_names as list_names
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import processes
 from k8sfromscratch.provisioning.errors import SpecError
@@ -43,24 +43,24 @@ def read(path: Path | None) -> ClusterFile:
     return loader.load_file(path or Path(FILE_NAME), os.environ)
 
 
-def find_by_path(path: Path | None, *, is_existing: bool = False) -> tuple[ClusterFile, ClusterHome]:
-    """Returns the file of `-f` with the home of its cluster.
+def find_by_path(path: Path | None, *, is_existing: bool = False) -> tuple[ClusterFile, StateDirectory]:
+    """Returns the file of `-f` with the state directory of its cluster.
 
     `is_existing` is for commands that only need existing machines. They find the checkout's lab also if its file or a
     variable is invalid.
     """
     try:
         file = read(path)
-        return file, loader.find_home(file, os.environ)
+        return file, loader.find_state_directory(file, os.environ)
     except SpecError:
-        home = ClusterHome.of_lab(os.environ)
-        if is_existing and path is not None and loader.is_lab_file(path, os.environ) and home.is_lab:
-            return ClusterFile(path), home
+        state_directory = StateDirectory.of_lab(os.environ)
+        if is_existing and path is not None and loader.is_lab_file(path, os.environ) and state_directory.is_lab:
+            return ClusterFile(path), state_directory
         raise
 
 
-def find_by_name(name: str) -> tuple[ClusterFile, ClusterHome]:
-    """Returns the file from which the cluster of `--name` was applied, and its home.
+def find_by_name(name: str) -> tuple[ClusterFile, StateDirectory]:
+    """Returns the file from which the cluster of `--name` was applied, and its state directory.
 
     The overrides of the last deployment apply, and then the variables, unless LAB_NAME assigns them to another lab.
     """
@@ -70,23 +70,23 @@ def find_by_name(name: str) -> tuple[ClusterFile, ClusterHome]:
             " directory was lost, name the cluster's file with -f",
             code=Code.UNKNOWN_CLUSTER,
         )
-    home = ClusterHome.find(name)
-    file = loader.read_last_applied(ClusterFile.read(home.applied_file))
+    state_directory = StateDirectory.find(name)
+    file = loader.read_last_applied(ClusterFile.read(state_directory.applied_file))
     if os.environ.get("LAB_NAME", name) == name:
         file = loader.apply_variables(file, os.environ)
-    return file, home
+    return file, state_directory
 
 
 def refuse_namesake(path: Path | None) -> None:
     """Refuses a file if its cluster was applied from another file with other values.
 
-    The lab's file is exempt: it selects its home by a path, so an equal name cannot select another project's cluster.
+    The lab's file is exempt: it selects its cluster by a path, and not by a name that another project may have.
     """
     if path is not None and loader.is_lab_file(path, os.environ):
         return
-    file, home = find_by_path(path)
-    other = loader.find_other_file(file, home, os.environ)
-    copy = loader.read_copy(home)
+    file, state_directory = find_by_path(path)
+    other = loader.find_other_file(file, state_directory, os.environ)
+    copy = loader.read_copy(state_directory)
     if other and copy and copy.values != file.values:
         name = loader.read_name(copy)
         raise SpecError(
@@ -98,29 +98,29 @@ def refuse_namesake(path: Path | None) -> None:
 
 def is_applied(file: Path) -> bool:
     """Returns whether a cluster was applied from this file. It does not read the file."""
-    copies = (ClusterFile(ClusterHome.find(name).applied_file) for name in list_names())
+    copies = (ClusterFile(StateDirectory.find(name).applied_file) for name in list_names())
     return file.exists() and any(copy.original.resolve() == file.resolve() for copy in copies)
 
 
-def check_provider(file: ClusterFile, home: ClusterHome) -> None:
+def check_provider(file: ClusterFile, state_directory: StateDirectory) -> None:
     """Refuses a file if its cluster exists with another provider. Both would use the same keys."""
     provider = loader.read_provider(file)
-    copy = loader.read_copy(home)
+    copy = loader.read_copy(state_directory)
     if copy is not None and loader.read_provider(copy) != provider:
         raise SpecError(
             f"{file.locate_field('provider')}: provider: the cluster {loader.read_name(copy)} exists with"
-            f" {loader.read_provider(copy)}: {home.advise_on_conflict()}",
+            f" {loader.read_provider(copy)}: {state_directory.advise_on_conflict()}",
             code=Code.IMMUTABLE_SETTING,
         )
 
 
-def build_applied(file: ClusterFile, home: ClusterHome) -> ClusterFile:
+def build_applied(file: ClusterFile, state_directory: StateDirectory) -> ClusterFile:
     """Returns a temporary file for the cluster as it exists, which may differ from the user's file.
 
     It has the last applied settings, without those that are no longer valid: a deleted manifest must not prevent
     `destroy`. It has the machines of both files, because a deployment may have ended after it added some.
     """
-    copy = loader.read_copy(home)
+    copy = loader.read_copy(state_directory)
     base = copy or file
     provider = loader.read_provider(base)
     values = move_counts(base.values)

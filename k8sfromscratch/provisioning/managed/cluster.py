@@ -1,6 +1,6 @@
 """A cluster file and the state of its cluster on this host. Subclasses know how to reach the machines.
 
-pyinfra gets the file and the home (`provisioning.cluster.home`) in environment variables.
+pyinfra gets the file and the state directory (`provisioning.cluster.state_directory`) in environment variables.
 """
 
 from abc import ABC, abstractmethod
@@ -13,7 +13,7 @@ from typing import Any
 from rich.console import Console
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import IS_MANAGED, KEEPS_STOPPED, ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import IS_MANAGED, KEEPS_STOPPED, StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
@@ -32,11 +32,13 @@ class ManagedCluster(ABC):
     outcome: Outcome
     """The result of the last run of pyinfra."""
 
-    def __init__(self, source: ClusterFile, name: str, home: ClusterHome, variables: Mapping[str, str]) -> None:
+    def __init__(
+        self, source: ClusterFile, name: str, state_directory: StateDirectory, variables: Mapping[str, str]
+    ) -> None:
         """`variables` is the environment in which pyinfra's inventory finds this cluster."""
         self.source = source
         self.name = name
-        self.home = home
+        self.state_directory = state_directory
         self.variables = dict(variables)
         self.context = f"kfs-{name}"
         """The name of the cluster in the user's kubeconfig."""
@@ -53,7 +55,7 @@ class ManagedCluster(ABC):
     @property
     def exists(self) -> bool:
         """Whether this host has keys or records of the cluster."""
-        return self.home.path.exists() or (self.directory / "pki").exists()
+        return self.state_directory.path.exists() or (self.directory / "pki").exists()
 
     @abstractmethod
     def build_host_data(self) -> dict[str, Any]:
@@ -111,7 +113,7 @@ class ManagedCluster(ABC):
         console = Console(stderr=True, highlight=False, soft_wrap=True)
         options = [f"--data=cluster_file={self.source.save_for_programs()}", f"--data={IS_MANAGED}=true"]
         options += [f"--limit={host}" for host in self._match_hosts(limit)]
-        return Pyinfra(self.inventory, cwd, self.home.logs, console, options, self.variables)
+        return Pyinfra(self.inventory, cwd, self.state_directory.logs, console, options, self.variables)
 
     def _match_hosts(self, patterns: Sequence[str]) -> list[str]:
         hosts = []
@@ -132,7 +134,7 @@ class ManagedCluster(ABC):
         pyinfra = replace(self.build_pyinfra(limit=limit), shows_timings=shows_timings)
         pyinfra = replace(pyinfra, tolerates_unreachable=bool(data.get("skip_unreachable")))
         self.check_host()
-        if not (self.home.applied_file.exists() and self.kubeconfig.exists()):
+        if not (self.state_directory.applied_file.exists() and self.kubeconfig.exists()):
             self._save_file()
         outcome = self._deploy(pyinfra, data)
         # The copy keeps the machines that still wait for their removal, so that `destroy` finds them.
@@ -141,7 +143,7 @@ class ManagedCluster(ABC):
         return self._finish(outcome)
 
     def _save_file(self) -> None:
-        self.source.save(self.home.applied_file)
+        self.source.save(self.state_directory.applied_file)
 
     def describe_success(self) -> str:
         return self.outcome.describe_success(self.name, self.spec.cni, self.kubeconfig)

@@ -1,10 +1,10 @@
 """Adds a cluster's context to the user's kubeconfig, keeps it current, and removes it.
 
-The context, its cluster and its user are named `kfs-NAME`. The file `merged` in the cluster's home lists the changed
+The context, its cluster and its user are named `kfs-NAME`. The file `merged` in the state directory lists the changed
 kubeconfigs, so that later commands find them also with another $KUBECONFIG.
 
 Another cluster can have the same name, for example one of another computer. Entries therefore belong to a cluster only
-if they have its CA or its address. One of both remains after a rotation, a new port, or the loss of the home.
+if they have its CA or its address. One of both remains after a rotation, a new port, or the loss of the state directory.
 """
 
 import os
@@ -16,7 +16,7 @@ from typing import Any, Protocol
 from k8sfromscratch.api.encoding import yaml_body
 from k8sfromscratch.api.encoding.yaml_text import to_yaml
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
@@ -29,7 +29,7 @@ class AnyCluster(Protocol):
     """A cluster on machines, or one of `kfs up`."""
 
     context: str
-    home: ClusterHome
+    state_directory: StateDirectory
 
     @property
     def kubeconfig(self) -> Path: ...
@@ -60,7 +60,7 @@ def _list_named_files() -> list[Path]:
 
 
 def list_merged_files(cluster: AnyCluster) -> list[Path]:
-    record = cluster.home.path / "merged"
+    record = cluster.state_directory.path / "merged"
     return [Path(line) for line in record.read_text().splitlines()] if record.exists() else []
 
 
@@ -81,8 +81,10 @@ def merge_context(cluster: AnyCluster) -> Path:
             )
     file = files[0]
     config = _replace_entries(_read(file), name, _build_entries(cluster)) | {"current-context": name}
-    ensure_private_directory(cluster.home.path)
-    write_private(cluster.home.path / "merged", "".join(f"{path}\n" for path in {*list_merged_files(cluster), file}))
+    ensure_private_directory(cluster.state_directory.path)
+    write_private(
+        cluster.state_directory.path / "merged", "".join(f"{path}\n" for path in {*list_merged_files(cluster), file})
+    )
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     _write(file, config)
     return file

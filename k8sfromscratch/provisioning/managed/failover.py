@@ -11,14 +11,14 @@ import yaml
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.machine_tool.api import Api
 from k8sfromscratch.machine_tool.errors import ApiFailure
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 ANSWER_S = 2
 """Each master that is off delays the command by this time. A slow one only loses its turn."""
 
 
-def list_kubeconfigs(kubeconfig: Path, home: ClusterHome) -> list[Path]:
+def list_kubeconfigs(kubeconfig: Path, state_directory: StateDirectory) -> list[Path]:
     """Returns the files for $KUBECONFIG. If no server is ready, kubectl itself reports the error of the first."""
     entries = yaml_limits.load(kubeconfig.read_text())["clusters"]
     urls = list(dict.fromkeys(entry["cluster"]["server"] for entry in entries))
@@ -28,8 +28,8 @@ def list_kubeconfigs(kubeconfig: Path, home: ClusterHome) -> list[Path]:
     if ready == urls[0]:
         return [kubeconfig]
     replacement = {"name": entries[0]["name"], "cluster": entries[0]["cluster"] | {"server": ready}}
-    file = home.path / "ready-master.yaml"
-    ensure_private_directory(home.path)
+    file = state_directory.path / "ready-master.yaml"
+    ensure_private_directory(state_directory.path)
     write_private(file, yaml.safe_dump({"apiVersion": "v1", "kind": "Config", "clusters": [replacement]}))
     return [file, kubeconfig]
 

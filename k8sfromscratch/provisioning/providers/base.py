@@ -16,12 +16,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers import created, fixed_fields, keys
-from k8sfromscratch.provisioning.providers.pools import Machine, Role
+from k8sfromscratch.provisioning.providers.pools import MachineSpec, Role
 from k8sfromscratch.provisioning.providers.private import protect_lab
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -140,10 +140,12 @@ class Provider(ABC):
     timeout_factor: ClassVar[int] = 6
     node_monitor_grace_period_s: ClassVar[float] = 2 * NODE_MONITOR_GRACE_PERIOD_S
 
-    def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
+    def __init__(
+        self, spec: ClusterSpec, state_directory: StateDirectory, variables: Mapping[str, str] = os.environ
+    ) -> None:
         """`variables` is the environment of the programs that read the lab's configuration."""
         self.spec = spec
-        self.home = home
+        self.state_directory = state_directory
         self.variables = variables
         self._preparing = threading.RLock()
         self._is_prepared = False
@@ -151,7 +153,7 @@ class Provider(ABC):
     @property
     def directory(self) -> Path:
         """The directory to which the deployment writes the certificates and the administrator's kubeconfig."""
-        return self.home.path
+        return self.state_directory.path
 
     @property
     def kubeconfig(self) -> Path:
@@ -173,13 +175,13 @@ class Provider(ABC):
         return {}
 
     @classmethod
-    def build_variables(cls, home: ClusterHome) -> dict[str, str]:
-        """Returns the environment variables that make other programs keep the lab's state in this home."""
+    def build_variables(cls, state_directory: StateDirectory) -> dict[str, str]:
+        """Returns the environment variables that make other programs keep the lab's state in this directory."""
         return {}
 
     def has_state(self) -> bool:
-        """Returns whether the home contains something that the provider has created."""
-        return LabRecord.load(self.home) != LabRecord()
+        """Returns whether the state directory contains something that the provider has created."""
+        return LabRecord.load(self.state_directory) != LabRecord()
 
     def list_hosts(self, role: Role) -> list[Any]:
         """Returns the hosts of a group of pyinfra's inventory, with the data for the roles. Has no side effects."""
@@ -187,7 +189,7 @@ class Provider(ABC):
         machines = [machine for machine in self.spec.machines if machine.role == role]
         return [(f"@lab/{machine.name}", data | self._build_resize_data(machine)) for machine in machines]
 
-    def _build_resize_data(self, machine: Machine) -> dict[str, Any]:
+    def _build_resize_data(self, machine: MachineSpec) -> dict[str, Any]:
         """Returns the host data with which the deployment applies a new size, if the machine has another one."""
         if change := self.describe_resize(machine):
             command = [
@@ -200,22 +202,22 @@ class Provider(ABC):
             return {"machine_resize": change, "machine_resize_command": command}
         return {}
 
-    def describe_resize(self, machine: Machine) -> str:
+    def describe_resize(self, machine: MachineSpec) -> str:
         """Returns the sizes that the next start of the machine changes, or an empty string."""
         is_possible = self.spec.traits.is_resizable and machine.name in self.list_existing()
         return created.describe_resize(self.find_machine(machine.name), machine) if is_possible else ""
 
     def list_existing(self) -> list[str]:
         """Returns the keys of `names`. Providers whose machines are resizable only read files for it."""
-        return list(self.names()) if self.home.path.exists() else []
+        return list(self.names()) if self.state_directory.path.exists() else []
 
-    def find_machine(self, name: str) -> Machine:
+    def find_machine(self, name: str) -> MachineSpec:
         """Returns an existing machine as it is. The configuration may have another size, or lack it."""
         return created.load(self.directory, name) or self.spec.build_machine(name)
 
     def check_changes(self) -> None:
         """Raises SpecError if the existing lab cannot become the configured one."""
-        fixed_fields.check(self.spec, self.home)
+        fixed_fields.check(self.spec, self.state_directory)
         existing = {name: self.find_machine(name) for name in self.list_existing()}
         created.check(existing, self.spec.machines, self.spec.traits)
 
@@ -232,7 +234,7 @@ class Provider(ABC):
         lost. Raises ProvisioningError if the objects belong to another lab of the same name.
         """
         raise ProvisioningError(
-            f"the state of the lab {self.spec.name!r} is not in {self.home.path}, and {self.spec.provider} machines cannot be"
+            f"the state of the lab {self.spec.name!r} is not in {self.state_directory.path}, and {self.spec.provider} machines cannot be"
             f" found without it: if there are any, remove those whose names begin with {self.spec.name}- by hand",
             code=Code.UNKNOWN_CLUSTER,
         )
@@ -253,21 +255,23 @@ class Provider(ABC):
         """Returns the name that a machine has on this host, as a container, a domain or a cgroup."""
         return f"{self.spec.name}-{name}"
 
-    def access(self, machine: Machine) -> Access:
-        return Access(str(machine.address), self.home.ssh_key, self.home.known_hosts)
+    def access(self, machine: MachineSpec) -> Access:
+        return Access(str(machine.address), self.state_directory.ssh_key, self.state_directory.known_hosts)
 
     def _ensure_keys(self) -> None:
-        protect_lab(self.home)
-        keys.ensure(self.home, {machine.name: self.access(machine).known_name for machine in self.spec.machines})
+        protect_lab(self.state_directory)
+        keys.ensure(
+            self.state_directory, {machine.name: self.access(machine).known_name for machine in self.spec.machines}
+        )
 
-    def _wait_for_ssh(self, machine: Machine, boot_timeout_s: float, *, is_started: bool) -> None:
+    def _wait_for_ssh(self, machine: MachineSpec, boot_timeout_s: float, *, is_started: bool) -> None:
         """Raises NotReady if the machine ends, or does not respond in time.
 
         Only a machine that boots gets the whole time. A file marks it, because an interrupted command may have started it.
         """
         name = machine.name
         access = self.access(machine)
-        booting = self.home.known_hosts.with_name(f"booting_{name}")
+        booting = self.state_directory.known_hosts.with_name(f"booting_{name}")
         if is_started:
             booting.touch(0o600)
         is_booting = booting.exists()
@@ -313,7 +317,7 @@ class Provider(ABC):
         """
         with self._preparing:
             if not self._is_prepared:
-                fixed_fields.check(self.spec, self.home)
+                fixed_fields.check(self.spec, self.state_directory)
                 self.check_host()
                 existing = {name: self.find_machine(name) for name in self.list_existing()}
                 for machine in ({machine.name: machine for machine in self.spec.machines} | existing).values():
@@ -327,14 +331,14 @@ class Provider(ABC):
         """Does the work of `prepare`, after its checks."""
 
     @abstractmethod
-    def ensure(self, machine: Machine) -> bool:
+    def ensure(self, machine: MachineSpec) -> bool:
         """Creates the machine if necessary and waits until it is ready. Returns whether it had to be started.
 
         A virtual machine that was off gets the sizes of `machine`.
         """
 
     @abstractmethod
-    def stop(self, machine: Machine, *, power_off: bool = False) -> None:
+    def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
         """Shuts the machine down, or powers it off immediately with `power_off`. Its disk remains."""
 
     @abstractmethod

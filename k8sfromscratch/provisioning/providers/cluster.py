@@ -10,7 +10,7 @@ from typing import Any
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import LAB_VARIABLE, MACHINES_VARIABLE, ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import LAB_VARIABLE, MACHINES_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.managed.cluster import DEPLOY, ManagedCluster
@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.paths import PACKAGE
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
 from k8sfromscratch.provisioning.providers import created, loader, node_image
 from k8sfromscratch.provisioning.providers.base import Provider
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.providers.table import load_provider_class
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
@@ -30,23 +30,25 @@ class LabCluster(ManagedCluster):
     inventory = PACKAGE / "provisioning/providers/files/inventory.py"
 
     def __init__(self, source: ClusterFile, provider: Provider) -> None:
-        super().__init__(source, provider.spec.name, provider.home, provider.variables)
+        super().__init__(source, provider.spec.name, provider.state_directory, provider.variables)
         self.spec = provider.spec
         self.provider = provider
 
     @staticmethod
-    def from_file(source: ClusterFile, home: ClusterHome, *, as_applied: bool = False) -> "LabCluster":
+    def from_file(source: ClusterFile, state_directory: StateDirectory, *, as_applied: bool = False) -> "LabCluster":
         """Returns the lab of a cluster file. Other programs get a file with its overrides, instead of LAB_*."""
         if as_applied:
-            spec = loader.parse_existing_spec(source, home)
+            spec = loader.parse_existing_spec(source, state_directory)
         else:
             spec = parse_spec(source)
             source = loader.resolve_overrides(source, spec)
         provider_class = load_provider_class(spec)
         variables = {key: value for key, value in os.environ.items() if not key.startswith(("LAB_", MACHINES_VARIABLE))}
         variables[loader.FILE_VARIABLE] = str(source.save_for_programs())
-        variables[LAB_VARIABLE] = str(home.path)
-        return LabCluster(source, provider_class(spec, home, variables | provider_class.build_variables(home)))
+        variables[LAB_VARIABLE] = str(state_directory.path)
+        return LabCluster(
+            source, provider_class(spec, state_directory, variables | provider_class.build_variables(state_directory))
+        )
 
     @property
     def directory(self) -> Path:
@@ -76,14 +78,14 @@ class LabCluster(ManagedCluster):
 
     def plan_machines(self, *, prunes: bool) -> tuple[list[Change], bool]:
         self.check_deployment()
-        existing = self.provider.names() if self.home.path.exists() else {}
+        existing = self.provider.names() if self.state_directory.path.exists() else {}
         absent = [machine for machine in self.spec.machines if not existing.get(machine.name)]
         changes = [self._describe_absent(machine, exists=machine.name in existing) for machine in absent]
         detail = "with its disk, after a drain" + ("" if prunes else f"; {AFTER_CONFIRMATION}")
         changes += [Change(name, "delete", "machine", detail) for name in self.spec.surplus(existing)]
         return changes, len(absent) < len(self.spec.machines)
 
-    def _describe_absent(self, machine: Machine, *, exists: bool) -> Change:
+    def _describe_absent(self, machine: MachineSpec, *, exists: bool) -> Change:
         change = describe_absent(machine.name, machine.role, exists=exists)
         if exists or not self.spec.traits.is_resizable:
             sizes = self.provider.describe_resize(machine)
@@ -106,34 +108,34 @@ class LabCluster(ManagedCluster):
     def _deploy(self, pyinfra: Pyinfra, data: Mapping[str, Any]) -> Outcome:
         try:
             self.provider.check_changes()
-            with self.home.lock():
+            with self.state_directory.lock():
                 return self._deploy_machines(pyinfra, data)
         finally:
             if not self.provider.has_state():
-                self.home.applied_file.unlink(missing_ok=True)  # the user may still choose another provider
+                self.state_directory.applied_file.unlink(missing_ok=True)  # the user may still choose another provider
 
     def _save_file(self) -> None:
         super()._save_file()
         self.register()
 
     def register(self) -> None:
-        """Lets `--name` find a lab whose home is in another place, such as `.lab`."""
+        """Lets `--name` find a lab whose state directory is in another place, such as `.lab`."""
         try:
-            self.home.register(self.name)
+            self.state_directory.register(self.name)
         except (ProvisioningError, OSError) as error:
             print(f"Warning: --name cannot select this lab, so use -f {self.source.path}: {error}", file=sys.stderr)
 
-    def boot(self, names: Sequence[str]) -> list[Machine]:
+    def boot(self, names: Sequence[str]) -> list[MachineSpec]:
         """Creates and starts these machines of the file, or all, and deploys nothing. Returns the machines."""
         machines = [self.spec.machine(name) for name in dict.fromkeys(names or self.machine_names)]
         self.check_deployment()
-        with self.home.lock(is_shared=True):
+        with self.state_directory.lock(is_shared=True):
             with ThreadPoolExecutor() as pool:
                 list(pool.map(self.provider.ensure, machines))
             # This does not register the name, which the user's cluster on these machines may have too.
-            with cache_lock("file", self.home.path):
-                if not self.home.applied_file.exists():
-                    self.source.save(self.home.applied_file)
+            with cache_lock("file", self.state_directory.path):
+                if not self.state_directory.applied_file.exists():
+                    self.source.save(self.state_directory.applied_file)
         return machines
 
     def _deploy_machines(self, pyinfra: Pyinfra, data: Mapping[str, Any]) -> Outcome:
@@ -176,7 +178,7 @@ class LabCluster(ManagedCluster):
             built.result()
 
     def destroy(self, *, skips_unreachable: bool = False) -> int:
-        with self.home.lock():
+        with self.state_directory.lock():
             try:
                 if skips_unreachable:
                     self.provider.forget_unreachable()
@@ -184,10 +186,12 @@ class LabCluster(ManagedCluster):
                     self.provider.recover()
                 self.provider.tear_down()
             except BaseException:
-                if not self.provider.has_state() and [file.name for file in self.home.path.iterdir()] == ["up.lock"]:
-                    self.home.remove()
+                if not self.provider.has_state() and [file.name for file in self.state_directory.path.iterdir()] == [
+                    "up.lock"
+                ]:
+                    self.state_directory.remove()
                 raise
-            self.home.remove()
+            self.state_directory.remove()
         return 0
 
 
@@ -202,7 +206,7 @@ def require_lab(cluster: ManagedCluster) -> LabCluster:
     return cluster
 
 
-def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provider, list[Machine]]:
+def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provider, list[MachineSpec]]:
     """Returns the provider and its existing machines with these names, or all. Raises ProvisioningError for own machines."""
     provider = require_lab(cluster).provider
     existing = provider.list_existing()

@@ -20,8 +20,8 @@ from pyinfra.api.exceptions import ConnectError, InventoryError
 from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.connectors.util import CommandOutput
 
-from k8sfromscratch.provisioning.cluster.home import IS_MANAGED, KEEPS_STOPPED, ClusterHome
 from k8sfromscratch.provisioning.cluster.load import check_names
+from k8sfromscratch.provisioning.cluster.state_directory import IS_MANAGED, KEEPS_STOPPED, StateDirectory
 from k8sfromscratch.provisioning.connections.keepalive import keep_alive
 from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
@@ -46,7 +46,7 @@ class LabConnector(SSHConnector):
         try:
             file = loader.load_file()
             spec = parse_spec(file)
-            provider = provider_for(spec, loader.find_home(file))
+            provider = provider_for(spec, loader.find_state_directory(file))
             machines = [spec.machine(name)] if name else list(spec.machines)
         except ProvisioningError as error:
             raise InventoryError(str(error)) from error
@@ -68,7 +68,7 @@ class LabConnector(SSHConnector):
         except ValueError as error:
             raise SpecError(str(error)) from None
         file = loader.apply_host_data(loader.load_file(), self.host.inventory.override_data)
-        provider = _get_provider(parse_spec(file), loader.find_home(file))
+        provider = _get_provider(parse_spec(file), loader.find_state_directory(file))
         if not self.host.data.get(IS_MANAGED):  # `kfs cluster` has checked the file, or uses an earlier one
             provider.check_changes()
         return provider
@@ -78,7 +78,7 @@ class LabConnector(SSHConnector):
             name = self.host.data.node_name
             is_running = self._provider.is_running(name) if name in self._provider.list_existing() else None
             if is_dry_run():
-                fixed_fields.check(self._provider.spec, self._provider.home)
+                fixed_fields.check(self._provider.spec, self._provider.state_directory)
                 if not is_running:
                     setattr(self.host.data, ABSENCE, "create" if is_running is None else "start")
                     return
@@ -125,6 +125,6 @@ class LabConnector(SSHConnector):
 
 
 @cache
-def _get_provider(spec: ClusterSpec, home: ClusterHome) -> Provider:
+def _get_provider(spec: ClusterSpec, state_directory: StateDirectory) -> Provider:
     """Returns one provider for all hosts of a run, so that it prepares this host only once."""
-    return provider_for(spec, home)
+    return provider_for(spec, state_directory)

@@ -12,7 +12,7 @@ from pydantic import ValidationError
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.traits import Traits
 
 FOLDER = "created"
@@ -20,11 +20,11 @@ SIZES = ("cpus", "memory_mb", "disk_gb")
 FIXED = ("libvirt_uri", "firmware", "architecture")
 
 
-def load(directory: Path, name: str) -> Machine | None:
+def load(directory: Path, name: str) -> MachineSpec | None:
     """Returns None if the machine has no file. Raises ProvisioningError if the file is damaged."""
     file = directory / FOLDER / f"{name}.json"
     try:
-        return Machine.model_validate_json(file.read_bytes())
+        return MachineSpec.model_validate_json(file.read_bytes())
     except FileNotFoundError:
         return None
     except ValidationError:
@@ -34,17 +34,17 @@ def load(directory: Path, name: str) -> Machine | None:
         ) from None
 
 
-def save(directory: Path, machine: Machine) -> None:
+def save(directory: Path, machine: MachineSpec) -> None:
     ensure_private_directory(directory / FOLDER)
     write_private(directory / FOLDER / f"{machine.name}.json", machine.model_dump_json())
 
 
-def list_sizes(machine: Machine) -> dict[str, int]:
+def list_sizes(machine: MachineSpec) -> dict[str, int]:
     disks = {f"extra_disks.{name}.size_gb": disk.size_gb for name, disk in machine.extra_disks.items()}
     return {field: getattr(machine, field) for field in SIZES} | disks
 
 
-def describe_resize(old: Machine, new: Machine) -> str:
+def describe_resize(old: MachineSpec, new: MachineSpec) -> str:
     """Returns a text such as `memory_mb from 2048 to 4096`. It is empty if the sizes are equal."""
     before = list_sizes(old)
     after = list_sizes(new)
@@ -52,7 +52,7 @@ def describe_resize(old: Machine, new: Machine) -> str:
     return ", ".join(f"{field} from {before.get(field, 0)} to {after.get(field, 0)}" for field in changed)
 
 
-def check(existing: Mapping[str, Machine], wanted: Sequence[Machine], traits: Traits) -> None:
+def check(existing: Mapping[str, MachineSpec], wanted: Sequence[MachineSpec], traits: Traits) -> None:
     """Raises SpecError if the existing machines cannot become the wanted ones."""
     for new in wanted:
         if new.name in existing:
@@ -69,7 +69,7 @@ def check(existing: Mapping[str, Machine], wanted: Sequence[Machine], traits: Tr
             )
 
 
-def _list_problems(old: Machine, new: Machine, traits: Traits) -> Iterator[str]:
+def _list_problems(old: MachineSpec, new: MachineSpec, traits: Traits) -> Iterator[str]:
     pool = f"pools.{new.pool}"
     if old.address != new.address:
         yield f"has the address {old.address}, which cannot become {new.address}: name it in {pool}.addresses"

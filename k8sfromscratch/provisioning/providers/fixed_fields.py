@@ -9,7 +9,7 @@ The configuration comes from a file and from the environment, so two commands ca
 wrong value, `make lab-down` would search for other machines, find none, and lose track of the running ones.
 """
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers.record import LabRecord
@@ -20,23 +20,23 @@ FIELDS = (
     *("pod_cidr", "service_cidr", "cluster_domain", "ip_families", "pod_cidr_ipv6", "service_cidr_ipv6"),
 )
 RESTORING = "restoring"
-"""This file exists in the home while `provisioning.providers.snapshots` replaces the machines and keys."""
+"""This file exists in the state directory while `provisioning.providers.snapshots` replaces the machines and keys."""
 
 
-def check(spec: ClusterSpec, home: ClusterHome) -> None:
+def check(spec: ClusterSpec, state_directory: StateDirectory) -> None:
     """Raises SpecError if the lab was created with other values, and ProvisioningError if it is partly restored."""
-    if (home.path / RESTORING).exists():
+    if (state_directory.path / RESTORING).exists():
         raise ProvisioningError(
-            f"a restore was interrupted: run `kfs cluster snapshot restore` again, or `{home.destroy_command}`",
+            f"a restore was interrupted: run `kfs cluster snapshot restore` again, or `{state_directory.destroy_command}`",
             code=Code.RESTORE_INTERRUPTED,
         )
     fixed = _list_values(spec)
-    for field, saved in LabRecord.load(home).made_with.items():
+    for field, saved in LabRecord.load(state_directory).made_with.items():
         wanted = fixed.get(field, saved)
         if wanted != saved and field != "masters":  # it is saved only for `parse_existing_spec`
             raise SpecError(
                 f"{field}: the existing lab was created with {saved!r}, which cannot be"
-                f" changed (got {wanted!r}): {home.advise_on_conflict()}",
+                f" changed (got {wanted!r}): {state_directory.advise_on_conflict()}",
                 code=Code.IMMUTABLE_SETTING,
             )
 

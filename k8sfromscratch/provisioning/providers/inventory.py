@@ -4,8 +4,8 @@ import os
 from dataclasses import dataclass
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import LAB_DATA
 from k8sfromscratch.provisioning.cluster.inventory import Group
+from k8sfromscratch.provisioning.cluster.state_directory import LAB_DATA
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers import loader
@@ -23,7 +23,7 @@ class LabInventory:
     def list_hosts(self, role: Role) -> Group:
         """Adds the file to the provider's hosts, so that the deployment saves it as `kfs cluster apply` does."""
         path = str(self.file.save_for_programs())
-        data = {"cluster_file": path, LAB_DATA: str(self.provider.home.path)}
+        data = {"cluster_file": path, LAB_DATA: str(self.provider.state_directory.path)}
         return [(name, host_data | data) for name, host_data in self.provider.list_hosts(role)]
 
 
@@ -31,11 +31,11 @@ def open_lab(environ: loader.Environment = os.environ) -> LabInventory:
     """Returns the lab that the environment selects. Raises SpecError if `kfs cluster apply` would ask a question."""
     file = loader.load_file(environ=environ)
     spec = parse_spec(file)
-    home = loader.find_home(file, environ)
-    if other := loader.find_other_file(file, home, environ):
+    state_directory = loader.find_state_directory(file, environ)
+    if other := loader.find_other_file(file, state_directory, environ):
         raise SpecError(
-            f"the lab in {home.path} was last applied from another file, {other}. To change it so that it matches"
+            f"the lab in {state_directory.path} was last applied from another file, {other}. To change it so that it matches"
             f" {file.path}, run: kfs cluster apply -f {file.path}",
             code=Code.OTHER_FILE,
         )
-    return LabInventory(loader.resolve_overrides(file, spec), provider_for(spec, home))
+    return LabInventory(loader.resolve_overrides(file, spec), provider_for(spec, state_directory))

@@ -8,24 +8,28 @@ keys exist before the first connection, because pyinfra reads known_hosts only o
 from collections.abc import Mapping
 from pathlib import Path
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 
 
-def ensure(home: ClusterHome, hosts: Mapping[str, str]) -> None:
+def ensure(state_directory: StateDirectory, hosts: Mapping[str, str]) -> None:
     """`hosts` has the name in known_hosts of each machine."""
-    _ensure_key(home.ssh_key, "lab")
+    _ensure_key(state_directory.ssh_key, "lab")
     lines = []
     for machine, host in hosts.items():
-        host_key = home.locate_host_key(machine)
+        host_key = state_directory.locate_host_key(machine)
         _ensure_key(host_key, machine)
         kind, value, *_ = host_key.with_suffix(".pub").read_text().split()
         lines.append(f"{host} {kind} {value}\n")
     # A machine that has left the configuration must be reached once more.
-    earlier = home.known_hosts.read_text().splitlines(keepends=True) if home.known_hosts.exists() else []
+    earlier = (
+        state_directory.known_hosts.read_text().splitlines(keepends=True)
+        if state_directory.known_hosts.exists()
+        else []
+    )
     listed = {line.partition(" ")[0] for line in lines}
     text = "".join((*lines, *(line for line in earlier if line.partition(" ")[0] not in listed)))
-    if not home.known_hosts.exists() or home.known_hosts.read_text() != text:
-        home.known_hosts.write_text(text)
+    if not state_directory.known_hosts.exists() or state_directory.known_hosts.read_text() != text:
+        state_directory.known_hosts.write_text(text)
 
 
 def _ensure_key(file: Path, comment: str) -> None:

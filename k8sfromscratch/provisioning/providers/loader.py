@@ -1,12 +1,12 @@
 """The one loader of the cluster file. `kfs cluster`, the inventories and the Vagrantfile all read the file with it.
 
     the file ─► `load_file` adds LAB_* ─► `parse_file` ─► `ClusterSpec` (a lab) or `OwnMachines`
-                                      └► `find_home`  ─► the directory with the cluster's keys and records
+                                      └► `find_state_directory`  ─► the directory with the cluster's keys and records
 
 The variable LAB_<FIELD> overrides a field of a lab's file: LAB_WORKERS=3. A file with the provider `ssh` has no
 overrides, so that the variables for a lab cannot change the user's own machines.
 
-The *lab's file* is the file of `make lab`, `vagrant up` and `inventories/lab.py`. Its cluster has its home in the
+The *lab's file* is the file of `make lab`, `vagrant up` and `inventories/lab.py`. Its cluster keeps its state in the
 checkout. Nothing here has side effects, because pyinfra evaluates inventories twice. All functions raise SpecError.
 """
 
@@ -21,10 +21,10 @@ from typing import Any
 
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE, OWN_PROVIDER, ClusterFile
-from k8sfromscratch.provisioning.cluster.home import LAB_VARIABLE, ClusterHome
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
 from k8sfromscratch.provisioning.cluster.sections.section import parse_yaml
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.cluster.state_directory import LAB_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers.pools import move_counts
@@ -151,33 +151,33 @@ def read_name(file: ClusterFile) -> str:
     return name
 
 
-def find_home(file: ClusterFile, environ: Environment = os.environ) -> ClusterHome:
-    """Returns the home of the file's cluster, which need not exist.
+def find_state_directory(file: ClusterFile, environ: Environment = os.environ) -> StateDirectory:
+    """Returns the state directory of the file's cluster, which need not exist.
 
     a lab with KFS_LAB_DIR   this directory, except for Vagrant's machines
     the lab's file           `.lab`, or `.vagrant/cluster` for Vagrant's machines
     all others               the place of the cluster's name
     """
-    by_name = ClusterHome.find(read_name(file))
+    by_name = StateDirectory.find(read_name(file))
     if file.lists_own_machines:
         return by_name
     uses_vagrant = PROVIDERS[read_provider(file)].uses_vagrants_directory
     if not is_lab_file(file.path, environ):
-        return ClusterHome.of_lab(environ) if environ.get(LAB_VARIABLE) and not uses_vagrant else by_name
-    in_checkout = ClusterHome.of_vagrant(environ) if uses_vagrant else ClusterHome.of_lab(environ)
+        return StateDirectory.of_lab(environ) if environ.get(LAB_VARIABLE) and not uses_vagrant else by_name
+    in_checkout = StateDirectory.of_vagrant(environ) if uses_vagrant else StateDirectory.of_lab(environ)
     if environ.get(LAB_VARIABLE) or in_checkout.path.exists():
         return in_checkout
     # `kfs cluster apply` has created this cluster before its file became the lab's file.
     is_applied = ClusterFile(by_name.applied_file).original.resolve() == file.path.resolve()
-    return by_name if is_applied and by_name.is_in_state_directory else in_checkout
+    return by_name if is_applied and by_name.is_in_default_place else in_checkout
 
 
-def parse_existing_spec(file: ClusterFile, home: ClusterHome) -> ClusterSpec:
+def parse_existing_spec(file: ClusterFile, state_directory: StateDirectory) -> ClusterSpec:
     """Returns the settings of an existing lab, with the values of `fixed_fields` that it was created with.
 
     The record is enough to find the machines, so an invalid file does not keep a lab from its removal.
     """
-    made_with = LabRecord.load(home).made_with
+    made_with = LabRecord.load(state_directory).made_with
     fixed = {field: value for field, value in made_with.items() if field in ClusterSpec.model_fields}
     try:
         return parse_spec(override(file, fixed, "the existing lab"))
@@ -193,8 +193,8 @@ def parse_existing_spec(file: ClusterFile, home: ClusterHome) -> ClusterSpec:
 # -- the file of the last deployment
 
 
-def read_copy(home: ClusterHome) -> ClusterFile | None:
-    return ClusterFile.read(home.applied_file) if home.applied_file.exists() else None
+def read_copy(state_directory: StateDirectory) -> ClusterFile | None:
+    return ClusterFile.read(state_directory.applied_file) if state_directory.applied_file.exists() else None
 
 
 def read_last_applied(copy: ClusterFile) -> ClusterFile:
@@ -210,12 +210,14 @@ def read_last_applied(copy: ClusterFile) -> ClusterFile:
     return override(copy, copy.saved_overrides, origin)
 
 
-def find_other_file(file: ClusterFile, home: ClusterHome, environ: Environment = os.environ) -> Path | None:
+def find_other_file(
+    file: ClusterFile, state_directory: StateDirectory, environ: Environment = os.environ
+) -> Path | None:
     """Returns the file from which the cluster was applied, if that is another one that still exists.
 
     Two projects can have the same name by accident. A command for the second would then change the first cluster.
     """
-    copy = read_copy(home)
+    copy = read_copy(state_directory)
     if copy is None:
         return None
     last = read_last_applied(copy)
@@ -223,7 +225,7 @@ def find_other_file(file: ClusterFile, home: ClusterHome, environ: Environment =
     if last_path != last.original.resolve() or last_path == file.original.resolve():
         return None
     # Plain pyinfra, and `make lab` of release 0.37.1, write a file of their own instead of a copy.
-    is_recorded = last_path == home.applied_file.resolve()
+    is_recorded = last_path == state_directory.applied_file.resolve()
     if is_recorded and (is_lab_file(file.path, environ) or _list_addresses(last) & _list_addresses(file)):
         return None
     return last_path

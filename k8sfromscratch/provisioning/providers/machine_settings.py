@@ -25,9 +25,9 @@ from k8sfromscratch.provisioning.providers.pools import (
     Firmware,
     Image,
     LibvirtUri,
-    Machine,
     MachineNetwork,
     MachinePool,
+    MachineSpec,
     Name,
     is_url,
     move_counts,
@@ -195,7 +195,7 @@ class MachineSettings(ClusterSettings):
         return PROVIDERS[self.provider]
 
     @cached_property
-    def machines(self) -> tuple[Machine, ...]:
+    def machines(self) -> tuple[MachineSpec, ...]:
         """The machines of the lab, masters first."""
         counts = {"master": self.masters, "worker": self.workers}
         counts |= {name: pool.count for name, pool in self.pools.items() if name not in ROLES}
@@ -206,7 +206,7 @@ class MachineSettings(ClusterSettings):
         """The libvirt URIs of the machines."""
         return list(dict.fromkeys(machine.libvirt_uri for machine in self.machines))
 
-    def build_machine(self, name: str) -> Machine:
+    def build_machine(self, name: str) -> MachineSpec:
         """Returns the machine with a name such as `worker-2`, also if its pool now has fewer machines."""
         pool_name, _, number = name.rpartition("-")
         if pool_name not in (*ROLES, *self.pools):
@@ -215,7 +215,7 @@ class MachineSettings(ClusterSettings):
         index = int(number) - 1
         addresses = (pool.addresses or [self._find_first_address(pool_name)])[: index + 1]
         hosts = pool.libvirt_uri or (self._list_master_hosts() if pool_name == "master" else [self.libvirt_uri])
-        return Machine(
+        return MachineSpec(
             name=name,
             role="master" if pool_name == "master" else "worker",
             address=addresses[-1] + (index + 1 - len(addresses)),
@@ -241,7 +241,7 @@ class MachineSettings(ClusterSettings):
             dict.fromkeys((self.libvirt_uri, *(uri for pool in self.pools.values() for uri in pool.libvirt_uri)))
         )
 
-    def machine(self, name: str) -> Machine:
+    def machine(self, name: str) -> MachineSpec:
         for machine in self.machines:
             if machine.name == name:
                 return machine

@@ -19,7 +19,7 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
 from k8sfromscratch.provisioning.providers.record import LabRecord, NetworkRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -68,12 +68,12 @@ def _list_routes(spec: ClusterSpec) -> Iterator[dict[str, Any]]:
         yield from json.loads(run(["ip", "-json", f"-{version}", "route", "show", "table", "main"]) or "[]")
 
 
-def check_bridge(spec: ClusterSpec, home: ClusterHome) -> None:
+def check_bridge(spec: ClusterSpec, state_directory: StateDirectory) -> None:
     """Raises ProvisioningError if the lab's bridge already exists with machines of another lab. This lab would disturb them, and
     removing it would remove their bridge.
     """
     bridge = bridge_name(spec)
-    plugged = _list_bridge_ports(bridge) if LabRecord.load(home).network is None else []
+    plugged = _list_bridge_ports(bridge) if LabRecord.load(state_directory).network is None else []
     if plugged:
         raise ProvisioningError(
             f"the bridge {bridge} already exists with {', '.join(plugged)}, and this lab did not create it: remove that"
@@ -90,10 +90,10 @@ def bridge_name(spec: ClusterSpec) -> str:
     return f"{spec.name}-br0"
 
 
-def ensure(spec: ClusterSpec, home: ClusterHome) -> None:
+def ensure(spec: ClusterSpec, state_directory: StateDirectory) -> None:
     """Creates the bridge, enables forwarding, and adds the firewall rules, if they are missing."""
     chain = f"{spec.name.upper()}-LAB-FORWARD"
-    with LabRecord.locked(home) as record:
+    with LabRecord.locked(state_directory) as record:
         if record.network is None:
             record.network = NetworkRecord(bridge=bridge_name(spec), nft_table=f"{spec.name}-lab")
         network = record.network
@@ -121,9 +121,9 @@ def find(spec: ClusterSpec) -> NetworkRecord | None:
     return NetworkRecord(bridge=bridge_name(spec), nft_table=f"{spec.name}-lab", iptables_chain=chain)
 
 
-def remove(home: ClusterHome) -> None:
+def remove(state_directory: StateDirectory) -> None:
     """Removes what the record lists."""
-    network = LabRecord.load(home).network
+    network = LabRecord.load(state_directory).network
     if network is None:
         return
     attempt(["nft", "delete", "table", "inet", network.nft_table])
@@ -139,7 +139,7 @@ def remove(home: ClusterHome) -> None:
     attempt(["ip", "link", "delete", network.bridge])
     for key, value in network.sysctls.items():
         _set_sysctl(key, value)
-    with LabRecord.locked(home) as record:
+    with LabRecord.locked(state_directory) as record:
         record.network = None
 
 

@@ -113,7 +113,7 @@ class MachineNetwork(Section):
     gateway_ipv6: IPv6Address | None = Field(None, description="by default it has the digits of `gateway`")
 
 
-class Machine(BaseModel):
+class MachineSpec(BaseModel):
     """A machine of the lab. `name` is also the name of its node in the cluster. `MachinePool` describes the fields."""
 
     model_config = ConfigDict(frozen=True)

@@ -1,8 +1,8 @@
 """Record of everything that the lab has created on this host. `down` removes exactly that.
 
 Each entry is written *before* the object is created. An interrupted run can therefore leave an entry without an object,
-but never an object without an entry. The record is a JSON file, `record.json` in the lab's home, that is replaced atomically. Only
-one process, thread or greenlet can change it at a time (`LabRecord.locked`).
+but never an object without an entry. The record is `record.json` in the lab's state directory, and is replaced atomically.
+Only one process, thread or greenlet can change it at a time (`LabRecord.locked`).
 """
 
 import json
@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 from pydantic import BaseModel, Field, ValidationError
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 
@@ -64,43 +64,43 @@ class LabRecord(BaseModel, extra="forbid"):
     """Unused. Release 0.37.1 writes it."""
 
     @classmethod
-    def load(cls, home: ClusterHome) -> "LabRecord":
+    def load(cls, state_directory: StateDirectory) -> "LabRecord":
         """Reads the record. Raises ProvisioningError if it is damaged or was written by another version, because the objects in
         it must not be lost.
         """
-        file = home.path / "record.json"
+        file = state_directory.path / "record.json"
         try:
             return cls.model_validate_json(file.read_bytes()) if file.exists() else cls()
         except ValidationError as error:
             first = error.errors()[0]
             where = ".".join(map(str, first["loc"])) or "the file"
             raise ProvisioningError(
-                f"{file} cannot be read ({where}: {first['msg']}): run `{home.destroy_command}` with the version that made the"
+                f"{file} cannot be read ({where}: {first['msg']}): run `{state_directory.destroy_command}` with the version that made the"
                 " lab; if the file is damaged, remove the objects in it by hand and then delete it",
                 code=Code.STATE_DAMAGED,
             ) from None
 
-    def save(self, home: ClusterHome) -> None:
-        home.path.mkdir(parents=True, exist_ok=True)
-        fresh = home.path / "record.json.new"
+    def save(self, state_directory: StateDirectory) -> None:
+        state_directory.path.mkdir(parents=True, exist_ok=True)
+        fresh = state_directory.path / "record.json.new"
         # Release 0.37.1 rejects this field, but can manage a lab that does not use it.
         unused = {"libvirt": set() if self.libvirt and self.libvirt.owner else {"owner"}}
         fresh.write_text(json.dumps(self.model_dump(exclude=unused), indent=2) + "\n")
-        fresh.replace(home.path / "record.json")
+        fresh.replace(state_directory.path / "record.json")
 
     @classmethod
     @contextmanager
-    def locked(cls, home: ClusterHome) -> Iterator["LabRecord"]:
+    def locked(cls, state_directory: StateDirectory) -> Iterator["LabRecord"]:
         """Yields the record for reading and changing, and saves it when the block ends, also after an exception. Do no
         slow work in the block, because other processes wait for the lock.
         """
         from filelock import lock_descriptor  # reading a record does not need the extra `provisioner`
 
-        home.path.mkdir(parents=True, exist_ok=True)
-        with _THREADS, open(home.path / "lock", "w") as handle:
+        state_directory.path.mkdir(parents=True, exist_ok=True)
+        with _THREADS, open(state_directory.path / "lock", "w") as handle:
             lock_descriptor(handle.fileno())
-            record = cls.load(home)
+            record = cls.load(state_directory)
             try:
                 yield record
             finally:
-                record.save(home)
+                record.save(state_directory)

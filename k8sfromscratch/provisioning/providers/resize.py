@@ -6,7 +6,7 @@ The deployment runs it after it has drained the machine (`provisioning.rollout.r
 import os
 import sys
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.command import run_command
 from k8sfromscratch.provisioning.providers.table import provider_for
@@ -14,9 +14,9 @@ from k8sfromscratch.provisioning.providers.table import provider_for
 
 def resize(provider_name: str, name: str) -> int:
     file = loader.load_file(environ={**os.environ, "LAB_PROVIDER": provider_name})
-    home = loader.find_home(file)
+    state_directory = loader.find_state_directory(file)
     # pyinfra's `--data` may have set some of the fixed fields.
-    provider = provider_for(loader.parse_existing_spec(file, home), home)
+    provider = provider_for(loader.parse_existing_spec(file, state_directory), state_directory)
     provider.check_changes()
     machine = provider.spec.machine(name)
     provider.stop(machine)
@@ -25,4 +25,4 @@ def resize(provider_name: str, name: str) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(run_command(lambda: resize(*sys.argv[1:]), ClusterHome.of_lab().path))
+    sys.exit(run_command(lambda: resize(*sys.argv[1:]), StateDirectory.of_lab().path))

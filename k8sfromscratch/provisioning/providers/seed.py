@@ -13,8 +13,8 @@ import tarfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 SERVICE = """[Unit]
@@ -36,14 +36,19 @@ WantedBy=sysinit.target
 
 
 def files(
-    spec: ClusterSpec, home: ClusterHome, machine: Machine, interface: Mapping[str, str], *, name_servers: str
+    spec: ClusterSpec,
+    state_directory: StateDirectory,
+    machine: MachineSpec,
+    interface: Mapping[str, str],
+    *,
+    name_servers: str,
 ) -> dict[str, tuple[int, str]]:
     """Returns the files: path without its leading slash → (mode, text). `interface` is the systemd-networkd match for
     the network interface, for example `{"Name": "host0"}`.
     """
     match = "".join(f"{key}={value}\n" for key, value in interface.items())
     return {
-        **identity_files(spec, home, machine, name_servers=name_servers),
+        **identity_files(spec, state_directory, machine, name_servers=name_servers),
         "etc/systemd/network/10-lab.network": (
             0o644,
             (
@@ -56,10 +61,10 @@ def files(
 
 
 def identity_files(
-    spec: ClusterSpec, home: ClusterHome, machine: Machine, *, name_servers: str
+    spec: ClusterSpec, state_directory: StateDirectory, machine: MachineSpec, *, name_servers: str
 ) -> dict[str, tuple[int, str]]:
     """Returns the part of `files` for a machine whose network interface is already configured when it boots."""
-    host_key = home.locate_host_key(machine.name)
+    host_key = state_directory.locate_host_key(machine.name)
     hosts = "".join(f"{other.address} {other.name}\n" for other in spec.machines)
     return {
         "etc/hostname": (0o644, f"{machine.name}\n"),
@@ -67,11 +72,11 @@ def identity_files(
         "etc/resolv.conf": (0o644, name_servers),
         "etc/ssh/ssh_host_ed25519_key": (0o600, host_key.read_text()),
         "etc/ssh/ssh_host_ed25519_key.pub": (0o644, host_key.with_suffix(".pub").read_text()),
-        "root/.ssh/authorized_keys": (0o600, home.ssh_key.with_suffix(".pub").read_text()),
+        "root/.ssh/authorized_keys": (0o600, state_directory.ssh_key.with_suffix(".pub").read_text()),
     }
 
 
-def _ipv6_settings(spec: ClusterSpec, machine: Machine) -> str:
+def _ipv6_settings(spec: ClusterSpec, machine: MachineSpec) -> str:
     """Returns systemd-networkd's settings for the machine's IPv6 address. It is usable at once, because services start
     before a search for duplicates ends.
     """
@@ -97,19 +102,21 @@ def archive(contents: Mapping[str, tuple[int, str | bytes]]) -> bytes:
 
 
 def cloud_init(
-    spec: ClusterSpec, home: ClusterHome, machine: Machine, mac_address: str, *, name_servers: str
+    spec: ClusterSpec, state_directory: StateDirectory, machine: MachineSpec, mac_address: str, *, name_servers: str
 ) -> dict[str, str]:
     """Returns the files of cloud-init's NoCloud disk: name → text. They are JSON, which is valid YAML and needs no
     additional quoting.
     """
-    host_key = home.locate_host_key(machine.name)
+    host_key = state_directory.locate_host_key(machine.name)
     hosts = "".join(f"{other.address} {other.name}\n" for other in spec.machines)
     user_data = {
         "hostname": machine.name,
         "preserve_hostname": False,
         "disable_root": False,
         "ssh_pwauth": False,
-        "users": [{"name": "root", "ssh_authorized_keys": [home.ssh_key.with_suffix(".pub").read_text().strip()]}],
+        "users": [
+            {"name": "root", "ssh_authorized_keys": [state_directory.ssh_key.with_suffix(".pub").read_text().strip()]}
+        ],
         "ssh_keys": {
             "ed25519_private": host_key.read_text(),
             "ed25519_public": host_key.with_suffix(".pub").read_text().strip(),

@@ -16,7 +16,7 @@ from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import paths_relative_to
 from k8sfromscratch.provisioning.providers import host_ports
 from k8sfromscratch.provisioning.providers.machine_settings import MachineSettings
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 
 BALANCER_ADDRESSES = 200, 250
 
@@ -135,7 +135,7 @@ class ClusterSpec(MachineSettings):
         pools = f"{first}-{last}", f"{self.map_to_ipv6(first)}-{self.map_to_ipv6(last)}"
         return ",".join(select_versions(self.ip_families, *pools))
 
-    def node_addresses(self, machine: Machine) -> list[str]:
+    def node_addresses(self, machine: MachineSpec) -> list[str]:
         """Returns the addresses of a machine that Kubernetes uses, one of each IP family."""
         return select_versions(self.ip_families, str(machine.address), str(self.map_to_ipv6(machine.address)))
 

@@ -2,7 +2,7 @@
 
 from pkgutil import resolve_name
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
@@ -12,5 +12,5 @@ def load_provider_class(spec: ClusterSpec) -> type[Provider]:
     return provider_class
 
 
-def provider_for(spec: ClusterSpec, home: ClusterHome) -> Provider:
-    return load_provider_class(spec)(spec, home)
+def provider_for(spec: ClusterSpec, state_directory: StateDirectory) -> Provider:
+    return load_provider_class(spec)(spec, state_directory)

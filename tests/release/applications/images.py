@@ -59,7 +59,7 @@ def load_image(lab: Lab, name: str) -> None:
     config = _build_config(RECIPES[reference], layers)
     image_id = hashlib.sha256(config).hexdigest()
     if workers := [worker for worker in lab.workers if image_id not in lab.ssh(worker, f"{CTR} images list --quiet")]:
-        shared = lab.spec.shared_directory or lab.provider.home.path / "shared"
+        shared = lab.spec.shared_directory or lab.provider.state_directory.path / "shared"
         with tempfile.NamedTemporaryFile(dir=shared) as file, ThreadPoolExecutor() as pool:
             _write_archive(Path(file.name), reference, config, layers)
             command = f"{CTR} images import {SHARED_INSIDE}/{Path(file.name).name}"

@@ -17,13 +17,13 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.providers import node_image
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.nspawn.provider import NspawnProvider
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 PACKAGES = (
@@ -62,7 +62,7 @@ rm -rf "$1"/usr/share/doc/* "$1"/usr/share/man/* "$1"/usr/share/locale/*
 
 class OwnMachines(NspawnProvider):
     def __init__(self, spec: ClusterSpec, release: str) -> None:
-        super().__init__(spec, ClusterHome.of_lab())
+        super().__init__(spec, StateDirectory.of_lab())
         self._release = release
 
     def image(self) -> Path:
@@ -77,7 +77,7 @@ class OwnMachines(NspawnProvider):
                     shutil.rmtree(other)
         return made
 
-    def _own_files(self, machine: Machine) -> dict[str, tuple[int, str]]:
+    def _own_files(self, machine: MachineSpec) -> dict[str, tuple[int, str]]:
         files = super()._own_files(machine)
         key = files.pop("root/.ssh/authorized_keys")
         # A central directory, because a key file in the user's home would have to belong to that user.
@@ -102,8 +102,8 @@ def listed(spec: ClusterSpec, directory: Path) -> Mapping[str, object]:
         "workers": of("worker"),
         "ssh": {
             "user": USER,
-            "key": str(ClusterHome.of_lab().ssh_key),
-            "known_hosts": str(ClusterHome.of_lab().known_hosts),
+            "key": str(StateDirectory.of_lab().ssh_key),
+            "known_hosts": str(StateDirectory.of_lab().known_hosts),
         },
         "directory": str(directory / "cluster"),
     }
@@ -127,7 +127,7 @@ def main(argv: list[str]) -> int:
                 up(release, Path(directory))
             case ["down"]:
                 OwnMachines(load_spec(), "").tear_down()
-                shutil.rmtree(ClusterHome.of_lab().path, ignore_errors=True)
+                shutil.rmtree(StateDirectory.of_lab().path, ignore_errors=True)
             case _:
                 print(__doc__, file=sys.stderr)
                 return 2

@@ -17,7 +17,7 @@ import orjson
 
 from k8sfromscratch.machine_tool.api import Api
 from k8sfromscratch.machine_tool.layout import API_PORT
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.nspawn import cgroups
 from k8sfromscratch.provisioning.providers.table import provider_for
@@ -94,7 +94,7 @@ def run_apiserver(folder: Path) -> Iterator[Apiserver]:
 @contextmanager
 def use_lab() -> Iterator[Apiserver]:
     """Yields the first apiserver of an nspawn lab. Users are service accounts, which stay in the lab."""
-    provider = provider_for(load_spec(), ClusterHome.of_lab())
+    provider = provider_for(load_spec(), StateDirectory.of_lab())
     api, master, tokens = Api(provider.kubeconfig), provider.spec.machines[0], {}
     for user in ("admin", "node", "neighbor", *TENANTS):
         namespace = "kube-system" if user == "node" else user  # its accounts have the budget of nodes
@@ -110,6 +110,6 @@ def use_lab() -> Iterator[Apiserver]:
         *map(int, run(["pgrep", "-x", "kube-apiserver"]).split())
     }
     journal = partial(run, provider.access(master).argv(f"journalctl -u kube-apiserver --since=@{int(time.time())}"))
-    yield Apiserver(str(master.address), API_PORT, pid, provider.home.path / "pki/ca.crt", tokens, journal)
+    yield Apiserver(str(master.address), API_PORT, pid, provider.state_directory.path / "pki/ca.crt", tokens, journal)
     if evicted := api.list_items("/api/v1/events?fieldSelector=reason=Evicted"):
         raise SystemExit(f"FAILED pods were evicted: {[event['message'] for event in evicted]}")

@@ -13,7 +13,7 @@ from k8sfromscratch.provisioning.check.commands.api_reader import diagnose_kubec
 from k8sfromscratch.provisioning.check.decisions.findings import TOPICS, Diagnosis, Finding
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.decisions.observations import Observed
-from k8sfromscratch.provisioning.cluster.home import KEEPS_STOPPED
+from k8sfromscratch.provisioning.cluster.state_directory import KEEPS_STOPPED
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.commands.processes import find_process
 from k8sfromscratch.provisioning.errors import ProvisioningError

@@ -15,7 +15,7 @@ from rich.filesize import decimal
 from k8sfromscratch.native_runtime.cluster_lock import has_cluster
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage
 from k8sfromscratch.native_runtime.images import ARCHITECTURE, ImageError, ImageStore
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.images.transfer import (
     Command,
@@ -111,8 +111,8 @@ def find_targets(root: Path) -> Targets:
         native = {NATIVE: NativeRuntime(root)} if has_cluster(root) else {}
     except PermissionError:
         native = {}  # only root can use it
-    home = ClusterHome.of_lab()
-    provider = provider_for(loader.parse_existing_spec(loader.load_file(), home), home)
+    state_directory = StateDirectory.of_lab()
+    provider = provider_for(loader.parse_existing_spec(loader.load_file(), state_directory), state_directory)
     running = provider.names()
     if not running and not native:
         raise ProvisioningError(

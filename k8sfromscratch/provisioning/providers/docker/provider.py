@@ -24,8 +24,8 @@ from docker import DockerClient
 from docker.types import IPAMConfig, IPAMPool, Mount
 
 from k8sfromscratch.provisioning.artifacts import mirror
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
 from k8sfromscratch.provisioning.providers import fixed_fields, host_ports, seed
 from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, Access, MachineStore, Provider
@@ -33,7 +33,7 @@ from k8sfromscratch.provisioning.providers.docker import boot, daemon, image
 from k8sfromscratch.provisioning.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
 from k8sfromscratch.provisioning.providers.docker.store import DockerStore
 from k8sfromscratch.provisioning.providers.host_ports import LOOPBACK, HostPort
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
@@ -70,8 +70,10 @@ class DockerProvider(Provider):
     timeout_factor = 1
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
 
-    def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
-        super().__init__(spec, home, variables)
+    def __init__(
+        self, spec: ClusterSpec, state_directory: StateDirectory, variables: Mapping[str, str] = os.environ
+    ) -> None:
+        super().__init__(spec, state_directory, variables)
         self._filter = {"label": f"{CLUSTER_LABEL}={spec.name}"}
         mirror.offer_sources(lambda: image.read_sources(self.client))
 
@@ -82,9 +84,9 @@ class DockerProvider(Provider):
     def shares_disk(self) -> bool:
         return True
 
-    def access(self, machine: Machine) -> Access:
+    def access(self, machine: MachineSpec) -> Access:
         port = host_ports.get_ssh_port(self.spec.own_ports_from, self.spec.machine_cidr, machine.address)
-        return Access(LOOPBACK, self.home.ssh_key, self.home.known_hosts, port=port)
+        return Access(LOOPBACK, self.state_directory.ssh_key, self.state_directory.known_hosts, port=port)
 
     def get_api_ports(self) -> dict[str, int]:
         masters = (machine.name for machine in self.spec.machines if machine.role == "master")
@@ -100,10 +102,10 @@ class DockerProvider(Provider):
         with explained("list its networks"):
             networks = self.client.api.networks()
         machines = self._list_machines()
-        if any(container["Labels"].get(OWNER_LABEL) != _read_owner(self.home) for container in machines):
+        if any(container["Labels"].get(OWNER_LABEL) != _read_owner(self.state_directory) for container in machines):
             raise ProvisioningError(
                 f"Docker has machines of a lab named {self.spec.name!r}, but the directory with their keys is lost:"
-                f" remove them with `{self.home.destroy_command}`, or set another `name` and `machine_cidr`"
+                f" remove them with `{self.state_directory.destroy_command}`, or set another `name` and `machine_cidr`"
             )
         for network in networks:
             if (network.get("Labels") or {}).get(CLUSTER_LABEL) != self.spec.name:
@@ -124,8 +126,8 @@ class DockerProvider(Provider):
             labels = container["Labels"]
             directory = Path(labels[DIRECTORY_LABEL])
             if (
-                labels[OWNER_LABEL] != _read_owner(self.home)
-                and directory != self.home.path
+                labels[OWNER_LABEL] != _read_owner(self.state_directory)
+                and directory != self.state_directory.path
                 and os.path.exists(directory)
             ):
                 raise ProvisioningError(
@@ -156,13 +158,13 @@ class DockerProvider(Provider):
 
     def _prepare(self) -> None:
         self._ensure_keys()
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             fixed_fields.save(self.spec, record)
         self._ensure_network()
         if self.needs_image_build():
             image.ensure(self.client, self.spec.debian, self.spec.runtime)
 
-    def ensure(self, machine: Machine) -> bool:
+    def ensure(self, machine: MachineSpec) -> bool:
         self.prepare()
         with explained(f"start the machine {machine.name}"):
             name = self.qualify(machine.name)
@@ -177,7 +179,7 @@ class DockerProvider(Provider):
             self._wait_for_ssh(machine, BOOT_TIMEOUT_S, is_started=started)
         return bool(started)
 
-    def create(self, machine: Machine, image_name: str, *, is_new: bool) -> None:
+    def create(self, machine: MachineSpec, image_name: str, *, is_new: bool) -> None:
         """Creates the container with empty volumes. It has a temporary name until it is complete.
 
         A new machine gets its name and keys. The image of a snapshot contains them already.
@@ -188,8 +190,8 @@ class DockerProvider(Provider):
         labels = {
             CLUSTER_LABEL: self.spec.name,
             MACHINE_LABEL: machine.name,
-            OWNER_LABEL: _read_owner(self.home),
-            DIRECTORY_LABEL: str(self.home.path),
+            OWNER_LABEL: _read_owner(self.state_directory),
+            DIRECTORY_LABEL: str(self.state_directory.path),
         }
         ports: dict[str, list[tuple[str, int]]] = {}
         for port in self._list_ports(machine):
@@ -212,13 +214,15 @@ class DockerProvider(Provider):
         )
         added = {boot.PATH: (0o755, boot.SCRIPT.encode()), boot.KEEP_PATH: (0o755, boot.KEEP_SCRIPT.encode())}
         if is_new:
-            files = seed.identity_files(self.spec, self.home, machine, name_servers=f"nameserver {boot.NAME_SERVER}\n")
+            files = seed.identity_files(
+                self.spec, self.state_directory, machine, name_servers=f"nameserver {boot.NAME_SERVER}\n"
+            )
             files["etc/machine-id"] = (0o444, f"{uuid.uuid4().hex}\n")
             added[boot.SEED] = (0o600, seed.archive(files))
         container.put_archive("/", seed.archive(added))
         container.rename(name)
 
-    def stop(self, machine: Machine, *, power_off: bool = False) -> None:
+    def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
         with explained(f"stop the machine {machine.name}"):
             if container := daemon.find_container(self.client, self.qualify(machine.name)):
                 if power_off and container.status == "running":
@@ -264,7 +268,7 @@ class DockerProvider(Provider):
             list(pool.map(lambda container: daemon.remove_container(self.client, container), containers))
             list(pool.map(lambda volume: volume.remove(), self.client.volumes.list(filters=filters)))
 
-    def _list_ports(self, machine: Machine) -> list[HostPort]:
+    def _list_ports(self, machine: MachineSpec) -> list[HostPort]:
         ports = [HostPort(self.access(machine).port, machine.name, SSH_PORT)]
         if machine.role == "master":
             ports.append(HostPort(self.get_api_ports()[machine.name], machine.name, API_PORT))
@@ -295,10 +299,10 @@ class DockerProvider(Provider):
         return f"the end of its console output: {daemon.read_log(self.client.containers.get(self.qualify(name)))}"
 
 
-def _read_owner(home: ClusterHome) -> str:
+def _read_owner(state_directory: StateDirectory) -> str:
     """Returns the value of OWNER_LABEL, or "" if the lab has no key yet."""
     with suppress(FileNotFoundError):
-        return hashlib.sha256(home.ssh_key.with_suffix(".pub").read_bytes()).hexdigest()[:16]
+        return hashlib.sha256(state_directory.ssh_key.with_suffix(".pub").read_bytes()).hexdigest()[:16]
     return ""
 
 

@@ -21,7 +21,7 @@ from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.providers.base import MachineStore, Part
 from k8sfromscratch.provisioning.providers.docker import boot, daemon
 from k8sfromscratch.provisioning.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 REPOSITORY = "repository"
@@ -39,7 +39,7 @@ class Machines(Protocol):
 
     def qualify(self, name: str) -> str: ...
 
-    def create(self, machine: Machine, image_name: str, *, is_new: bool) -> None: ...
+    def create(self, machine: MachineSpec, image_name: str, *, is_new: bool) -> None: ...
 
 
 class DockerStore(MachineStore):

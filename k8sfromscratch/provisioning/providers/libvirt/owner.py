@@ -11,16 +11,16 @@ import hashlib
 import socket
 from pathlib import Path
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.record import LabRecord
 
 MACHINE_ID = Path("/etc/machine-id")
 
 
-def find_owner(name: str, home: ClusterHome) -> str:
-    """Returns the identifier of the lab with this name and home."""
-    if recorded := LabRecord.load(home).libvirt:
+def find_owner(name: str, state_directory: StateDirectory) -> str:
+    """Returns the identifier of the lab with this name and state directory."""
+    if recorded := LabRecord.load(state_directory).libvirt:
         return recorded.owner or name
     machine_id = MACHINE_ID.read_text().strip() if MACHINE_ID.exists() else ""
-    place = f"{machine_id} {socket.gethostname()} {home.path.resolve()}"
+    place = f"{machine_id} {socket.gethostname()} {state_directory.path.resolve()}"
     return f"{name}-{hashlib.sha256(place.encode(errors='surrogateescape')).hexdigest()[:32]}"

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from functools import cached_property
 from urllib.parse import urlsplit
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
 from k8sfromscratch.provisioning.providers import created, fixed_fields, network, seed
 from k8sfromscratch.provisioning.providers.base import Provider, answers_ssh
@@ -25,7 +25,7 @@ from k8sfromscratch.provisioning.providers.libvirt.domain import Domain
 from k8sfromscratch.provisioning.providers.libvirt.owner import find_owner
 from k8sfromscratch.provisioning.providers.libvirt.site import MACHINE_VOLUME, Site, build_mac_address
 from k8sfromscratch.provisioning.providers.libvirt.store import LibvirtStore
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.record import LabRecord, LibvirtRecord, MachineRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.shell import attempt
@@ -48,8 +48,10 @@ ANSWER_TIMEOUT_S = 120
 class LibvirtProvider(Provider):
     programs = {"ip": "iproute2", "ssh-keygen": "openssh-client", "qemu-img": "qemu-utils"}
 
-    def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
-        super().__init__(spec, home, variables)
+    def __init__(
+        self, spec: ClusterSpec, state_directory: StateDirectory, variables: Mapping[str, str] = os.environ
+    ) -> None:
+        super().__init__(spec, state_directory, variables)
         self._sites: dict[str, Site] = {}
         self._forgotten: list[str] = []
         self._checked: set[str] = set()
@@ -57,7 +59,7 @@ class LibvirtProvider(Provider):
     @cached_property
     def _owner(self) -> str:
         """Outlasts `tear_down`, so that the machines of a restored snapshot have the same definitions."""
-        return find_owner(self.spec.name, self.home)
+        return find_owner(self.spec.name, self.state_directory)
 
     def _get_site(self, uri: str) -> Site:
         return self._sites.setdefault(uri, Site(self.spec, uri, self._owner))
@@ -65,7 +67,7 @@ class LibvirtProvider(Provider):
     def _get_domain(self, name: str) -> Domain:
         return self._get_site(self.find_machine(name).libvirt_uri).get_domain(name)
 
-    def _list_new(self) -> list[Machine]:
+    def _list_new(self) -> list[MachineSpec]:
         existing = self.list_existing()
         return [machine for machine in self.spec.machines if machine.name not in existing]
 
@@ -84,7 +86,7 @@ class LibvirtProvider(Provider):
             if (site := self._get_site(machine.libvirt_uri)).host.is_reachable():  # otherwise a warning says so
                 site.check(machine)
 
-    def _check_resize(self, machine: Machine) -> None:
+    def _check_resize(self, machine: MachineSpec) -> None:
         site = self._get_site(machine.libvirt_uri)
         if self.describe_resize(machine) and site.host.is_reachable() and (disks := site.list_foreign_disks(machine)):
             raise SpecError(
@@ -110,7 +112,7 @@ class LibvirtProvider(Provider):
         self.prepare()
         self._check_new_machines()
 
-    def _prepare_for(self, machine: Machine) -> None:
+    def _prepare_for(self, machine: MachineSpec) -> None:
         """An existing machine needs neither the images nor the hosts of new ones."""
         self.prepare()
         if machine.name not in self.list_existing():
@@ -145,10 +147,10 @@ class LibvirtProvider(Provider):
     def get_store(self) -> LibvirtStore:
         return LibvirtStore(self.spec, self._get_site, self._register)
 
-    def _register(self, machine: Machine) -> Site:
+    def _register(self, machine: MachineSpec) -> Site:
         """Adds a machine to the record, and creates what the machines of its host share."""
         site = self._get_site(machine.libvirt_uri)
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             fixed_fields.save(self.spec, record)
             _add_site(record, site)
             record.machines.setdefault(machine.name, MachineRecord(root=self.qualify(machine.name)))
@@ -156,14 +158,14 @@ class LibvirtProvider(Provider):
             site.ensure_shared()
         return site
 
-    def ensure(self, machine: Machine) -> bool:
+    def ensure(self, machine: MachineSpec) -> bool:
         self._prepare_for(machine)
         before = self.find_machine(machine.name)
         site = self._register(before)
         domain = site.get_domain(machine.name)
         state = domain.read_state()
         # The file remains if this command is interrupted while the machine boots.
-        unfinished = self.home.known_hosts.with_name(f"unfinished_{machine.name}")
+        unfinished = self.state_directory.known_hosts.with_name(f"unfinished_{machine.name}")
         if is_off := state in ("absent", "off"):
             self.define(machine)
         if state != "running":
@@ -178,7 +180,7 @@ class LibvirtProvider(Provider):
             self._run(before, "true")
         return state != "running"
 
-    def define(self, machine: Machine) -> None:
+    def define(self, machine: MachineSpec) -> None:
         """Creates a machine without starting it, or gives one that is off its sizes and a new seed."""
         self._prepare_for(machine)
         created.check({machine.name: self.find_machine(machine.name)}, [machine], self.spec.traits)
@@ -193,17 +195,17 @@ class LibvirtProvider(Provider):
                 site.define(machine)
         created.save(self.directory, machine)
 
-    def _build_seed(self, machine: Machine, *, is_box: bool) -> bytes:
+    def _build_seed(self, machine: MachineSpec, *, is_box: bool) -> bytes:
         mac_address = build_mac_address(self.spec.name, machine.name)
         chosen = "".join(f"nameserver {server}\n" for server in self.spec.machine_network.name_servers)
         servers = chosen or seed.host_name_servers()
         if is_box:
             return seed.archive(
-                seed.files(self.spec, self.home, machine, {"MACAddress": mac_address}, name_servers=servers)
+                seed.files(self.spec, self.state_directory, machine, {"MACAddress": mac_address}, name_servers=servers)
             )
-        return seed.iso(seed.cloud_init(self.spec, self.home, machine, mac_address, name_servers=servers))
+        return seed.iso(seed.cloud_init(self.spec, self.state_directory, machine, mac_address, name_servers=servers))
 
-    def stop(self, machine: Machine, *, power_off: bool = False) -> None:
+    def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
         domain = self._get_domain(machine.name)
         if not power_off:
             if domain.read_state() == "suspended":
@@ -229,7 +231,7 @@ class LibvirtProvider(Provider):
             site.remove_machine(machine)
             if is_retired:
                 site.remove_shared()
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             record.machines.pop(name, None)
             if is_retired and record.libvirt:
                 kept = [other for other in (record.libvirt.uri, *record.libvirt.more_uris) if other != uri] or [uri]
@@ -237,7 +239,7 @@ class LibvirtProvider(Provider):
                 record.libvirt.more_uris = kept[1:]
 
     def list_existing(self) -> list[str]:
-        return list(LabRecord.load(self.home).machines)
+        return list(LabRecord.load(self.state_directory).machines)
 
     def names(self) -> dict[str, bool]:
         """A machine whose host does not respond exists, and is not known to run."""
@@ -252,7 +254,7 @@ class LibvirtProvider(Provider):
         return self._get_domain(name).read_state() == "running"
 
     def _list_sites(self) -> list[Site]:
-        recorded = LabRecord.load(self.home).libvirt
+        recorded = LabRecord.load(self.state_directory).libvirt
         uris = (recorded.uri, *recorded.more_uris) if recorded else ()
         return [self._get_site(uri) for uri in uris if uri not in self._forgotten]
 
@@ -271,7 +273,7 @@ class LibvirtProvider(Provider):
             self.remove(name)
         for site in self._list_sites():
             site.remove_shared()
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             record.libvirt = None
 
     def recover(self) -> None:
@@ -295,14 +297,14 @@ class LibvirtProvider(Provider):
                 f"the state of the lab {self.spec.name!r} is lost, and its machines may belong to another lab of this"
                 f" name. If they do not, power them off and run the command again: {commands}"
             )
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             for name, machine in machines.items():
                 created.save(self.directory, machine)
                 record.machines[name] = MachineRecord(root=self.qualify(name))
             for site in sites:
                 _add_site(record, site)
 
-    def _finish_boot(self, machine: Machine, site: Site) -> None:
+    def _finish_boot(self, machine: MachineSpec, site: Site) -> None:
         with site.lock:
             has_cloud_init = "vmlinuz" not in site.find_image(machine.name)
         timeout_s = CLOUD_IMAGE_BOOT_TIMEOUT_S if has_cloud_init else BOOT_TIMEOUT_S
@@ -316,7 +318,7 @@ class LibvirtProvider(Provider):
         domain = self._get_domain(name)
         return f"check its console: virsh -c {domain.host.uri} console {domain.name}"
 
-    def _wait_cloud_init(self, machine: Machine, deadline: float) -> None:
+    def _wait_cloud_init(self, machine: MachineSpec, deadline: float) -> None:
         """Waits until cloud-init has finished. sshd responds much earlier, but cloud-init may restart it and hold apt's
         lock.
         """
@@ -342,7 +344,7 @@ class LibvirtProvider(Provider):
                 )
             time.sleep(POLL_S)
 
-    def _run(self, machine: Machine, script: str) -> None:
+    def _run(self, machine: MachineSpec, script: str) -> None:
         """Raises NotReady if the script fails or the machine rejects the lab's keys. A machine has the keys that it was
         started with, and `.lab` may have been deleted since.
         """
@@ -350,8 +352,8 @@ class LibvirtProvider(Provider):
         if result.returncode == SSH_FAILED:
             raise NotReady(
                 f"machine {machine.name} is running at {machine.address}, but with other keys than this lab's"
-                f" ({self.home.ssh_key.parent}): {result.stderr.strip()[-300:]}: virsh destroy {self.qualify(machine.name)},"
-                f" and run the command again to start it with these keys; or run `{self.home.destroy_command}`"
+                f" ({self.state_directory.ssh_key.parent}): {result.stderr.strip()[-300:]}: virsh destroy {self.qualify(machine.name)},"
+                f" and run the command again to start it with these keys; or run `{self.state_directory.destroy_command}`"
             )
         if result.returncode != 0:
             output = (result.stdout + result.stderr).strip()[-500:]

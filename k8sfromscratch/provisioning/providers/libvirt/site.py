@@ -28,7 +28,7 @@ from k8sfromscratch.provisioning.providers.libvirt.host import SYSTEM_URI, Host,
 from k8sfromscratch.provisioning.providers.libvirt.image import VmImage
 from k8sfromscratch.provisioning.providers.libvirt.kvm import is_kvm_working
 from k8sfromscratch.provisioning.providers.libvirt.storage import Pool, derive_uuid
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 IMAGE_PARTS = ("disk", "vmlinuz", "initrd")
@@ -41,7 +41,7 @@ PLATFORMS = {"amd64": ("x86_64", "q35"), "arm64": ("aarch64", "virt")}
 PACKAGES = {"amd64": "qemu-system-x86 ovmf", "arm64": "qemu-system-arm qemu-efi-aarch64"}
 
 
-def list_disks(machine: Machine) -> dict[str, int]:
+def list_disks(machine: MachineSpec) -> dict[str, int]:
     """Returns the volumes of a machine's disks with their size in bytes. The system's disk is the first."""
     extra = {f"{machine.name}.{name}.qcow2": disk.size_gb << 30 for name, disk in machine.extra_disks.items()}
     return {f"{machine.name}.qcow2": machine.disk_gb << 30} | extra
@@ -70,7 +70,7 @@ class Site:
     def get_domain(self, machine: str) -> Domain:
         return Domain(self.host, f"{self.spec.name}-{machine}", self.owner)
 
-    def check(self, machine: Machine) -> None:
+    def check(self, machine: MachineSpec) -> None:
         """Raises ProvisioningError if the machine cannot be created here. Changes nothing."""
         self.pool.check(self._directory)
         self.host.refuse_foreign("domain", self.get_domain(machine.name).name, self.owner)
@@ -92,7 +92,7 @@ class Site:
                 f"libvirt at {self.host.uri} has no {self.spec.driver} for {machine.name}: set `driver: auto`"
             )
 
-    def list_warnings(self, machines: Sequence[Machine]) -> Iterator[str]:
+    def list_warnings(self, machines: Sequence[MachineSpec]) -> Iterator[str]:
         memory_mb = self.host.read_memory_mb(self.owner)
         return guests.list_shortages(self.host.uri, machines, memory_mb, self.pool.read_room_bytes(self._directory))
 
@@ -107,10 +107,10 @@ class Site:
         """Returns the path of a volume, which need not exist."""
         return f"{self._directory}/{volume}"
 
-    def has_disk(self, machine: Machine) -> bool:
+    def has_disk(self, machine: MachineSpec) -> bool:
         return self.pool.find_path(f"{machine.name}.qcow2") is not None
 
-    def create_disk(self, machine: Machine, image: VmImage) -> None:
+    def create_disk(self, machine: MachineSpec, image: VmImage) -> None:
         parts = zip(IMAGE_PARTS, (image.disk, image.kernel, image.initrd), strict=True)
         files = {f"{part}-{image.tag}": file for part, file in parts if file is not None}
         self._check_space(files)
@@ -141,14 +141,14 @@ class Site:
         paths = {part: self.pool.find_path(f"{part}-{tag}") for part in IMAGE_PARTS}
         return {part: path for part, path in paths.items() if path}
 
-    def list_foreign_disks(self, machine: Machine) -> list[str]:
+    def list_foreign_disks(self, machine: MachineSpec) -> list[str]:
         """Returns the disks that the user has attached, for example by an external snapshot."""
         own = {*list_disks(machine), f"{machine.name}.seed"}
         return sorted(
             path for path in self.get_domain(machine.name).list_disks() if PurePosixPath(path).name not in own
         )
 
-    def define(self, machine: Machine) -> None:
+    def define(self, machine: MachineSpec) -> None:
         """Gives a machine that is off its sizes. Its first disk and its seed must exist."""
         for volume, size_bytes in list_disks(machine).items():
             if self.pool.find_path(volume) is None:
@@ -156,7 +156,7 @@ class Site:
             self.pool.grow_volume(volume, size_bytes)
         self.get_domain(machine.name).define(self.build_definition(machine))
 
-    def build_definition(self, machine: Machine) -> str:
+    def build_definition(self, machine: MachineSpec) -> str:
         """Returns the XML of a machine whose volumes exist."""
         domain = self.get_domain(machine.name)
         driver = self._select_driver(machine)
@@ -177,7 +177,7 @@ class Site:
             mac_address=build_mac_address(self.spec.name, machine.name),
         )
 
-    def _select_driver(self, machine: Machine) -> str:
+    def _select_driver(self, machine: MachineSpec) -> str:
         if self.spec.driver != "auto":
             return self.spec.driver
         if "kvm" not in self.host.list_drivers(PLATFORMS[machine.architecture][0]):
@@ -185,7 +185,7 @@ class Site:
         is_testable = urlsplit(self.host.uri).hostname is None and machine.architecture == "amd64"
         return "qemu" if is_testable and not is_kvm_working() else "kvm"
 
-    def remove_machine(self, machine: Machine) -> None:
+    def remove_machine(self, machine: MachineSpec) -> None:
         domain = self.get_domain(machine.name)
         domain.remove()
         self.pool.start()

@@ -20,7 +20,7 @@ from k8sfromscratch.provisioning.providers.libvirt.domain import Domain, hash_de
 from k8sfromscratch.provisioning.providers.libvirt.image import inspect_disk
 from k8sfromscratch.provisioning.providers.libvirt.site import IMAGE_VOLUME, MACHINE_VOLUME, Site, list_disks
 from k8sfromscratch.provisioning.providers.libvirt.storage import read_in_chunks
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.shell import run
 
@@ -31,7 +31,9 @@ MEMORY = "memory"
 
 
 class LibvirtStore(MemoryStore):
-    def __init__(self, spec: ClusterSpec, get_site: Callable[[str], Site], register: Callable[[Machine], Site]) -> None:
+    def __init__(
+        self, spec: ClusterSpec, get_site: Callable[[str], Site], register: Callable[[MachineSpec], Site]
+    ) -> None:
         """`get_site` gets a URI. `register` adds a machine to the lab's record, and prepares its host."""
         self._spec = spec
         self._get_site = get_site
@@ -75,7 +77,7 @@ class LibvirtStore(MemoryStore):
         for machine in self._spec.machines:
             self._list_files(machine, directory)
 
-    def _list_files(self, machine: Machine, directory: Path) -> list[Path]:
+    def _list_files(self, machine: MachineSpec, directory: Path) -> list[Path]:
         """Raises ProvisioningError if a disk is missing, or refers to a file of the host."""
         first, *others = (directory / VOLUMES / volume for volume in list_disks(machine))
         match inspect_disk(first, "qcow2").other_files:
@@ -127,7 +129,7 @@ def _remove_unlisted(site: Site, volume: str) -> None:
     site.pool.remove_volume(volume)
 
 
-def _load_memory(site: Site, machine: Machine, folder: Path) -> None:
+def _load_memory(site: Site, machine: MachineSpec, folder: Path) -> None:
     domain = site.get_domain(machine.name)
     volume = f"{machine.name}.memory"
     seed = f"{machine.name}.seed"

@@ -38,7 +38,7 @@ from k8sfromscratch.provisioning.providers import fixed_fields, image_store, net
 from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider
 from k8sfromscratch.provisioning.providers.nspawn import cgroups, disk
 from k8sfromscratch.provisioning.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
-from k8sfromscratch.provisioning.providers.pools import ROLES, Machine
+from k8sfromscratch.provisioning.providers.pools import ROLES, MachineSpec
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning.shell import attempt, run
 
@@ -78,11 +78,11 @@ class NspawnProvider(Provider):
         return self.spec.disk_gb == 0
 
     def needs_image_build(self) -> bool:
-        is_complete = all(os.path.isdir(self.home.machines / machine.name) for machine in self.spec.machines)
+        is_complete = all(os.path.isdir(self.state_directory.machines / machine.name) for machine in self.spec.machines)
         return not is_complete and not node_image.path(self.spec.debian, self.spec.runtime).exists()
 
     def get_store(self) -> MachineStore:
-        return NspawnStore(self.spec, self.home)
+        return NspawnStore(self.spec, self.state_directory)
 
     def check_programs(self) -> None:
         _require_root()
@@ -92,21 +92,21 @@ class NspawnProvider(Provider):
         _require_root()
         self._refuse_another_lab()
         network.check_ranges(self.spec, self.leads_to_machines)
-        network.check_bridge(self.spec, self.home)
+        network.check_bridge(self.spec, self.state_directory)
 
     def _prepare(self) -> None:
         if self.needs_image_build():
             self.image()
         self._ensure_keys()
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             fixed_fields.save(self.spec, record)
-        network.ensure(self.spec, self.home)
+        network.ensure(self.spec, self.state_directory)
 
     def image(self) -> Path:
         """Returns the root file system of the machines. Builds it if it does not exist."""
         return node_image.ensure(self.spec.debian, self.spec.runtime)
 
-    def ensure(self, machine: Machine) -> bool:
+    def ensure(self, machine: MachineSpec) -> bool:
         self.prepare()
         started = not self.is_running(machine.name)
         if started:
@@ -117,27 +117,27 @@ class NspawnProvider(Provider):
         self._wait_for_ssh(machine, BOOT_TIMEOUT_S, is_started=started)
         return started
 
-    def stop(self, machine: Machine, *, power_off: bool = False) -> None:
+    def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
         self._stop_machine(machine.name, power_off=power_off)
 
     def remove(self, name: str) -> None:
         self._stop_machine(name, power_off=True)
-        if known := LabRecord.load(self.home).machines.get(name):
+        if known := LabRecord.load(self.state_directory).machines.get(name):
             shutil.rmtree(known.root, ignore_errors=True)
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             record.machines.pop(name, None)
 
     def path_on_machine(self, file: Path) -> str | None:
         return f"{SHIPPED_INSIDE}/{file.name}" if file.parent == SHIPPED else None
 
     def names(self) -> dict[str, bool]:
-        return {name: _is_alive(known) for name, known in LabRecord.load(self.home).machines.items()}
+        return {name: _is_alive(known) for name, known in LabRecord.load(self.state_directory).machines.items()}
 
     def tear_down(self) -> None:
-        for name in LabRecord.load(self.home).machines:
+        for name in LabRecord.load(self.state_directory).machines:
             self.remove(name)
-        network.remove(self.home)
-        shutil.rmtree(self.home.path / "shared", ignore_errors=True)
+        network.remove(self.state_directory)
+        shutil.rmtree(self.state_directory.path / "shared", ignore_errors=True)
         self._is_prepared = False
 
     def recover(self) -> None:
@@ -150,15 +150,15 @@ class NspawnProvider(Provider):
                     f"the running lab {self.spec.name!r} belongs to {root.parents[2]}: remove it there",
                     code=Code.NAME_TAKEN,
                 )
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             for group in groups:
                 name = group.removeprefix(f"{self.spec.name}-")
-                record.machines[name] = MachineRecord(root=str(self.home.machines / name), cgroup=group)
+                record.machines[name] = MachineRecord(root=str(self.state_directory.machines / name), cgroup=group)
             record.network = network.find(self.spec)
 
     def _shared_directory(self) -> Path:
         """Returns the directory that all machines share. Creates it if it does not exist."""
-        path = Path(self.spec.shared_directory or self.home.path / "shared")
+        path = Path(self.spec.shared_directory or self.state_directory.path / "shared")
         path.mkdir(parents=True, exist_ok=True)
         return path
 
@@ -166,7 +166,7 @@ class NspawnProvider(Provider):
         """Raises ProvisioningError if a lab with the same name from another checkout is running. Both would use the same cgroups
         and bridge, so starting this lab would kill its machines.
         """
-        machines = LabRecord.load(self.home).machines
+        machines = LabRecord.load(self.state_directory).machines
         for machine in self.spec.machines:
             name = self.qualify(machine.name)
             is_ours = machine.name in machines and machines[machine.name].cgroup == name
@@ -177,10 +177,10 @@ class NspawnProvider(Provider):
                     code=Code.NAME_TAKEN,
                 )
 
-    def _define(self, machine: Machine) -> None:
+    def _define(self, machine: MachineSpec) -> None:
         """Creates the machine's own files. The directory has a temporary name until it is complete."""
-        machine_directory = self.home.machines / machine.name
-        with LabRecord.locked(self.home) as record:
+        machine_directory = self.state_directory.machines / machine.name
+        with LabRecord.locked(self.state_directory) as record:
             record.machines.setdefault(machine.name, MachineRecord(root=str(machine_directory)))
         if machine_directory.exists():
             return
@@ -211,19 +211,21 @@ class NspawnProvider(Provider):
             disk.create(fresh, machine.disk_gb, store)
             for part in ("upper", "work", "containerd", "docker"):
                 shutil.rmtree(fresh / part)
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             record.machines[machine.name].layers = [str(tree) for tree in trees]
         fresh.rename(machine_directory)
         for tree in trees:
             layers.mark_used(tree, machine_directory)
 
-    def _own_files(self, machine: Machine) -> dict[str, tuple[int, str]]:
-        seed_files = seed.files(self.spec, self.home, machine, {"Name": "host0"}, name_servers=seed.host_name_servers())
+    def _own_files(self, machine: MachineSpec) -> dict[str, tuple[int, str]]:
+        seed_files = seed.files(
+            self.spec, self.state_directory, machine, {"Name": "host0"}, name_servers=seed.host_name_servers()
+        )
         return {**seed_files, "etc/machine-id": (0o444, f"{uuid.uuid4().hex}\n")}
 
-    def _start(self, machine: Machine) -> None:
+    def _start(self, machine: MachineSpec) -> None:
         full_name = self.qualify(machine.name)
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             known = record.machines[machine.name]
             known.cgroup = full_name
         cgroups.remove(full_name)
@@ -233,23 +235,23 @@ class NspawnProvider(Provider):
         joins = cgroups.create(full_name)
         limit_memory(full_name, machine.memory_mb << 20)
         command = self._build_boot_command(machine, known)
-        console = self.home.machines / f"{machine.name}.console"
+        console = self.state_directory.machines / f"{machine.name}.console"
         console.touch(mode=0o600)
         launcher: list[str | Path] = ["setsid", "sh", "-c", LAUNCH, "launch", console]
         launcher += ["sh", "-c", JOIN, "join", str(len(joins)), *joins]
         pid = int(run([*launcher, *command], env={"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}))
         # If the process has ended already, `_wait_for_ssh` reports its console output.
-        with LabRecord.locked(self.home) as record, suppress(ProcessLookupError):
+        with LabRecord.locked(self.state_directory) as record, suppress(ProcessLookupError):
             record.machines[machine.name].pid, record.machines[machine.name].start_time = ProcessId.of(pid)
 
-    def _build_boot_command(self, machine: Machine, known: MachineRecord) -> list[str]:
+    def _build_boot_command(self, machine: MachineSpec, known: MachineRecord) -> list[str]:
         """Returns the command that mounts the root and runs systemd-nspawn. Creates missing mount points."""
         machine_directory = Path(known.root)
         data_directory = machine_directory / disk.MOUNT_POINT if disk.has_disk(machine_directory) else machine_directory
         for tree in known.layers:
             if not Path(tree).is_dir():
                 raise ProvisioningError(
-                    f"machine {machine.name} needs {tree}, which no longer exists: run `{self.home.destroy_command}`, and create the lab again"
+                    f"machine {machine.name} needs {tree}, which no longer exists: run `{self.state_directory.destroy_command}`, and create the lab again"
                 )
         SHIPPED.mkdir(parents=True, exist_ok=True)
         (machine_directory / "root").mkdir(exist_ok=True)
@@ -293,11 +295,11 @@ class NspawnProvider(Provider):
         ]
 
     def _describe_console(self, name: str) -> str:
-        console = self.home.machines / f"{name}.console"
+        console = self.state_directory.machines / f"{name}.console"
         return f"the end of its console output: {console.read_text(errors='replace')[-1500:]}"
 
     def _stop_machine(self, name: str, *, power_off: bool) -> None:
-        known = LabRecord.load(self.home).machines.get(name)
+        known = LabRecord.load(self.state_directory).machines.get(name)
         if known is None:
             return
         if known.pid is not None and _is_alive(known):
@@ -311,7 +313,7 @@ class NspawnProvider(Provider):
                 time.sleep(POLL_S)
         if known.cgroup:
             cgroups.remove(known.cgroup)
-        with LabRecord.locked(self.home) as record:
+        with LabRecord.locked(self.state_directory) as record:
             record.machines[name].pid = record.machines[name].start_time = None
 
 

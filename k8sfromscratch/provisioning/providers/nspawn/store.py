@@ -18,7 +18,7 @@ from pathlib import Path
 
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR
@@ -38,8 +38,8 @@ _PART = re.compile(r"layer-(?P<layer>[0-9a-f]{16})\.tar|machines\.tar")
 
 
 class NspawnStore(MachineStore):
-    def __init__(self, spec: ClusterSpec, home: ClusterHome) -> None:
-        self._home = home
+    def __init__(self, spec: ClusterSpec, state_directory: StateDirectory) -> None:
+        self._home = state_directory
         require_root("a snapshot of nspawn machines")
         self._spec = spec
 

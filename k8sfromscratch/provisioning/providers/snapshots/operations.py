@@ -23,8 +23,8 @@ from pydantic import BaseModel, ValidationError
 from k8sfromscratch import __version__
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.settings import describe_problem
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
@@ -65,14 +65,14 @@ CHANGEABLE_FIELDS = ("masters", "workers", "debian", "shutdown_grace_s")
 def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
     """Stops or pauses the machines, copies them, and starts those again that ran."""
     provider.get_store()  # the provider may have none
-    fixed_fields.check(provider.spec, provider.home)
+    fixed_fields.check(provider.spec, provider.state_directory)
     existing = provider.names()
-    saving = provider.home.path / SAVING
+    saving = provider.state_directory.path / SAVING
     if not existing or not provider.kubeconfig.exists():
         raise ProvisioningError(
             f"the cluster {provider.spec.name} is not deployed: `kfs cluster apply` creates it", code=Code.NOT_DEPLOYED
         )
-    provider = provider_for(build_spec(_describe_machines(provider.spec, existing)), provider.home)
+    provider = provider_for(build_spec(_describe_machines(provider.spec, existing)), provider.state_directory)
     if missing := [machine.name for machine in provider.spec.machines if machine.name not in existing]:
         raise ProvisioningError(f"the machine {missing[0]} does not exist: run `kfs cluster apply` first")
     resized = [machine.name for machine in provider.spec.machines if provider.describe_resize(machine)]
@@ -106,9 +106,9 @@ def save(provider: Provider, catalog: Catalog, name: str) -> Snapshot:
             else:
                 quiet.stop_cluster(provider, running)
             snapshot = catalog.begin(description)
-            _copy_keys(provider.home.path, snapshot.directory / STATE)
+            _copy_keys(provider.state_directory.path, snapshot.directory / STATE)
             for file in (KUBECONFIG, CLUSTER_FILE):
-                shutil.copy(provider.home.path / file, snapshot.directory / STATE)
+                shutil.copy(provider.state_directory.path / file, snapshot.directory / STATE)
             quiet.on_each(machines, lambda machine: store.save(machine.name, snapshot.directory))
             catalog.finish(snapshot, name)
     except (ProvisioningError, OSError) as error:  # for example, the disk is full
@@ -146,7 +146,7 @@ def build_spec(settings: Mapping[str, Any]) -> ClusterSpec:
 
 
 def build_target(
-    description: Description, name: str, home: ClusterHome, file_values: Mapping[str, Any] | None
+    description: Description, name: str, state_directory: StateDirectory, file_values: Mapping[str, Any] | None
 ) -> Provider:
     """Returns the provider for the restored cluster. Changes nothing.
 
@@ -172,10 +172,10 @@ def build_target(
             for pool in pools.keys() & wanted.pools.keys():
                 pools[pool]["libvirt_uri"] = wanted.pools[pool].libvirt_uri
             settings["pools"] = json.dumps(pools)
-    provider = provider_for(build_spec(settings), home)
-    if LabRecord.load(provider.home).provider not in ("", provider.spec.provider):
+    provider = provider_for(build_spec(settings), state_directory)
+    if LabRecord.load(provider.state_directory).provider not in ("", provider.spec.provider):
         raise ProvisioningError(
-            f"the cluster {name} exists with {LabRecord.load(provider.home).provider} machines, but the snapshot has"
+            f"the cluster {name} exists with {LabRecord.load(provider.state_directory).provider} machines, but the snapshot has"
             f" {provider.spec.provider} machines: choose another name with --name, or run `kfs cluster destroy`",
             code=Code.SNAPSHOT_MISMATCH,
         )
@@ -199,18 +199,18 @@ def restore(provider: Provider, snapshot: Snapshot) -> None:
     """Replaces the lab's machines and keys with those of the snapshot, and waits until the cluster works."""
     store = provider.get_store()
     machines = provider.spec.machines
-    restoring = provider.home.path / fixed_fields.RESTORING
+    restoring = provider.state_directory.path / fixed_fields.RESTORING
     restoring.touch()
-    (provider.home.path / SAVING).unlink(missing_ok=True)
+    (provider.state_directory.path / SAVING).unlink(missing_ok=True)
     provider.tear_down()
-    with LabRecord.locked(provider.home) as record:
+    with LabRecord.locked(provider.state_directory) as record:
         fixed_fields.save(provider.spec, record)
-    _copy_keys(snapshot.directory / STATE, provider.home.path)
-    saved = provider_for(build_spec(snapshot.description.settings), provider.home)
+    _copy_keys(snapshot.directory / STATE, provider.state_directory.path)
+    saved = provider_for(build_spec(snapshot.description.settings), provider.state_directory)
     write_private(
         provider.kubeconfig, move_kubeconfig((snapshot.directory / STATE / KUBECONFIG).read_text(), saved, provider)
     )
-    protect_lab(provider.home)
+    protect_lab(provider.state_directory)
     for machine in machines:
         created.save(provider.directory, machine)
     quiet.on_each(machines, lambda machine: store.restore(machine.name, snapshot.directory))
@@ -253,7 +253,7 @@ def _copy_keys(source: Path, target: Path) -> None:
 
 
 def _find_store(catalog: Catalog, settings: Mapping[str, Any]) -> MachineStore:
-    return provider_for(build_spec(settings), ClusterHome.find(catalog.directory.name)).get_store()
+    return provider_for(build_spec(settings), StateDirectory.find(catalog.directory.name)).get_store()
 
 
 def export(catalog: Catalog, name: str, file: Path) -> None:

@@ -22,7 +22,7 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.provisioning.connections.shell import Result, Shell, SshCommand
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, StepFailed, Unreachable
 from k8sfromscratch.provisioning.providers.base import Access, MemoryStore, Provider
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 
 GRACE_S = 10
 """Time in which containers end before they are killed. `docker stop` waits equally long."""
@@ -55,13 +55,13 @@ systemctl stop kube-apiserver.service
 """
 
 
-def on_each(machines: Sequence[Machine], work: Callable[[Machine], object]) -> None:
+def on_each(machines: Sequence[MachineSpec], work: Callable[[MachineSpec], object]) -> None:
     """Does the work for all machines at the same time. Raises the first error after all have ended."""
     with ThreadPoolExecutor(max(len(machines), 1)) as pool:
         list(pool.map(work, machines))
 
 
-def has_dns(provider: Provider, machine: Machine) -> bool:
+def has_dns(provider: Provider, machine: MachineSpec) -> bool:
     """Returns whether the cluster's DNS answers on this machine. Clusters can run without it."""
     try:
         _probe(provider, machine, [_build_dns_check(provider)], DNS_CHECK_S)
@@ -70,7 +70,7 @@ def has_dns(provider: Provider, machine: Machine) -> bool:
     return True
 
 
-def stop_cluster(provider: Provider, running: Sequence[Machine]) -> None:
+def stop_cluster(provider: Provider, running: Sequence[MachineSpec]) -> None:
     """Stops the machines. Can be repeated after an interruption at any step."""
     masters = [machine for machine in running if machine.role == "master"]
     on_each(running, lambda machine: _run(provider, machine, STOP_PODS))
@@ -80,19 +80,19 @@ def stop_cluster(provider: Provider, running: Sequence[Machine]) -> None:
     on_each(running, provider.stop)
 
 
-def pause_cluster(provider: Provider, store: MemoryStore, running: Sequence[Machine]) -> None:
+def pause_cluster(provider: Provider, store: MemoryStore, running: Sequence[MachineSpec]) -> None:
     """No machine continues before all are paused, so none has received a message that another has not sent."""
     on_each(running, lambda machine: _run(provider, machine, "sync"))  # for a restore without the memory
     on_each(running, lambda machine: store.pause(machine.name))
 
 
-def start_cluster(provider: Provider, machines: Sequence[Machine], *, waits_for_dns: bool) -> None:
+def start_cluster(provider: Provider, machines: Sequence[MachineSpec], *, waits_for_dns: bool) -> None:
     """Starts the machines. If these are all, waits until the API is ready, and until DNS answers on each.
 
     Raises NotReady with the log of the service that fails.
     """
 
-    def start(machine: Machine) -> None:
+    def start(machine: MachineSpec) -> None:
         provider.ensure(machine)
         checks = [_build_dns_check(provider)] if waits_for_dns else []
         if machine.role == "master":
@@ -110,7 +110,7 @@ def _build_dns_check(provider: Provider) -> tuple[str, str]:
     return "kubelet.service", shlex.join(("dns", data["dns_address"], name, data["api_service_address"]))
 
 
-def _probe(provider: Provider, machine: Machine, checks: Sequence[tuple[str, str]], within_s: float) -> None:
+def _probe(provider: Provider, machine: MachineSpec, checks: Sequence[tuple[str, str]], within_s: float) -> None:
     within_s *= provider.timeout_factor
     try:
         times = {
@@ -123,7 +123,7 @@ def _probe(provider: Provider, machine: Machine, checks: Sequence[tuple[str, str
         raise NotReady(str(error)) from error
 
 
-def _run(provider: Provider, machine: Machine, script: str) -> None:
+def _run(provider: Provider, machine: MachineSpec, script: str) -> None:
     try:
         _open_shell(provider, machine).run(
             script, timeout_s=STEP_TIMEOUT_S * provider.timeout_factor + provider.spec.shutdown_grace_s
@@ -132,7 +132,7 @@ def _run(provider: Provider, machine: Machine, script: str) -> None:
         raise ProvisioningError(f"the services cannot be stopped on {error}") from error
 
 
-def _open_shell(provider: Provider, machine: Machine) -> Shell:
+def _open_shell(provider: Provider, machine: MachineSpec) -> Shell:
     access = provider.access(machine)
     return Shell(machine.name, _Paramiko(machine.name, access.argv, access), 1)
 

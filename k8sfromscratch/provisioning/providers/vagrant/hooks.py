@@ -21,13 +21,13 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
 from k8sfromscratch.provisioning.providers import created
 from k8sfromscratch.provisioning.providers.base import answers_ssh
 from k8sfromscratch.provisioning.providers.command import run_command
 from k8sfromscratch.provisioning.providers.loader import find_lab_file
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant import boxes, hypervisor
 from k8sfromscratch.provisioning.providers.vagrant import machines as vagrant
@@ -111,10 +111,10 @@ def remove_machine_files(name: str) -> None:
         for file in directory.glob(f"known_hosts-{name}-*"):
             file.unlink()
         if not any((vagrant.dotfile(os.environ) / "machines").glob("*/*/id")):
-            ClusterHome(directory.absolute()).remove()
+            StateDirectory(directory.absolute()).remove()
 
 
-def _is_up(directory: Path, machine: Machine, responds: Callable[[str], bool]) -> bool:
+def _is_up(directory: Path, machine: MachineSpec, responds: Callable[[str], bool]) -> bool:
     stamp = directory / "up" / machine.name
     try:
         return (

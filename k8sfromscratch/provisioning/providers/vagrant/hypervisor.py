@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, SpecError
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.providers.libvirt.host import describe_unreachable, start_daemon
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.shell import require_programs, run
 
@@ -61,7 +61,7 @@ def check_virtualbox(spec: ClusterSpec, ranges_file: Path = VIRTUALBOX_RANGES_FI
         raise SpecError("disk_gb and extra_disks are not supported with VirtualBox, only with libvirt")
 
 
-def grow_disks(spec: ClusterSpec, machine: Machine, domain: str) -> Machine:
+def grow_disks(spec: ClusterSpec, machine: MachineSpec, domain: str) -> MachineSpec:
     """Grows the disks of a running domain. Returns the machine with the processors and memory that it really has."""
     definition = ElementTree.fromstring(virsh(spec, "dumpxml", domain))
     sizes_gb = {name: disk.size_gb for name, disk in machine.extra_disks.items()}

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import CommandFailed, NotReady
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
@@ -39,7 +39,7 @@ def directory(variables: Variables) -> Path:
     """Returns the directory of the cluster on Vagrant's machines: `pki/`, `admin.kubeconfig`, and the state of the
     machines.
     """
-    return ClusterHome.of_vagrant(variables).path
+    return StateDirectory.of_vagrant(variables).path
 
 
 def list_running_machines(variables: Variables) -> Mapping[str, Access]:

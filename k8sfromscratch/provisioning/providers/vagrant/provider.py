@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, PACKAGE, ROOT
 from k8sfromscratch.provisioning.providers import created
@@ -21,7 +21,7 @@ from k8sfromscratch.provisioning.providers.libvirt.guests import list_shortages
 from k8sfromscratch.provisioning.providers.libvirt.host import SYSTEM_URI
 from k8sfromscratch.provisioning.providers.libvirt.storage import read_local_free_bytes
 from k8sfromscratch.provisioning.providers.loader import load_spec
-from k8sfromscratch.provisioning.providers.pools import Machine, Role
+from k8sfromscratch.provisioning.providers.pools import MachineSpec, Role
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant import hypervisor
 from k8sfromscratch.provisioning.providers.vagrant import machines as vagrant
@@ -38,16 +38,18 @@ class VagrantProvider(Provider):
     inventory = "inventories/vagrant.py"
     programs = {"vagrant": "vagrant vagrant-libvirt"}
 
-    def __init__(self, spec: ClusterSpec, home: ClusterHome, variables: Mapping[str, str] = os.environ) -> None:
+    def __init__(
+        self, spec: ClusterSpec, state_directory: StateDirectory, variables: Mapping[str, str] = os.environ
+    ) -> None:
         # vagrant-libvirt reads this variable. With another daemon, Vagrant would forget its machines.
         if (uri := variables.get("LIBVIRT_DEFAULT_URI")) and spec.libvirt_uri == SYSTEM_URI:
             spec = spec.model_copy(update={"libvirt_uri": uri})
-        super().__init__(spec, home, variables)
+        super().__init__(spec, state_directory, variables)
 
     @classmethod
     def load(cls) -> "VagrantProvider":
         """Returns the provider of the Vagrantfile."""
-        return cls(load_spec(environ={**os.environ, **AS_VAGRANT}), ClusterHome.of_vagrant())
+        return cls(load_spec(environ={**os.environ, **AS_VAGRANT}), StateDirectory.of_vagrant())
 
     @property
     def directory(self) -> Path:
@@ -70,11 +72,11 @@ class VagrantProvider(Provider):
         return list(list_shortages("this host", self.spec.machines, memory_mb, free_bytes))
 
     @classmethod
-    def build_variables(cls, home: ClusterHome) -> dict[str, str]:
-        is_ours = home.is_in_state_directory
+    def build_variables(cls, state_directory: StateDirectory) -> dict[str, str]:
+        is_ours = state_directory.is_in_default_place
         return {
             "VAGRANT_CWD": str(PACKAGE if is_ours or not IS_CHECKOUT else ROOT),
-            "VAGRANT_DOTFILE_PATH": str(home.path / "vagrant" if is_ours else home.path.parent),
+            "VAGRANT_DOTFILE_PATH": str(state_directory.path / "vagrant" if is_ours else state_directory.path.parent),
             "KFS_PYTHON": sys.executable,
             "KFS_VAGRANT_HOOKS": "off",
         }
@@ -89,7 +91,7 @@ class VagrantProvider(Provider):
             if machine.role == role and machine.name in running
         ]
 
-    def _build_host(self, machine: Machine) -> tuple[str, dict[str, Any]]:
+    def _build_host(self, machine: MachineSpec) -> tuple[str, dict[str, Any]]:
         data = {
             **self.build_host_data(),
             **self.access(machine).build_host_data(),
@@ -107,7 +109,7 @@ class VagrantProvider(Provider):
         """Creates and starts the machines. Vagrant reports their addresses only afterwards."""
         self._start(timeout_s=COMMAND_TIMEOUT_S * len(self.spec.machines))
 
-    def access(self, machine: Machine) -> Access:
+    def access(self, machine: MachineSpec) -> Access:
         if access := vagrant.list_running_machines(self.variables).get(machine.name):
             return access
         raise NotReady(f"machine {machine.name} does not run: `vagrant up {machine.name}`")
@@ -118,7 +120,7 @@ class VagrantProvider(Provider):
             " to deploy it again"
         )
 
-    def ensure(self, machine: Machine) -> bool:
+    def ensure(self, machine: MachineSpec) -> bool:
         if self.is_running(machine.name):
             return False
         self._start(machine.name)
@@ -136,7 +138,7 @@ class VagrantProvider(Provider):
     def _describe_console(self, name: str) -> str:
         return f"see `vagrant ssh {name}`"
 
-    def stop(self, machine: Machine, *, power_off: bool = False) -> None:
+    def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
         if power_off and vagrant.is_libvirt_machine(self.variables, machine.name):
             # vagrant-libvirt's `halt --force` does the same as `halt`, and fails if the shutdown takes a minute.
             hypervisor.virsh(self.spec, "destroy", vagrant.machine_id(self.variables, machine.name))

@@ -10,9 +10,9 @@ from pyinfra.api import Config, Inventory, State
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster import recording
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import ClusterHome, list_names
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory, list_names
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.providers.inventory import open_lab
 from k8sfromscratch.provisioning.providers.loader import find_other_file
@@ -102,7 +102,7 @@ def test_only_a_recorded_file_is_replaced(tmp_path: Path, notices: list[str]) ->
     record_plain()
     record_plain(ssh_port=2222)
     assert select().spec.workers[0].ssh["port"] == 2222
-    copy = ClusterHome.find("mine").applied_file
+    copy = StateDirectory.find("mine").applied_file
     ClusterFile(tmp_path / "cluster.yaml", USERS_FILE).save(copy)
     record_plain()
     assert (copy.read_text(), notices) == (USERS_FILE, [])
@@ -114,8 +114,8 @@ def test_only_a_file_with_its_masters_selects_a_recorded_cluster(tmp_path: Path,
     file = ClusterFile(
         tmp_path / "cluster.yaml", values={"name": "mine", "masters": [{"name": "m", "address": address}]}
     )
-    assert find_other_file(file, ClusterHome.find("mine")) == (
-        ClusterHome.find("mine").applied_file if is_other else None
+    assert find_other_file(file, StateDirectory.find("mine")) == (
+        StateDirectory.find("mine").applied_file if is_other else None
     )
 
 
@@ -149,9 +149,9 @@ def test_the_cluster_of_vagrant_up_keeps_vagrants_directory(tmp_path: Path, monk
 
 
 def test_a_plain_inventory_of_a_labs_machines_leaves_it_a_lab(notices: list[str]) -> None:
-    home = ClusterHome.find("mine")
-    LabRecord(provider="nspawn").save(home)
-    ClusterFile(home.applied_file).save(home.applied_file, {"name": "mine", "provider": "nspawn"})
+    state_directory = StateDirectory.find("mine")
+    LabRecord(provider="nspawn").save(state_directory)
+    ClusterFile(state_directory.applied_file).save(state_directory.applied_file, {"name": "mine", "provider": "nspawn"})
     record_plain()
     assert select().spec.provider == "nspawn" and "the cluster mine is a lab" in notices[0]
 
@@ -159,7 +159,7 @@ def test_a_plain_inventory_of_a_labs_machines_leaves_it_a_lab(notices: list[str]
 def test_changes_in_a_recorded_file_are_kept_and_reported(notices: list[str]) -> None:
     record_plain()
     record_plain(worker="gamma")
-    file = ClusterHome.find("mine").applied_file
+    file = StateDirectory.find("mine").applied_file
     assert file.read_text().startswith("# Do not edit") and notices == []
     file.write_text(edited := f"{file.read_text()}registry: true\n")
     record_plain()

@@ -9,7 +9,7 @@ import yaml
 
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import own
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster
@@ -38,7 +38,7 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.fixture
 def cluster(file: Path) -> ProcessCluster:
     cluster = ProcessCluster("mine")
-    cluster.home.path.mkdir()
+    cluster.state_directory.path.mkdir()
     cluster.kubeconfig.write_text(yaml.safe_dump(build_config()))
     return cluster
 
@@ -78,13 +78,15 @@ def test_entries_follow_a_new_ca_or_a_new_address(cluster: ProcessCluster, file:
 
 
 @pytest.mark.parametrize(("server", "is_own"), [(SERVER, True), ("https://elsewhere", False)])
-def test_the_address_in_the_cluster_file_decides_after_the_home_was_lost(file: Path, server: str, is_own: bool) -> None:
+def test_the_address_in_the_cluster_file_decides_after_the_state_directory_was_lost(
+    file: Path, server: str, is_own: bool
+) -> None:
     values = {
         "name": "mine",
         "masters": [{"name": "m", "address": "192.0.2.1"}],
         "directory": str(file.with_name("lost")),
     }
-    cluster = own.OwnCluster(ClusterFile(file.with_name("cluster.yaml"), values=values), ClusterHome.find("mine"))
+    cluster = own.OwnCluster(ClusterFile(file.with_name("cluster.yaml"), values=values), StateDirectory.find("mine"))
     file.write_text(yaml.safe_dump(build_config(server)))
     assert contexts.find_files_with_context(cluster) == [file] * is_own
 

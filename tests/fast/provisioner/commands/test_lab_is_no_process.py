@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.commands import processes
 
 
 def test_a_lab_does_not_count_as_a_cluster_of_kfs_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(paths, "CLUSTERS_DIR", tmp_path)
-    with ClusterHome.find("lab").lock():
+    with StateDirectory.find("lab").lock():
         assert processes.find_process("lab") is None

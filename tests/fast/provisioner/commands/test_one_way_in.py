@@ -14,14 +14,14 @@ import pytest
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE, RECORDED_HEADER, ClusterFile
-from k8sfromscratch.provisioning.cluster.home import ClusterHome, list_names
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory, list_names
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers import fixed_fields, loader
 from k8sfromscratch.provisioning.providers.inventory import open_lab
 from k8sfromscratch.provisioning.providers.nspawn.provider import NspawnProvider
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
@@ -35,7 +35,7 @@ class Host:
     """The control host. `deployed` has the settings that each run of pyinfra has read."""
 
     def __init__(self, root: Path) -> None:
-        self.lab = ClusterHome(root / ".lab")
+        self.lab = StateDirectory(root / ".lab")
         self.deployed: list[ClusterSpec] = []
         self.stopped: list[tuple[str, bool]] = []
 
@@ -45,18 +45,18 @@ class Host:
     def deploy(self, pyinfra: Pyinfra) -> Outcome:
         variables = pyinfra.build_environment()
         spec = loader.load_spec(environ=variables)
-        home = ClusterHome.of_lab(variables)
+        state_directory = StateDirectory.of_lab(variables)
         self.deployed.append(spec)
         for machine in spec.machines:
-            create_machine(NspawnProvider(spec, home), machine)
-        (home.path / "admin.kubeconfig").touch()
+            create_machine(NspawnProvider(spec, state_directory), machine)
+        (state_directory.path / "admin.kubeconfig").touch()
         return Outcome(0)
 
 
-def create_machine(provider: NspawnProvider, machine: Machine) -> None:
-    with LabRecord.locked(provider.home) as record:
+def create_machine(provider: NspawnProvider, machine: MachineSpec) -> None:
+    with LabRecord.locked(provider.state_directory) as record:
         fixed_fields.save(provider.spec, record)
-        record.machines[machine.name] = MachineRecord(root=str(provider.home.machines / machine.name))
+        record.machines[machine.name] = MachineRecord(root=str(provider.state_directory.machines / machine.name))
 
 
 @pytest.fixture(autouse=True)
@@ -100,7 +100,7 @@ def test_a_variable_overrides_the_file_at_every_door(host: Host, file: str | Pat
     assert deployed.registries == str(Path("registries").absolute())
     inventory = open_lab(variables | {"KFS_LAB_FILE": str(file)})
     assert inventory.provider.spec.model_dump() == deployed.model_dump()
-    assert inventory.provider.home == ClusterHome.find("kfs")
+    assert inventory.provider.state_directory == StateDirectory.find("kfs")
 
 
 def test_the_variables_do_not_change_own_machines() -> None:
@@ -108,7 +108,7 @@ def test_the_variables_do_not_change_own_machines() -> None:
     variables = {"LAB_NAME": "other", "LAB_WORKERS": "3", "KFS_LAB_DIR": "elsewhere"}
     file = loader.load_file(Path("cluster.yaml"), variables)
     assert file == ClusterFile.read(Path("cluster.yaml"))
-    assert loader.find_home(file, variables) == ClusterHome.find("mine")
+    assert loader.find_state_directory(file, variables) == StateDirectory.find("mine")
 
 
 def test_the_name_selects_the_lab_with_the_overrides_of_its_last_deployment(host: Host) -> None:
@@ -155,7 +155,7 @@ def test_a_lab_of_release_0_37_1_is_upgraded_and_removed(host: Host) -> None:
 
 def test_a_cluster_that_the_labs_file_has_created_under_its_name_is_found(host: Host) -> None:
     """Release 0.37.1 did that for `kfs cluster apply -f inventories/lab.yaml`."""
-    ClusterFile.read(LAB_FILE).save(ClusterHome.find("kfs").applied_file)
+    ClusterFile.read(LAB_FILE).save(StateDirectory.find("kfs").applied_file)
     kfs("apply", FILE)
     assert (paths.CLUSTERS_DIR / "kfs/admin.kubeconfig").exists() and not host.lab.path.exists()
 
@@ -189,7 +189,7 @@ def test_the_removal_succeeds_without_a_lab(host: Host) -> None:
 
 def test_vagrants_cluster_is_not_the_lab_of_make(host: Host) -> None:
     kfs("apply", FILE)
-    assert loader.find_home(loader.load_file(environ={"LAB_PROVIDER": "vagrant"})).path.parts[-2:] == (
+    assert loader.find_state_directory(loader.load_file(environ={"LAB_PROVIDER": "vagrant"})).path.parts[-2:] == (
         ".vagrant",
         "cluster",
     )

@@ -49,14 +49,14 @@ def test_removals_need_a_confirmation(
         assert data["discard_volumes"] == (len(pruned) == 2), "only an answer to the question includes the volume"
         return Outcome(0, removals=[] if data["prune"] else REMOVALS)
 
-    home = tmp_path / "clusters" / "mine"
-    home.mkdir(parents=True)
-    (home / "cluster.yaml").write_text(EARLIER)
-    (home / "admin.kubeconfig").touch()
-    (tmp_path / "cluster.yaml").write_text(FILE + f"directory: {home}\n")
+    state_directory = tmp_path / "clusters" / "mine"
+    state_directory.mkdir(parents=True)
+    (state_directory / "cluster.yaml").write_text(EARLIER)
+    (state_directory / "admin.kubeconfig").touch()
+    (tmp_path / "cluster.yaml").write_text(FILE + f"directory: {state_directory}\n")
     monkeypatch.setattr("os.environ", {})
     monkeypatch.setattr("sys.stdin", stdin)
-    monkeypatch.setattr(paths, "CLUSTERS_DIR", home.parent)
+    monkeypatch.setattr(paths, "CLUSTERS_DIR", state_directory.parent)
     monkeypatch.setattr(OwnCluster, "check_host", lambda _cluster: None)
     monkeypatch.setattr(OwnCluster, "_deploy", deploy)
 
@@ -66,4 +66,6 @@ def test_removals_need_a_confirmation(
     assert (arguments.run_subcommand(arguments), pruned) == (status, runs)
     result = json.loads(capsys.readouterr().out)
     assert (result["succeeded"], result["pending_removals"]) == (status == 0, [] if runs[-1] else REMOVALS)
-    assert ((home / "cluster.yaml").read_text() == EARLIER) != runs[-1], "`destroy` still finds a kept machine"
+    assert ((state_directory / "cluster.yaml").read_text() == EARLIER) != runs[-1], (
+        "`destroy` still finds a kept machine"
+    )

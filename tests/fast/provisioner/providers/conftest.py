@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 
 
 @pytest.fixture
-def home(tmp_path: Path) -> ClusterHome:
-    return ClusterHome(tmp_path)
+def state_directory(tmp_path: Path) -> StateDirectory:
+    return StateDirectory(tmp_path)

@@ -10,7 +10,7 @@ import pytest
 from pyinfra.api import Config, Inventory, State
 from pyinfra.api.exceptions import ConnectError, InventoryError
 
-from k8sfromscratch.provisioning.cluster.home import KEEPS_STOPPED, ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import KEEPS_STOPPED, StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady
 from k8sfromscratch.provisioning.providers import base, connector
@@ -27,7 +27,7 @@ def test_hosts_have_their_ssh_data() -> None:
     assert data["ssh_hostname"] == str(load_spec().machine("worker-1").address)
     assert data["node_name"] == "worker-1"
     assert data["ssh_strict_host_key_checking"] == "yes"
-    assert data["ssh_known_hosts_file"] == str(ClusterHome.of_lab().known_hosts), "never the user's own"
+    assert data["ssh_known_hosts_file"] == str(StateDirectory.of_lab().known_hosts), "never the user's own"
 
 
 def test_without_a_name_all_machines_are_listed() -> None:
@@ -68,7 +68,7 @@ def test_a_dry_run_refuses_a_setting_that_cannot_change(tmp_path: Path, monkeypa
     monkeypatch.setenv("KFS_LAB_DIR", str(tmp_path))
     monkeypatch.setattr(connector, "_get_provider", connector._get_provider.__wrapped__)
     monkeypatch.setattr(connector, "is_dry_run", lambda: True)
-    with LabRecord.locked(ClusterHome.of_lab()) as record:
+    with LabRecord.locked(StateDirectory.of_lab()) as record:
         record.made_with = {"runtime": "containerd"}
     inventory = Inventory((["@lab/master-1"], {}), {"runtime": "docker"})
     State(inventory, Config())
@@ -77,8 +77,8 @@ def test_a_dry_run_refuses_a_setting_that_cannot_change(tmp_path: Path, monkeypa
 
 
 def test_only_a_machine_that_boots_gets_the_time_of_a_boot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    provider = provider_for(load_spec(), ClusterHome(tmp_path))
-    provider.home.known_hosts.parent.mkdir()
+    provider = provider_for(load_spec(), StateDirectory(tmp_path))
+    provider.state_directory.known_hosts.parent.mkdir()
     monkeypatch.setattr(provider, "is_running", lambda name: True)
     monkeypatch.setattr(provider, "_describe_console", lambda name: "")
     monkeypatch.setattr(base, "time", SimpleNamespace(monotonic=itertools.count().__next__, sleep=lambda _: None))

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.cluster import LabCluster
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -25,9 +25,9 @@ SURPLUS = ["master-2", "master-3", "worker-2"]
     ids=["confirmed", "not confirmed", "the deployment fails", "with --limit"],
 )
 def test_surplus_machines(
-    home: ClusterHome, prune: bool, status: int, has_limit: bool, deleted: list[str], pending: list[str]
+    state_directory: StateDirectory, prune: bool, status: int, has_limit: bool, deleted: list[str], pending: list[str]
 ) -> None:
-    LabRecord(made_with={"masters": "3"}).save(home)
+    LabRecord(made_with={"masters": "3"}).save(state_directory)
     removed: list[str] = []
     provider = SimpleNamespace(
         spec=ClusterSpec(workers=1),
@@ -35,11 +35,11 @@ def test_surplus_machines(
         names=lambda: dict.fromkeys(("master-1", "worker-1", *SURPLUS), True),
         check_changes=lambda: None,
         list_warnings=list,
-        home=home,
+        state_directory=state_directory,
         variables={},
         has_state=lambda: True,
         remove=removed.append,
     )
     pyinfra = SimpleNamespace(run=lambda *_: Outcome(status), has_limit=has_limit, console=SimpleNamespace(print=print))
-    outcome = LabCluster(ClusterFile(home.applied_file), provider)._deploy(pyinfra, {"prune": prune})
+    outcome = LabCluster(ClusterFile(state_directory.applied_file), provider)._deploy(pyinfra, {"prune": prune})
     assert (removed, outcome.removals) == (deleted, [f"machine {name}" for name in pending])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers import fixed_fields
@@ -34,30 +34,34 @@ def record_of(spec: ClusterSpec) -> LabRecord:
     ],
 )
 def test_fixed_fields_cannot_change_while_the_lab_exists(
-    home: ClusterHome, field: str, earlier: str, value: str
+    state_directory: StateDirectory, field: str, earlier: str, value: str
 ) -> None:
-    record_of(ClusterSpec()).save(home)
+    record_of(ClusterSpec()).save(state_directory)
     with pytest.raises(SpecError, match=naming(Code.IMMUTABLE_SETTING, field, repr(earlier), "make lab-down")):
-        fixed_fields.check(ClusterSpec.model_validate({field: value}), home)
+        fixed_fields.check(ClusterSpec.model_validate({field: value}), state_directory)
 
 
-def test_other_fields_can_change(home: ClusterHome) -> None:
+def test_other_fields_can_change(state_directory: StateDirectory) -> None:
     record = record_of(ClusterSpec())
-    record.save(home)
-    fixed_fields.check(ClusterSpec(workers=5, libvirt_uri="qemu:///session", node_port_range="30000-30999"), home)
-    LabRecord().save(home)
-    fixed_fields.check(ClusterSpec(name="other", masters=3), home)
+    record.save(state_directory)
+    fixed_fields.check(
+        ClusterSpec(workers=5, libvirt_uri="qemu:///session", node_port_range="30000-30999"), state_directory
+    )
+    LabRecord().save(state_directory)
+    fixed_fields.check(ClusterSpec(name="other", masters=3), state_directory)
 
 
-def test_the_libvirt_daemon_cannot_change(home: ClusterHome) -> None:
+def test_the_libvirt_daemon_cannot_change(state_directory: StateDirectory) -> None:
     record = record_of(ClusterSpec(provider="libvirt"))
-    record.save(home)
+    record.save(state_directory)
     with pytest.raises(SpecError, match=naming(Code.IMMUTABLE_SETTING, "libvirt_uri", "qemu:///system")):
-        fixed_fields.check(ClusterSpec(provider="libvirt", libvirt_uri="qemu:///session", libvirt_bridge="br0"), home)
+        fixed_fields.check(
+            ClusterSpec(provider="libvirt", libvirt_uri="qemu:///session", libvirt_bridge="br0"), state_directory
+        )
 
 
-def test_the_gateway_cannot_change(home: ClusterHome) -> None:
-    record_of(ClusterSpec(provider="libvirt")).save(home)
+def test_the_gateway_cannot_change(state_directory: StateDirectory) -> None:
+    record_of(ClusterSpec(provider="libvirt")).save(state_directory)
     changed = ClusterSpec.model_validate({"provider": "libvirt", "machine_network": {"gateway": "10.89.0.2"}})
     with pytest.raises(SpecError, match=naming(Code.IMMUTABLE_SETTING, "machine_network.gateway", "10.89.0.1")):
-        fixed_fields.check(changed, home)
+        fixed_fields.check(changed, state_directory)

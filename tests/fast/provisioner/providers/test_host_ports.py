@@ -6,14 +6,16 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.host_ports import BLOCK_SIZE, HostPort, choose_first_port
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.table import provider_for
 
 
-def test_the_largest_lab_has_different_ports_within_its_block(home: ClusterHome) -> None:
-    provider = provider_for(ClusterSpec(provider="docker", masters=9, workers=90, first_host_port=5000), home)
+def test_the_largest_lab_has_different_ports_within_its_block(state_directory: StateDirectory) -> None:
+    provider = provider_for(
+        ClusterSpec(provider="docker", masters=9, workers=90, first_host_port=5000), state_directory
+    )
     ports = [*(provider.access(machine).port for machine in provider.spec.machines), *provider.get_api_ports().values()]
     assert len(set(ports)) == 9 + 90 + 9
     assert set(ports) <= set(range(5000, 5000 + BLOCK_SIZE))

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers import network
 from k8sfromscratch.provisioning.providers.network import _nft_rules
@@ -40,15 +40,15 @@ ROUTES = [
     ],
 )
 def test_ranges_that_this_host_routes_elsewhere_are_rejected(
-    home: ClusterHome, monkeypatch: pytest.MonkeyPatch, changes: dict[str, str], refused: str
+    state_directory: StateDirectory, monkeypatch: pytest.MonkeyPatch, changes: dict[str, str], refused: str
 ) -> None:
     monkeypatch.setattr(network, "run", lambda _argv: json.dumps(ROUTES))
     spec = ClusterSpec.model_validate(changes)
     if not refused:
-        network.check_ranges(spec, provider_for(spec, home).leads_to_machines)
+        network.check_ranges(spec, provider_for(spec, state_directory).leads_to_machines)
         return
     with pytest.raises(SpecError, match=f"^{refused}"):
-        network.check_ranges(spec, provider_for(spec, home).leads_to_machines)
+        network.check_ranges(spec, provider_for(spec, state_directory).leads_to_machines)
 
 
 def test_only_packets_that_leave_the_lab_are_masqueraded() -> None:

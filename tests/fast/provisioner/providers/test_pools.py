@@ -7,8 +7,8 @@ import pytest
 import yaml
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.load import load_settings
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers import created, fixed_fields, loader
@@ -123,9 +123,9 @@ def test_the_files_of_the_guide_are_valid() -> None:
     assert [len(ClusterSpec.model_validate(yaml.safe_load(text)).machines) for text in files] == [3, 7, 4]
 
 
-def test_a_lab_whose_ports_name_a_pool_is_found_without_its_file(home: ClusterHome) -> None:
+def test_a_lab_whose_ports_name_a_pool_is_found_without_its_file(state_directory: StateDirectory) -> None:
     spec = read("provider: docker, pools: {web: {}}, ports: '8080:web-1:80'")
-    with LabRecord.locked(home) as record:
+    with LabRecord.locked(state_directory) as record:
         fixed_fields.save(spec, record)
-    assert loader.parse_existing_spec(loader.load_file(), home).provider == "docker"
-    assert provider_for(spec, home).find_machine("worker-1") == spec.machine("worker-1")
+    assert loader.parse_existing_spec(loader.load_file(), state_directory).provider == "docker"
+    assert provider_for(spec, state_directory).find_machine("worker-1") == spec.machine("worker-1")

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -30,11 +30,11 @@ def test_settings_are_defined_once() -> None:
     ],
 )
 def test_both_kinds_of_cluster_give_the_roles_the_same_data(
-    home: ClusterHome, settings: dict[str, Any], expected: dict[str, Any]
+    state_directory: StateDirectory, settings: dict[str, Any], expected: dict[str, Any]
 ) -> None:
     settings = settings | {"load_balancer_addresses": "192.0.2.0/28"}
     variables = {f"LAB_{name.upper()}": str(value) for name, value in settings.items()}
-    provider = provider_for(load_spec(environ=variables), home)
+    provider = provider_for(load_spec(environ=variables), state_directory)
     own = OwnMachines.model_validate(
         settings | {"cluster": "kfs", "masters": MASTERS, "directory": str(provider.directory)}
     )
@@ -46,8 +46,8 @@ def test_both_kinds_of_cluster_give_the_roles_the_same_data(
 
 
 @pytest.mark.parametrize("name", PROVIDERS)
-def test_each_provider_of_the_table_can_be_configured(home: ClusterHome, name: str) -> None:
-    provider = provider_for(ClusterSpec(provider=name), home)
+def test_each_provider_of_the_table_can_be_configured(state_directory: StateDirectory, name: str) -> None:
+    provider = provider_for(ClusterSpec(provider=name), state_directory)
     assert isinstance(provider, Provider)
     assert set(provider.spec.traits.fixed_fields) <= ClusterSpec.model_fields.keys()
     assert provider.build_host_data()["admin_kubeconfig"] == str(provider.kubeconfig)

@@ -9,12 +9,12 @@ import os
 from pathlib import Path
 from types import ModuleType
 
+import k8sfromscratch.provisioning.providers.__main__ as lab_main
 import pytest
 from rich.console import Console
 
-import k8sfromscratch.provisioning.providers.__main__ as lab_main
 from k8sfromscratch import __version__
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError, describe_os_error
 from k8sfromscratch.provisioning.plan import Change, Plan
 from k8sfromscratch.provisioning.providers.libvirt import box
@@ -168,12 +168,12 @@ def test_a_bug_is_not_reported_as_an_error_of_this_host() -> None:
 
 
 def test_a_second_run_at_the_same_time_is_rejected(tmp_path: Path) -> None:
-    home = ClusterHome(tmp_path)
+    state_directory = StateDirectory(tmp_path)
     with (
-        home.lock(),
+        state_directory.lock(),
         pytest.raises(ProvisioningError, match="another command is running"),
-        home.lock(),
+        state_directory.lock(),
     ):
         pytest.fail("two at a time")
-    with home.lock():
+    with state_directory.lock():
         assert (tmp_path / "up.lock").exists()

@@ -15,8 +15,8 @@ FILE = "{name: mine, provider: ssh, masters: [{name: master-1, address: 192.0.2.
 def test_kubectl_uses_a_master_that_is_ready(user: User, needs: Callable[..., None]) -> None:
     needs("kubectl")
     (user.home / "cluster.yaml").write_text(FILE)
-    home = user.clusters / "mine"
-    home.mkdir(parents=True)
+    state_directory = user.clusters / "mine"
+    state_directory.mkdir(parents=True)
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         with Cluster(nodes=0) as cluster:
@@ -26,8 +26,8 @@ def test_kubectl_uses_a_master_that_is_ready(user: User, needs: Callable[..., No
             first["cluster"]["server"] = f"https://127.0.0.1:{closed.getsockname()[1]}"
             config["contexts"][0]["context"]["namespace"] = "kube-public"
             text = yaml.safe_dump(config)
-            (home / "admin.kubeconfig").write_text(text)
+            (state_directory / "admin.kubeconfig").write_text(text)
             user.kfs("kubectl", "create", "configmap", "mine")
             assert cluster.get("configmap/mine", namespace="kube-public")
         assert "refused" in user.kfs("kubectl", "get", "nodes", status=1).stderr
-    assert (home / "admin.kubeconfig").read_text() == text
+    assert (state_directory / "admin.kubeconfig").read_text() == text

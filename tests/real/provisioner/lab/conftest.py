@@ -23,7 +23,7 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from k8sfromscratch.provisioning.providers.base import Provider
@@ -228,7 +228,7 @@ class Namespace:
 def lab() -> Lab:
     if os.geteuid() != 0:
         skip_or_fail("root, for the lab's machines")
-    provider = provider_for(load_spec(), ClusterHome.of_lab())
+    provider = provider_for(load_spec(), StateDirectory.of_lab())
     if not provider.kubeconfig.exists() or not provider.names():
         skip_or_fail("a running lab: `make lab` first")
     return Lab(provider, clients.ensure())

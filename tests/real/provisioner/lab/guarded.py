@@ -12,7 +12,7 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.base import Access
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -107,9 +107,9 @@ class Checkout:
     def __init__(self, lab: Lab, directory: Path) -> None:
         self._file, self.directory = directory / "machines.yaml", directory / "cluster"
         self.pki = self.directory / "pki"
-        shutil.copytree(ClusterHome.of_lab().path / "pki", self.pki)
+        shutil.copytree(StateDirectory.of_lab().path / "pki", self.pki)
         for name in ("admin.kubeconfig", "pki.machines.json"):
-            shutil.copy(ClusterHome.of_lab().path / name, self.directory)
+            shutil.copy(StateDirectory.of_lab().path / name, self.directory)
         self.masters: list[Entry]
         self.workers: list[Entry]
         self.masters, self.workers = (
@@ -120,7 +120,7 @@ class Checkout:
         self.settings = {name: str(getattr(lab.spec, name)) for name in same}
 
     def deploy(self, *options: str) -> tuple[int, str]:
-        ssh = {"key": str(ClusterHome.of_lab().ssh_key), "known_hosts": str(ClusterHome.of_lab().known_hosts)}
+        ssh = {"key": str(StateDirectory.of_lab().ssh_key), "known_hosts": str(StateDirectory.of_lab().known_hosts)}
         listed = {"masters": self.masters, "workers": self.workers, "ssh": ssh, "directory": str(self.directory)}
         self._file.write_text(yaml.safe_dump(listed | self.settings))
         words = ("inventories/example_ssh.py", "deploy.py", "-y", *options)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.keys.fingerprints import IDENTITY
 from tests.real.provisioner.lab.conftest import Lab
 from tests.real.provisioner.lab.guarded import (
@@ -88,13 +88,13 @@ def test_make_lab_without_the_keys_changes_nothing(lab: Lab) -> None:
         return lab.invocations(), [lab.ssh(machine.name, script) for machine in lab.spec.machines]
 
     before = describe_machines()
-    kept = (ClusterHome.of_lab().path / "pki").rename(ClusterHome.of_lab().path / "pki.kept")
+    kept = (StateDirectory.of_lab().path / "pki").rename(StateDirectory.of_lab().path / "pki.kept")
     try:
         status, said = run_on_lab(*UP, environment={})
-        created = hash_files(ClusterHome.of_lab().path / "pki")
+        created = hash_files(StateDirectory.of_lab().path / "pki")
     finally:
-        shutil.rmtree(ClusterHome.of_lab().path / "pki", ignore_errors=True)
-        kept.rename(ClusterHome.of_lab().path / "pki")
+        shutil.rmtree(StateDirectory.of_lab().path / "pki", ignore_errors=True)
+        kept.rename(StateDirectory.of_lab().path / "pki")
     assert status != 0 and "pki contains no keys" in said and RESTORE_KEYS in said, said
     assert created == {}
     assert describe_machines() == before

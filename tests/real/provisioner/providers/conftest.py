@@ -1,5 +1,3 @@
 """The fixtures of the same folder in tests/fast."""
 
-from tests.fast.provisioner.providers.conftest import home
-
-__all__ = ["home"]
+__all__ = ["state_directory"]

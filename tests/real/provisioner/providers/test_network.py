@@ -29,15 +29,15 @@ def seen():
         "ip_forward": Path("/proc/sys/net/ipv4/ip_forward").read_text().strip(),
     }
 
-spec, home = ClusterSpec(name="nettest"), network.ClusterHome.of_lab()
+spec, state_directory = ClusterSpec(name="nettest"), network.StateDirectory.of_lab()
 run("iptables", "-A", "FORWARD", "-s", "192.0.2.0/24", "-j", "ACCEPT")
 if "drop" in sys.argv:
     run("iptables", "-P", "FORWARD", "DROP")
 Path("/proc/sys/net/ipv4/ip_forward").write_text("0")
 states = [seen()]
-network.ensure(spec, home)
+network.ensure(spec, state_directory)
 states.append(seen())
-network.ensure(spec, home)
+network.ensure(spec, state_directory)
 states.append(seen())
 # A machine that has ended, whose namespace the kernel has not taken away yet.
 run("ip", "link", "add", "vb-machine", "address", "00:00:5e:00:53:01", "type", "veth", "peer", "name", "host0")
@@ -45,19 +45,19 @@ before = json.loads(run("ip", "-json", "link", "show", "nettest-br0"))[0]["addre
 run("ip", "link", "set", "vb-machine", "master", "nettest-br0")
 assert json.loads(run("ip", "-json", "link", "show", "nettest-br0"))[0]["address"] == before, "a machine has changed the bridge's address"
 # Its own machine is no reason to refuse the bridge; without a record it is another's.
-network.check_bridge(spec, home)
-record = network.LabRecord.load(home)
-network.LabRecord().save(home)
+network.check_bridge(spec, state_directory)
+record = network.LabRecord.load(state_directory)
+network.LabRecord().save(state_directory)
 try:
-    network.check_bridge(spec, home)
+    network.check_bridge(spec, state_directory)
     raise SystemExit("another's bridge was taken")
 except network.ProvisioningError as error:
     assert "the bridge nettest-br0 already exists with vb-machine, and this lab did not create it" in str(error), error
-record.save(home)
-network.remove(home)
+record.save(state_directory)
+network.remove(state_directory)
 states.append(seen())
-network.check_bridge(spec, home)
-network.remove(home)
+network.check_bridge(spec, state_directory)
+network.remove(state_directory)
 states.append(seen())
 print(json.dumps(states))
 """

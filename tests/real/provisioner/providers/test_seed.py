@@ -6,22 +6,26 @@ from collections.abc import Callable
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import keys, seed
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 
 @pytest.fixture
-def spec(home: ClusterHome, needs: Callable[..., None]) -> ClusterSpec:
+def spec(state_directory: StateDirectory, needs: Callable[..., None]) -> ClusterSpec:
     needs("ssh-keygen")
     made = ClusterSpec(workers=1)
-    keys.ensure(home, {each.name: str(each.address) for each in made.machines})
+    keys.ensure(state_directory, {each.name: str(each.address) for each in made.machines})
     return made
 
 
-def test_a_machine_gets_its_name_address_and_keys(home: ClusterHome, spec: ClusterSpec) -> None:
+def test_a_machine_gets_its_name_address_and_keys(state_directory: StateDirectory, spec: ClusterSpec) -> None:
     own = seed.files(
-        spec, home, spec.machine("worker-1"), {"MACAddress": "52:54:00:00:00:01"}, name_servers="nameserver 192.0.2.1\n"
+        spec,
+        state_directory,
+        spec.machine("worker-1"),
+        {"MACAddress": "52:54:00:00:00:01"},
+        name_servers="nameserver 192.0.2.1\n",
     )
     assert own["etc/hostname"] == (0o644, "worker-1\n")
     _, network = own["etc/systemd/network/10-lab.network"]
@@ -31,4 +35,4 @@ def test_a_machine_gets_its_name_address_and_keys(home: ClusterHome, spec: Clust
     )
     assert "10.89.0.11 master-1\n10.89.0.101 worker-1\n" in own["etc/hosts"][1]
     assert own["etc/ssh/ssh_host_ed25519_key"][0] == 0o600 and "PRIVATE KEY" in own["etc/ssh/ssh_host_ed25519_key"][1]
-    assert own["root/.ssh/authorized_keys"][1] == home.ssh_key.with_suffix(".pub").read_text()
+    assert own["root/.ssh/authorized_keys"][1] == state_directory.ssh_key.with_suffix(".pub").read_text()

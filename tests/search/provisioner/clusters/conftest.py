@@ -28,7 +28,7 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.base import Access
 from k8sfromscratch.provisioning.providers.loader import load_spec
@@ -151,7 +151,7 @@ class Cluster:
 
     def lose_machines(self, *names: str) -> None:
         """Deletes machines of a lab with their disks."""
-        provider = provider_for(load_spec(self.file, {}), ClusterHome(self.directory))
+        provider = provider_for(load_spec(self.file, {}), StateDirectory(self.directory))
         for name in names:
             provider.remove(name)
 

@@ -13,7 +13,7 @@ import pytest
 
 from k8sfromscratch.linux.network_namespaces import entered
 from k8sfromscratch.provisioning.artifacts import mirror
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.providers.docker import daemon, image
 from k8sfromscratch.provisioning.providers.docker.provider import DockerProvider
@@ -122,7 +122,7 @@ def test_a_host_without_apt_takes_the_mirror_from_debians_image(monkeypatch: pyt
     monkeypatch.setattr(mirror, "SOURCES", ())
     monkeypatch.setattr(mirror, "_offered", [])
     try:
-        DockerProvider(ClusterSpec(provider="docker"), ClusterHome.of_lab())
+        DockerProvider(ClusterSpec(provider="docker"), StateDirectory.of_lab())
         assert mirror.find_mirror() == (url, f"{url}-security")
     finally:
         client.api.remove_image(image.OFFICIAL)

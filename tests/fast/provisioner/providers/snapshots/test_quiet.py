@@ -9,7 +9,7 @@ from pathlib import Path
 import paramiko
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.providers import keys
 from k8sfromscratch.provisioning.providers.base import Access, Provider
@@ -50,15 +50,17 @@ class Server(paramiko.ServerInterface):
 
 
 @pytest.fixture
-def lab(home: ClusterHome, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Provider, Server]]:
-    monkeypatch.setenv("PATH", str(home.path))
-    provider = provider_for(ClusterSpec(workers=1), home)
+def lab(state_directory: StateDirectory, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Provider, Server]]:
+    monkeypatch.setenv("PATH", str(state_directory.path))
+    provider = provider_for(ClusterSpec(workers=1), state_directory)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.settimeout(TIMEOUT_S)
-        access = Access("127.0.0.1", home.ssh_key, home.known_hosts, port=listener.getsockname()[1])
+        access = Access(
+            "127.0.0.1", state_directory.ssh_key, state_directory.known_hosts, port=listener.getsockname()[1]
+        )
         monkeypatch.setattr(provider, "access", lambda _machine: access)
-        keys.ensure(home, {"worker-1": access.known_name})
-        server = Server(listener, home.locate_host_key("worker-1"))
+        keys.ensure(state_directory, {"worker-1": access.known_name})
+        server = Server(listener, state_directory.locate_host_key("worker-1"))
         thread = threading.Thread(target=server.answer)
         thread.start()
         yield provider, server

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.files import render
@@ -109,28 +109,30 @@ def test_a_damaged_file_is_rejected(snapshot: Snapshot, tmp_path: Path, damage: 
 def test_a_cluster_file_with_other_addresses_is_rejected_with_the_right_values() -> None:
     saved = describe(name="kfs", provider="docker", machine_cidr="10.90.0.0/24", memory_mb="2048", workers="1")
     with pytest.raises(ProvisioningError, match=naming(Code.SNAPSHOT_MISMATCH, ": machine_cidr: 10.90.0.0/24 [")):
-        build_target(saved, "other", ClusterHome.find("other"), {"provider": "docker", "memory_mb": 1024, "workers": 5})
+        build_target(
+            saved, "other", StateDirectory.find("other"), {"provider": "docker", "memory_mb": 1024, "workers": 5}
+        )
 
 
 def test_a_restore_beside_its_cluster_does_not_advise_other_addresses(
-    home: ClusterHome, monkeypatch: pytest.MonkeyPatch
+    state_directory: StateDirectory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    provider = provider_for(ClusterSpec(provider="nspawn"), home)
+    provider = provider_for(ClusterSpec(provider="nspawn"), state_directory)
     monkeypatch.setattr("os.geteuid", lambda: 0)  # the store requires root, but this test changes no machine
     monkeypatch.setattr(network, "_list_routes", lambda _: [{"dst": "10.90.0.0/24", "dev": "br7"}])
     monkeypatch.setattr(type(provider), "check_host", lambda lab: network.check_ranges(lab.spec, lambda _: False))
     saved = describe(name="kfs", provider="nspawn", machine_cidr="10.90.0.0/24")
     saved = saved.model_copy(update={"architecture": provider.get_store().get_architecture()})
     with pytest.raises(ProvisioningError, match=naming(Code.SNAPSHOT_MISMATCH, "br7")):
-        build_target(saved, "other", ClusterHome.find("other"), None)
+        build_target(saved, "other", StateDirectory.find("other"), None)
 
 
-def test_the_kubeconfig_gets_the_new_name_and_ports(home: ClusterHome) -> None:
+def test_the_kubeconfig_gets_the_new_name_and_ports(state_directory: StateDirectory) -> None:
     def build(name: str, first_port: int) -> str:
         clusters = {name: first_port + 1, **{f"{name}-master-{n}": first_port + n for n in (1, 2, 3)}}
         urls = {cluster: f"https://127.0.0.1:{port}" for cluster, port in clusters.items()}
         return render("kubeconfig.j2", clusters=urls, ca="ca", user="admin", certificate="crt", key="key")
 
-    old = provider_for(ClusterSpec(provider="docker", masters=3, name="old", first_host_port=5000), home)
-    new = provider_for(ClusterSpec(provider="docker", masters=3, name="new", first_host_port=5001), home)
+    old = provider_for(ClusterSpec(provider="docker", masters=3, name="old", first_host_port=5000), state_directory)
+    new = provider_for(ClusterSpec(provider="docker", masters=3, name="new", first_host_port=5001), state_directory)
     assert yaml.safe_load(move_kubeconfig(build("old", 5000), old, new)) == yaml.safe_load(build("new", 5001))

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant import hypervisor
@@ -79,7 +79,12 @@ def test_a_locked_machine_is_asked_again(tmp_path: Path, monkeypatch: pytest.Mon
     ],
 )
 def test_a_machine_is_powered_off_without_a_shutdown(
-    home: ClusterHome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, power_off: bool, done: str
+    state_directory: StateDirectory,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    kind: str,
+    power_off: bool,
+    done: str,
 ) -> None:
     """vagrant-libvirt's `halt --force` requests a shutdown, which would not simulate a power failure."""
     file = tmp_path / "machines" / "worker-1" / kind / "id"
@@ -90,7 +95,7 @@ def test_a_machine_is_powered_off_without_a_shutdown(
     monkeypatch.setattr(vagrant, "run", lambda command, **_more: said.append(" ".join(command)))
     monkeypatch.setattr(hypervisor, "run", lambda command, **_more: said.append(" ".join(command)))
     spec = ClusterSpec()
-    vagrant.VagrantProvider(spec, home).stop(spec.machine("worker-1"), power_off=power_off)
+    vagrant.VagrantProvider(spec, state_directory).stop(spec.machine("worker-1"), power_off=power_off)
     assert said == [done]
 
 

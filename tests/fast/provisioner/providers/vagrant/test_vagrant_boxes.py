@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -18,8 +18,8 @@ from k8sfromscratch.provisioning.providers.vagrant.settings import build_setting
 Up = Callable[..., dict[str, Any]]
 
 
-def add_box(home: Path, name: str) -> None:
-    folder = home / "boxes" / name / "0/libvirt"
+def add_box(state_directory: Path, name: str) -> None:
+    folder = state_directory / "boxes" / name / "0/libvirt"
     folder.mkdir(parents=True)
     for file in box.CONTENT:
         (folder / file).write_text(f"{file} of {name}")
@@ -47,7 +47,7 @@ def up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Up:
     def prepare(hypervisor_name: str = "libvirt", **fields: Any) -> dict[str, Any]:
         spec = ClusterSpec(provider="vagrant", workers=0, libvirt_images=str(tmp_path / "images"), **fields)
         variables = {"VAGRANT_DOTFILE_PATH": str(tmp_path / "state")}
-        provider = VagrantProvider(spec, ClusterHome(tmp_path / "lab"), variables)
+        provider = VagrantProvider(spec, StateDirectory(tmp_path / "lab"), variables)
         settings = build_settings(provider, lambda: False)
         hooks.check(provider, hypervisor_name, tmp_path / "home")
         return settings

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.providers.loader import load_spec
@@ -31,7 +31,7 @@ def _no_machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def build(spec: ClusterSpec, has_kvm: bool) -> dict[str, Any]:
-    return build_settings(VagrantProvider(spec, ClusterHome.of_lab()), lambda: has_kvm)
+    return build_settings(VagrantProvider(spec, StateDirectory.of_lab()), lambda: has_kvm)
 
 
 def test_the_variables_configure_the_machines() -> None:

@@ -13,7 +13,7 @@ from itertools import pairwise
 
 import pytest
 
-from k8sfromscratch.provisioning.providers.pools import Machine
+from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from tests.real.provisioner.lab.conftest import Lab, Namespace, in_url
 from tests.real.provisioner.lab.workloads import service, web
 
@@ -113,7 +113,7 @@ def test_only_the_source_ranges_can_connect(lab: Lab, deployed: Namespace) -> No
 
 
 @pytest.fixture
-def announced(lab: Lab, namespace: Namespace) -> Iterator[tuple[str, Machine]]:
+def announced(lab: Lab, namespace: Namespace) -> Iterator[tuple[str, MachineSpec]]:
     """Yields the address of the Service `remote`, and the machine that announces it. Its pods run elsewhere.
 
     Starts the machine again if the test has powered it off.
@@ -180,7 +180,7 @@ class Traffic:
 
 
 def test_another_node_takes_the_address_of_a_powered_off_one(
-    lab: Lab, announced: tuple[str, Machine], request: pytest.FixtureRequest
+    lab: Lab, announced: tuple[str, MachineSpec], request: pytest.FixtureRequest
 ) -> None:
     address, machine = announced
     with Traffic(address) as traffic:

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.linux import kernel_tables
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from tests.real.provisioner.lab.conftest import Lab, Namespace
 from tests.real.provisioner.lab.csi_example import installed_driver
@@ -57,7 +57,7 @@ def checked_mounts() -> Iterator[MountChecker]:
 
     def run() -> None:
         while not is_over.wait(0.05):
-            for name, machine in LabRecord.load(ClusterHome.of_lab()).machines.items():
+            for name, machine in LabRecord.load(StateDirectory.of_lab()).machines.items():
                 try:
                     if machine.pid is not None:
                         checker.add(name, read_mounts(machine.pid))

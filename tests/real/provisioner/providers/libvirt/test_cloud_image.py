@@ -15,7 +15,7 @@ import pycdlib
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers import keys, seed
 from k8sfromscratch.provisioning.providers.libvirt import image as vm_image
@@ -25,10 +25,10 @@ MAC = "52:54:00:aa:bb:cc"
 
 
 @pytest.fixture
-def spec(home: ClusterHome, needs: Callable[..., None]) -> ClusterSpec:
+def spec(state_directory: StateDirectory, needs: Callable[..., None]) -> ClusterSpec:
     needs("ssh-keygen")
     made = ClusterSpec(workers=1)
-    keys.ensure(home, {each.name: str(each.address) for each in made.machines})
+    keys.ensure(state_directory, {each.name: str(each.address) for each in made.machines})
     return made
 
 
@@ -44,9 +44,13 @@ def qemu_img(*words: object) -> None:
     subprocess.run(["qemu-img", *map(str, words)], check=True, capture_output=True)
 
 
-def test_cloud_init_finds_its_files_on_the_labeled_disk(home: ClusterHome, spec: ClusterSpec) -> None:
+def test_cloud_init_finds_its_files_on_the_labeled_disk(state_directory: StateDirectory, spec: ClusterSpec) -> None:
     said = seed.cloud_init(
-        spec, home, spec.machine("worker-1"), MAC, name_servers="nameserver 192.0.2.1\nnameserver 192.0.2.2\n"
+        spec,
+        state_directory,
+        spec.machine("worker-1"),
+        MAC,
+        name_servers="nameserver 192.0.2.1\nnameserver 192.0.2.2\n",
     )
     disk = pycdlib.PyCdlib()
     disk.open_fp(io.BytesIO(seed.iso(said)))
@@ -59,14 +63,14 @@ def test_cloud_init_finds_its_files_on_the_labeled_disk(home: ClusterHome, spec:
     disk.close()
 
 
-def test_cloud_init_gets_name_address_and_keys(home: ClusterHome, spec: ClusterSpec) -> None:
-    said = seed.cloud_init(spec, home, spec.machine("worker-1"), MAC, name_servers="nameserver 192.0.2.1\n")
+def test_cloud_init_gets_name_address_and_keys(state_directory: StateDirectory, spec: ClusterSpec) -> None:
+    said = seed.cloud_init(spec, state_directory, spec.machine("worker-1"), MAC, name_servers="nameserver 192.0.2.1\n")
     user_data = yaml.safe_load(said["user-data"])
     assert said["user-data"].startswith("#cloud-config\n") and user_data["hostname"] == "worker-1"
     assert user_data["users"] == [
-        {"name": "root", "ssh_authorized_keys": [home.ssh_key.with_suffix(".pub").read_text().strip()]}
+        {"name": "root", "ssh_authorized_keys": [state_directory.ssh_key.with_suffix(".pub").read_text().strip()]}
     ]
-    assert user_data["ssh_keys"]["ed25519_private"] == home.locate_host_key("worker-1").read_text()
+    assert user_data["ssh_keys"]["ed25519_private"] == state_directory.locate_host_key("worker-1").read_text()
     assert "10.89.0.11 master-1\n10.89.0.101 worker-1\n" in user_data["write_files"][0]["content"]
     (interface,) = yaml.safe_load(said["network-config"])["ethernets"].values()
     assert interface["match"] == {"macaddress": MAC} and interface["addresses"] == ["10.89.0.101/24"]
@@ -75,16 +79,16 @@ def test_cloud_init_gets_name_address_and_keys(home: ClusterHome, spec: ClusterS
     }
 
 
-def test_the_instance_id_changes_only_with_the_data(home: ClusterHome, spec: ClusterSpec) -> None:
+def test_the_instance_id_changes_only_with_the_data(state_directory: StateDirectory, spec: ClusterSpec) -> None:
     def instance(of: ClusterSpec) -> str:
         return str(
-            json.loads(seed.cloud_init(of, home, of.machine("worker-1"), MAC, name_servers="")["meta-data"])[
+            json.loads(seed.cloud_init(of, state_directory, of.machine("worker-1"), MAC, name_servers="")["meta-data"])[
                 "instance-id"
             ]
         )
 
     wider = spec.model_copy(update={"workers": 2})
-    keys.ensure(home, {each.name: str(each.address) for each in wider.machines})
+    keys.ensure(state_directory, {each.name: str(each.address) for each in wider.machines})
     assert instance(spec) == instance(spec) != instance(ClusterSpec.model_validate({**spec.model_dump(), "workers": 2}))
 
 
@@ -135,15 +139,15 @@ def test_an_image_is_downloaded_once_and_only_with_its_checksum(images: Path) ->
 
 
 def test_the_seed_fits_the_schema_of_debians_cloud_init(
-    home: ClusterHome, spec: ClusterSpec, needs: Callable[..., None]
+    state_directory: StateDirectory, spec: ClusterSpec, needs: Callable[..., None]
 ) -> None:
     """The package is only unpacked, because it would configure this host at its next start."""
     needs("apt-get")
     subprocess.run(
-        "apt-get -qq download cloud-init && dpkg -x cloud-init*.deb .", shell=True, cwd=home.path, check=True
+        "apt-get -qq download cloud-init && dpkg -x cloud-init*.deb .", shell=True, cwd=state_directory.path, check=True
     )
-    (schema,) = home.path.glob("usr/**/schema-cloud-config-v1.json")
-    user_data = seed.cloud_init(spec, home, spec.machines[0], MAC, name_servers="")["user-data"]
+    (schema,) = state_directory.path.glob("usr/**/schema-cloud-config-v1.json")
+    user_data = seed.cloud_init(spec, state_directory, spec.machines[0], MAC, name_servers="")["user-data"]
     validator = jsonschema_rs.Draft4Validator(json.loads(schema.read_text()))
     validator.validate(yaml.safe_load(user_data))
     assert not validator.is_valid({"locale": 1})

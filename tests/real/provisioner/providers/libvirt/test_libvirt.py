@@ -14,7 +14,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.commands import power
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.providers import created
@@ -64,7 +64,7 @@ def lab(host: LibvirtHost, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> I
 
     def build(**fields: Any) -> LibvirtProvider:
         spec = ClusterSpec.model_validate(values | fields)
-        return Guestless(spec, ClusterHome(tmp_path / spec.name))
+        return Guestless(spec, StateDirectory(tmp_path / spec.name))
 
     yield build
     build().tear_down()
@@ -247,18 +247,18 @@ def test_a_host_is_released_with_its_last_machine(lab: Lab, second: LibvirtHost)
     define(lab(libvirt_bridge=BRIDGE, pools={"far": {"libvirt_uri": second.uri}}))
     lab(libvirt_bridge=BRIDGE).remove("far-1")
     assert second.list_objects() == set()
-    assert second.uri not in LabRecord.load(lab().home).model_dump_json()
+    assert second.uri not in LabRecord.load(lab().state_directory).model_dump_json()
 
 
 def test_a_snapshot_does_not_replace_another_lab_of_the_same_name(lab: Lab, tmp_path: Path) -> None:
     define(lab()).check_restore()
     with pytest.raises(ProvisioningError, match="belongs to another lab"):
-        LibvirtProvider(lab().spec, ClusterHome(tmp_path / "elsewhere")).check_restore()
+        LibvirtProvider(lab().spec, StateDirectory(tmp_path / "elsewhere")).check_restore()
 
 
 def define_as_earlier_release(provider: LibvirtProvider) -> None:
     """Release 0.37.1 marked objects with the lab's name, and its record had no identifier."""
-    with LabRecord.locked(provider.home) as record:
+    with LabRecord.locked(provider.state_directory) as record:
         record.libvirt = LibvirtRecord(uri=provider.spec.libvirt_uri, network=POOL, pool=POOL)
     define(provider)
 
@@ -270,7 +270,7 @@ def test_another_lab_of_the_same_name_changes_nothing(
     create(lab())
     use_disk(host, "write", "master-1.qcow2")
     before = (host.list_objects(), host.virsh("dumpxml", MASTER))
-    other = Guestless(lab().spec, ClusterHome(tmp_path / "elsewhere"))
+    other = Guestless(lab().spec, StateDirectory(tmp_path / "elsewhere"))
     for command in (other.check_changes, other.recover, lambda: start(other)):
         with pytest.raises(ProvisioningError, match="belongs to another lab"):
             command()
@@ -284,11 +284,11 @@ def test_another_lab_of_the_same_name_changes_nothing(
 def test_an_outdated_record_does_not_lead_to_the_machines_of_a_later_lab(
     lab: Lab, host: LibvirtHost, tmp_path: Path, create: Callable[[LibvirtProvider], object]
 ) -> None:
-    other = Guestless(lab().spec, ClusterHome(tmp_path / "elsewhere"))
+    other = Guestless(lab().spec, StateDirectory(tmp_path / "elsewhere"))
     create(other)
-    record = LabRecord.load(other.home)
+    record = LabRecord.load(other.state_directory)
     other.tear_down()
-    record.save(other.home)
+    record.save(other.state_directory)
     start(lab())
     before = host.list_objects()
     with pytest.raises(ProvisioningError, match="belongs to another lab"):
@@ -300,10 +300,10 @@ def test_an_outdated_record_does_not_lead_to_the_machines_of_a_later_lab(
 
 
 def test_a_lab_keeps_its_machines_if_its_directory_moves_or_is_lost(lab: Lab, tmp_path: Path) -> None:
-    home = define(lab()).home
-    moved = Guestless(lab().spec, ClusterHome(home.path.rename(tmp_path / "moved")))
+    state_directory = define(lab()).state_directory
+    moved = Guestless(lab().spec, StateDirectory(state_directory.path.rename(tmp_path / "moved")))
     start(moved).stop(moved.spec.machines[0], power_off=True)
-    shutil.rmtree(moved.home.path)
+    shutil.rmtree(moved.state_directory.path)
     lab().recover()
     assert lab().list_existing() == ["master-1"]
 
@@ -375,9 +375,9 @@ def test_an_interrupted_snapshot_can_be_repeated(lab: Lab, tmp_path: Path, monke
     monkeypatch.setattr(operations, "provider_for", Guestless)
     monkeypatch.setattr(quiet, "_open_shell", Mock())
     provider, catalog = start(lab()), Catalog(tmp_path / "snapshots")
-    (provider.home.path / "pki").mkdir(exist_ok=True)
+    (provider.state_directory.path / "pki").mkdir(exist_ok=True)
     for file in (operations.KUBECONFIG, operations.CLUSTER_FILE):
-        (provider.home.path / file).touch()
+        (provider.state_directory.path / file).touch()
     with patch.object(Catalog, "finish", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
         operations.save(provider, catalog, "a")
     assert (operations.save(lab(), catalog, "a").directory / "memory/master-1.memory").exists()

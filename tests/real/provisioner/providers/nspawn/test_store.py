@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.providers.nspawn import store
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
@@ -34,10 +34,10 @@ def test_a_machine_is_restored_from_its_parts(
         disk.seek(10 << 30)
         disk.write(b"end")
     record = LabRecord(machines={"master-1": MachineRecord(root=str(machine), layers=[str(layer)])})
-    record.save(home := ClusterHome(lab))
+    record.save(state_directory := StateDirectory(lab))
     monkeypatch.setattr(store, "IMPORTED", tmp_path / "layers")
     monkeypatch.setattr(store, "cache_lock", lambda part: cache_lock(part, tmp_path))
-    machines = store.NspawnStore(ClusterSpec(workers=0), home)
+    machines = store.NspawnStore(ClusterSpec(workers=0), state_directory)
 
     machines.save("master-1", saved)
     parts = [(name, b"".join(chunks)) for name, chunks in machines.export_parts(saved)]
@@ -50,7 +50,7 @@ def test_a_machine_is_restored_from_its_parts(
     (lab / "shared" / "volume").write_text("changed")
     machines.restore("master-1", imported)
 
-    (lower,) = map(Path, LabRecord.load(home).machines["master-1"].layers)
+    (lower,) = map(Path, LabRecord.load(state_directory).machines["master-1"].layers)
     assert (lower.parent, (lower / "program").read_text()) == (tmp_path / "layers", "lower")
     assert (lab / "shared" / "volume").read_text() == "shared"
     assert os.getxattr(machine / "upper", OPAQUE) == b"y"

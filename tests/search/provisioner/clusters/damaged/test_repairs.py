@@ -13,7 +13,7 @@ import pytest
 
 from k8sfromscratch.machine_tool.layout import PYTHON, VOLUMES
 from k8sfromscratch.provisioning.artifacts.debian import Archive
-from k8sfromscratch.provisioning.cluster.home import ClusterHome
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters, Machines
@@ -174,7 +174,7 @@ def test_two_administrators_change_the_machines_while_one_hangs(cluster: Cluster
 @contextmanager
 def starting_again(machines: Machines) -> Iterator[None]:
     """A container ends with its reboot. This does what the firmware of a real machine does."""
-    provider = provider_for(load_spec(environ=machines.environment), ClusterHome(machines.directory))
+    provider = provider_for(load_spec(environ=machines.environment), StateDirectory(machines.directory))
     ended = threading.Event()
 
     def start() -> None:

@@ -1,12 +1,12 @@
-"""The directory in which the control host keeps everything about one cluster.
+"""The state directory of a cluster: the directory in which the control host keeps everything about it.
 
-    HOME/pki/, admin.kubeconfig     the keys, and the administrator's access
-         cluster.yaml               the settings of the last deployment
-         logs/                      pyinfra's output
-         ssh/, machines/            only in a lab: the keys and the disks of its machines
+    pki/, admin.kubeconfig     the keys, and the administrator's access
+    cluster.yaml               the settings of the last deployment
+    logs/                      pyinfra's output
+    ssh/, machines/            only in a lab: the keys and the disks of its machines
 
-`kfs cluster` creates homes in the state directory, under the cluster's name. A home in another place, such as `.lab` of
-a checkout, has a symbolic link there. `kfs --help` imports this module, so it loads no library at first.
+Its default place is CLUSTERS_DIR/NAME. A directory in another place, such as `.lab` of a checkout, has a symbolic link
+there. `kfs --help` imports this module, so it loads no library at first.
 """
 
 import fcntl
@@ -25,35 +25,35 @@ FILE_NAME = "cluster.yaml"
 LAB_VARIABLE = "KFS_LAB_DIR"
 MACHINES_VARIABLE = "KFS_MACHINES"
 IS_MANAGED = "is_managed"
-"""Host data that `kfs cluster` sets, because it writes the home's cluster file itself."""
+"""Host data that `kfs cluster` sets, because it saves the copy of the cluster file itself."""
 KEEPS_STOPPED = "keeps_machines_stopped"
 """Host data with which a lab's machine that does not run counts as unreachable. Otherwise, connecting starts it."""
 LAB_DATA = "lab_record"
-"""Host data of a lab's machines: the path of the lab's home."""
+"""Host data of a lab's machines: the path of the lab's state directory."""
 
 
 @dataclass(frozen=True)
-class ClusterHome:
+class StateDirectory:
     """`path` is absolute, and need not exist."""
 
     path: Path
 
     @classmethod
-    def find(cls, name: str) -> "ClusterHome":
-        """Returns the home of the cluster with this name, or the place for a new one. Deletes a link without a target."""
+    def find(cls, name: str) -> "StateDirectory":
+        """Returns the directory of the cluster with this name, or the place for a new one. Deletes a link without a target."""
         entry = paths.CLUSTERS_DIR / name
         if entry.is_symlink() and not entry.exists():
             entry.unlink()
         return cls(entry.parent / entry.readlink() if entry.is_symlink() else entry)
 
     @classmethod
-    def of_lab(cls, environ: Mapping[str, str] = os.environ) -> "ClusterHome":
-        """Returns the home of the lab that `make lab` and `inventories/lab.py` use."""
+    def of_lab(cls, environ: Mapping[str, str] = os.environ) -> "StateDirectory":
+        """Returns the state directory of the lab that `make lab` and `inventories/lab.py` use."""
         return cls(Path(environ.get(LAB_VARIABLE) or paths.ROOT / ".lab").absolute())
 
     @classmethod
-    def of_vagrant(cls, environ: Mapping[str, str] = os.environ) -> "ClusterHome":
-        """Returns the home of the cluster that `vagrant up` creates."""
+    def of_vagrant(cls, environ: Mapping[str, str] = os.environ) -> "StateDirectory":
+        """Returns the state directory of the cluster that `vagrant up` creates."""
         return cls(Path(environ.get("VAGRANT_DOTFILE_PATH", paths.ROOT / ".vagrant"), "cluster").absolute())
 
     @property
@@ -87,21 +87,21 @@ class ClusterHome:
         return self.path / "ssh" / f"host_{machine}"
 
     @property
-    def is_in_state_directory(self) -> bool:
+    def is_in_default_place(self) -> bool:
         return self.path.parent == paths.CLUSTERS_DIR
 
     @property
     def destroy_command(self) -> str:
         """The command that removes this lab, for messages."""
-        return f"kfs cluster destroy --name {self.path.name}" if self.is_in_state_directory else "make lab-down"
+        return f"kfs cluster destroy --name {self.path.name}" if self.is_in_default_place else "make lab-down"
 
     def advise_on_conflict(self) -> str:
         """Returns the remedy for a file that cannot describe the existing cluster."""
-        second = "another name" if self.is_in_state_directory else "its own directory in KFS_LAB_DIR"
+        second = "another name" if self.is_in_default_place else "its own directory in KFS_LAB_DIR"
         return f"restore it or run `{self.destroy_command}`; a second cluster needs {second}"
 
     def register(self, name: str) -> None:
-        """Lets `kfs cluster` find this home. Raises ProvisioningError if another cluster has the name, and OSError."""
+        """Lets `kfs cluster` find this directory. Raises ProvisioningError if the name is taken, and OSError."""
         found = self.find(name)
         if found.path.resolve() == self.path.resolve():
             return
