@@ -32,8 +32,9 @@ class Lab:
             time.monotonic(),
             {"KFS_STATE_DIR": f"{self._directory}/state", "KFS_BACKUP_PASSPHRASE": "a"},
         )
+        kept = {name: value for name, value in os.environ.items() if not name.startswith(("LAB_", "KFS_LAB_"))}
         argv = [self._python, "-m", "k8sfromscratch.cli", "cluster", *words]
-        done = subprocess.run(argv, cwd=self._directory, env=os.environ | variables, capture_output=True, text=True)
+        done = subprocess.run(argv, cwd=self._directory, env=kept | variables, capture_output=True, text=True)
         if done.returncode not in (0, may_fail):
             raise SystemExit(f"bench_check: {' '.join(words)} has failed:\n{done.stdout}{done.stderr}")
         return time.monotonic() - began_s

@@ -31,7 +31,8 @@ LIBVIRT_FILE = "name: kfsday\nprovider: libvirt\nmachine_cidr: 10.86.2.0/24\nwor
 
 def measure(directory: Path, *, is_libvirt: bool) -> dict[str, float]:
     """Returns the elapsed seconds of each step."""
-    environment = os.environ | {"KFS_STATE_DIR": str(directory / "state"), "KFS_CACHE_DIR": str(CACHE_DIR)}
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(("LAB_", "KFS_LAB_"))}
+    environment = kept | {"KFS_STATE_DIR": str(directory / "state"), "KFS_CACHE_DIR": str(CACHE_DIR)}
 
     def run(*words: str) -> str:
         return subprocess.check_output([sys.executable, *words], cwd=directory, env=environment, text=True)

@@ -5,7 +5,6 @@ The machines are entries in the lab's record, and a function replaces pyinfra.
 
 import io
 import json
-import os
 from pathlib import Path
 from typing import Any
 
@@ -62,8 +61,7 @@ def create_machine(provider: NspawnProvider, machine: MachineSpec) -> None:
 @pytest.fixture(autouse=True)
 def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
     host = Host(tmp_path)
-    for name in [name for name in os.environ if name.startswith(("LAB_", "KFS_LAB_", "VAGRANT_"))]:
-        monkeypatch.delenv(name)
+    monkeypatch.delenv("VAGRANT_DOTFILE_PATH", raising=False)
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.stdin", io.StringIO())
