@@ -6,14 +6,16 @@ import errno
 import io
 import json
 import os
+from collections.abc import Callable
 from pathlib import Path
 from types import ModuleType
 
-import k8sfromscratch.provisioning.providers.__main__ as lab_main
 import pytest
 from rich.console import Console
 
 from k8sfromscratch import __version__
+from k8sfromscratch.cli.main import main as kfs
+from k8sfromscratch.provisioning import commands
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError, describe_os_error
 from k8sfromscratch.provisioning.plan import Change, Plan
@@ -130,15 +132,19 @@ def test_remedies_match_their_causes() -> None:
     ],
 )
 @pytest.mark.parametrize(
-    ("module", "step", "words"),
-    [(lab_main, "up", ["up"]), (box, "add", []), (vagrant_hooks, "remove_machine_files", ["gone", "worker-1"])],
-    ids=["up", "box", "hooks"],
+    ("module", "step", "main", "words"),
+    [
+        (box, "add", kfs, ["cluster", "box"]),
+        (vagrant_hooks, "remove_machine_files", vagrant_hooks.main, ["gone", "worker-1"]),
+    ],
+    ids=["kfs", "hooks"],
 )
 def test_errors_of_this_host_are_reported_with_a_remedy(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     module: ModuleType,
     step: str,
+    main: Callable[[list[str]], int],
     words: list[str],
     number: int,
     remedy: str,
@@ -146,8 +152,9 @@ def test_errors_of_this_host_are_reported_with_a_remedy(
     def refused(*_words: object, **_options: object) -> int:
         raise OSError(number, os.strerror(number), "/var/tmp/machine")
 
+    monkeypatch.setattr(commands, "raise_on_signals", lambda: None)
     monkeypatch.setattr(module, step, refused)
-    assert module.main(words) == 1
+    assert main(words) == 1
     assert f"/var/tmp/machine: {remedy}" in capsys.readouterr().err
 
 
@@ -157,9 +164,10 @@ def test_an_interrupted_run_explains_how_to_continue(
     def interrupted(*_lab: object, **_options: object) -> int:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(lab_main, "up", interrupted)
-    assert lab_main.main(["up"]) == 130
-    assert "lab: interrupted. Run the command again to continue" in capsys.readouterr().err
+    monkeypatch.setattr(commands, "raise_on_signals", lambda: None)
+    monkeypatch.setattr(box, "add", interrupted)
+    assert kfs(["cluster", "box"]) == 130
+    assert "kfs: interrupted. Run the command again to continue" in capsys.readouterr().err
 
 
 def test_a_bug_is_not_reported_as_an_error_of_this_host() -> None:

@@ -75,7 +75,7 @@ def test_the_deployment_is_kfs_cluster_apply_and_asks_its_question_once(
         runs.append((command[3:], env["LAB_PROVIDER"]))
         return SimpleNamespace(returncode=NOT_CONFIRMED)
 
-    monkeypatch.setattr(vagrant_hooks.subprocess, "run", decline)
+    monkeypatch.setattr("subprocess.run", decline)
     for name in NAMES:
         made.make(name)
     statuses = [vagrant_hooks.deploy_if_all_run(name, SPEC, made.answering.__contains__) for name in NAMES * 2]
