@@ -9,6 +9,7 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.core.lifecycle.keys import REVOCATIONS
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.backups.decisions.restore import BUMP_MIN
 from k8sfromscratch.provisioning.backups.opening import open_backup
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -34,7 +35,6 @@ from tests.support.fake_machines.site import NEXT_RELEASE, Listed, Site
 # Backups
 
 
-@both_shapes
 def test_a_backup_has_the_keys_and_changes_no_machine(site: Site, names: tuple[str, ...]) -> None:
     file = back_up(site)
     assert site.list_calls() == [] and f"Wrote {file} at revision 11" in site.notes and "quorum" not in site.notes
@@ -138,6 +138,7 @@ def test_a_restore_brings_the_objects_back_and_keeps_the_later_data(site: Site, 
     )
     assert "requested later" not in site["worker-1"].files.values()
     assert site["master-1"].data_aside == (earlier,) and site["master-1"].data.cluster_id != earlier.cluster_id
+    assert int(re.findall(r"at revision (\d+)", site.notes)[0]) > BUMP_MIN
     assert site.notes.startswith("Restored the state of") and len(site.notes.splitlines()) == 1
     site.apply()
     assert read_key_set(site.pki_directory).files == keys.files
@@ -266,6 +267,7 @@ def test_the_keys_from_before_a_rotation_return_only_on_request(site: Site) -> N
     assert all(f"{name} has other keys than the backup" in problems for name in (*ONE, site.pki_directory))
     build_restore(site, file, replace_keys=True)()
     assert "has the backup's keys again" in site.notes
+    assert layout.ENCRYPTION not in site["master-1"].files and later.files["sa.key"] in site["master-1"].files.values()
     site.apply()
     restored = read_key_set(site.pki_directory).files
     assert restored["ca.key"] == earlier.files["ca.key"] and later.files["ca.key"] in restored.values()

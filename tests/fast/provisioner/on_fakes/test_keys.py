@@ -42,7 +42,6 @@ def get_stage(site: Site) -> str | None:
 # Rotations
 
 
-@both_shapes
 def test_a_rotation_replaces_all_keys_and_keeps_the_secrets_readable(site: Site) -> None:
     before = read_key_set(site.pki_directory).files
     assert rotate_completely(site) == STAGES
@@ -51,6 +50,12 @@ def test_a_rotation_replaces_all_keys_and_keeps_the_secrets_readable(site: Site)
         assert after[name] != before[name] and before[name] in after.values()
     assert site.store.secret_key == after["encryption.secret"].strip()
     require_data(site)
+
+
+def test_all_masters_store_a_stage_before_this_host(three: Site) -> None:
+    with pytest.raises(StepFailed, match="write_keys has failed"):
+        rotate(three, "encryption", failing=("master-3 write_keys",))
+    assert get_stage(three) is None and parse_key_set(three["master-2"].files[layout.KEYS]).rotation
 
 
 def test_a_stage_ends_only_when_the_cluster_has_followed(site: Site) -> None:

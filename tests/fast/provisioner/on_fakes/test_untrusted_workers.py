@@ -9,6 +9,7 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.core.lifecycle.keys import MACHINES, REVOCATIONS, Rotation, format_key_set
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.backups.decisions.restored_volumes import read_moved_volumes
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -118,6 +119,7 @@ def test_a_canceled_move_does_not_return_to_a_worker_that_reports_the_files(site
     site["worker-2"].volumes["db"] = b"planted"
     with pytest.raises(StepFailed, match=naming(Code.VOLUME_MOVE_CANCELED, "db is on worker-1")):
         site.apply(prune=True)
+    assert read_moved_volumes(read_key_set(site.pki_directory).files) == {"db": "worker-1"}
 
 
 def test_a_worker_does_not_list_the_members_of_etcd(site: Site, answer) -> None:

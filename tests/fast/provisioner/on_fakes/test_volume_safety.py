@@ -67,6 +67,17 @@ def test_one_volume_fails_a_backup_and_blocks_no_other(site: Site, cause: str) -
     assert site["worker-1"].volumes == {"db": ROWS} and site["master-1"].volumes == {"bad": b"present"}
 
 
+def test_a_restore_reports_a_missing_volume_in_a_file_unless_it_keeps_all_volumes(site: Site) -> None:
+    site.store.volumes["bad"] = "master-1"
+    with pytest.raises(StepFailed, match=naming(Code.BACKUP_INCOMPLETE)):
+        back_up(site, volumes=True)
+    file = site.directory.with_name("backup.incomplete")
+    problems = file.with_name("problems")
+    build_restore(site, file, keep_volumes=True)()
+    build_restore(site, file, problems_file=str(problems))()
+    assert "default/bad" in problems.read_text()
+
+
 def test_a_backup_waits_for_the_end_of_an_interrupted_move(site: Site) -> None:
     site.store.moves["db"] = build_volume_object("db", "worker-2")
     del site.store.volumes["db"]

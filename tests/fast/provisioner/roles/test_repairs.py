@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from pyinfra.api.exceptions import PyinfraError
 
-from k8sfromscratch.machine_tool.layout import NEXT_VENV, PKI, VENV
+from k8sfromscratch.machine_tool.layout import DROP_INS, NEXT_VENV, PKI, VENV
 from k8sfromscratch.provisioning.cluster.health_checks import HAS_CRI
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.operations.packages import FINISH_DPKG, UPDATE
@@ -201,6 +201,24 @@ def test_a_role_repairs_only_what_differs(name: str, master: SimulatedHost) -> N
     role, change, commands = REPAIRS[name]
     change(master)
     assert shorten(run_role(role, master)) == commands
+
+
+def test_the_drop_in_of_a_stopped_service_is_copied_before_it_is_deleted(master: SimulatedHost) -> None:
+    master.stop("etcd.service")
+    add_drop_in("etcd.service")(master)
+    assert f"cp --parents /a.conf {DROP_INS} && rm /a.conf" in run_role(etcd, master)[0]
+
+
+def test_apt_may_remove_no_package_of_the_owner(master: SimulatedHost) -> None:
+    master.packages.remove("conntrack")
+    assert " --no-remove " in run_role(base, master)[-1]
+
+
+def test_code_has_no_stamp_while_it_is_incomplete(fresh: SimulatedHost) -> None:
+    run_role(base, fresh)
+    _, deletion, unpacking, stamp = run_role(base, fresh, artifacts=build_artifacts("p2"))
+    assert deletion.startswith(f"rm -rf {VENV}/project.stamp ") and unpacking.startswith("tar ")
+    assert stamp == f"echo p2 > {VENV}/project.stamp"
 
 
 def test_new_code_restarts_every_component(master: SimulatedHost) -> None:
