@@ -96,7 +96,12 @@ restore_limits() {
 keep_data() { printf 'used %s\n' "$@" >>"$RECORD/data"; }
 
 # Prints the mount points below a directory, innermost first, with the octal escapes of /proc.
-list_mounts() { awk -v below="$(realpath -m "$1")/" 'index($2, below) == 1 { print $2 }' /proc/self/mounts | sort -r; }
+# It leaves out the entry $2 of the directory, with all mounts below that.
+list_mounts() {
+    awk -v below="$(realpath -m "$1")/" -v entry="${2-}/" '
+        { point = $2; gsub(/\\040/, " ", point) }
+        index(point, below) == 1 && index(point "/", below entry) != 1 { print $2 }' /proc/self/mounts | sort -r
+}
 
 unmount() {
     is_ours kubelet.service || return 0
@@ -117,19 +122,28 @@ unmount() {
     fi
 }
 
+# A mount below a directory could lead to data of the user, so it is an error. It has the arguments of `list_mounts`.
+refuse_mounts() {
+    mounted=$(list_mounts "$@")
+    [ -n "$mounted" ] || return 0
+    echo "$1 cannot be removed, because these are mounted:" $mounted "- unmount them, then run the command again" >&2
+    return 1
+}
+
 # Deletes a file or a directory. A mount point and a link to a directory only lose their content.
-# A mount below it could lead to data of the user, so it is an error.
 remove() {
     [ -e "$1" ] || [ -L "$1" ] || return 0
-    if [ -d "$1" ] && [ -n "$(list_mounts "$1")" ]; then
-        echo "$1 cannot be removed, because these are mounted:" $(list_mounts "$1") "- unmount them, then run the command again" >&2
-        return 1
-    fi
+    [ ! -d "$1" ] || refuse_mounts "$1"
     if [ -d "$1" ] && { [ -L "$1" ] || mountpoint -q "$1"; }; then
         find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf --one-file-system {} +
     else
         rm -rf --one-file-system "$1"
     fi
+}
+
+remove_beside_volumes() {
+    refuse_mounts "$STATE" volumes
+    find "$STATE/" -mindepth 1 -maxdepth 1 ! -name volumes ! -name lost+found -exec rm -rf --one-file-system {} +
 }
 
 remove_data() {
@@ -144,11 +158,12 @@ remove_data() {
         fi
     done
     for path in $(set +f; echo $OWN); do
-        if [ -n "$KEPT" ] && [ "$path" = "${KEPT%/*}" ] && [ -n "$(ls -A "$KEPT" 2>/dev/null)" ]; then
-            find "$path" -mindepth 1 -maxdepth 1 ! -path "$KEPT" -exec rm -rf --one-file-system {} +
+        if [ "$path" = "$STATE" ] && [ -n "$KEPT" ] && [ -n "$(ls -A "$KEPT" 2>/dev/null)" ]; then
+            remove_beside_volumes
             echo "kept: the persistent volumes in $KEPT"
-        elif mountpoint -q "$path/volumes"; then
-            remove "$path/volumes"
+        elif [ "$path" = "$STATE" ] && mountpoint -q "$VOLUMES"; then
+            remove_beside_volumes
+            remove "$VOLUMES"
         else
             remove "$path"
         fi
