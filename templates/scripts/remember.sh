@@ -57,5 +57,6 @@ remember() (
         done >iptables
     fi
     [ -e partial ] || sync packages data
+    find files -type f -exec sync {} +
     mv "$fresh" "$RECORD"
 )

@@ -51,7 +51,12 @@ remove_control_plane() {
     systemctl daemon-reload
 }
 
-write_keys() { umask 077 && cat >"$KEYS.new" && sync "$KEYS.new" && mv "$KEYS.new" "$KEYS"; }
+# A connection that breaks also ends the input. Only the last line of the keys is a single brace.
+write_keys() {
+    umask 077 && cat >"$KEYS.new" || exit
+    grep -qx '}' "$KEYS.new" || { echo "the keys have not arrived completely: run the command again" >&2; exit 1; }
+    sync "$KEYS.new" && mv "$KEYS.new" "$KEYS" && sync "$KUBERNETES"
+}
 
 # Prints `ADDRESS PORT open` or `ADDRESS PORT blocked` for each pair in $2 and $3. A closed port prints nothing.
 probe_ports() {
