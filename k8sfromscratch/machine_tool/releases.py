@@ -22,11 +22,15 @@ from typing import Any
 
 from k8sfromscratch.machine_tool.errors import ToolError
 
-ROOT = Path(os.environ.get("KFS_ROOT", "/"))
+ROOT = Path("/")
 VENV = ROOT / "opt/k8sfromscratch"
-NEXT, UNDO_CODE, PREVIOUS_CODE = (VENV.with_suffix(suffix) for suffix in (".next", ".undo", ".previous"))
+NEXT = VENV.with_suffix(".next")
+UNDO_CODE = VENV.with_suffix(".undo")
+PREVIOUS_CODE = VENV.with_suffix(".previous")
 STATE = ROOT / "var/lib/k8sfromscratch/release"
-GOOD, UNDO, PREVIOUS = STATE / "good", STATE / "undo", STATE / "previous"
+GOOD = STATE / "good"
+UNDO = STATE / "undo"
+PREVIOUS = STATE / "previous"
 LEFT_OVER = (UNDO_CODE, UNDO, NEXT, STATE / "restored")
 """What `commit` removes."""
 PACKAGES = "lib/python*/site-packages/k8sfromscratch*"
@@ -47,7 +51,8 @@ SETTINGS = (
 """The files of the roles that go back with the units. A test compares them with what the roles write."""
 KUBECONFIGS = ("etc/kubernetes/kubelet.kubeconfig", "etc/kubernetes/kube-proxy.kubeconfig")
 SERVER = re.compile(r"(?<=server: )\S+")
-BALANCER, BALANCER_URL = f"{UNITS}/apiserver-balancer.service", "https://127.0.0.1:6444"
+BALANCER = f"{UNITS}/apiserver-balancer.service"
+BALANCER_URL = "https://127.0.0.1:6444"
 INPUTS = re.compile(rb"^Environment=KFS_INPUTS=.*\n", re.MULTILINE)
 STOP_CONTAINERS = (
     "systemctl stop kubelet; for task in $(ctr -n k8s.io tasks ls -q); do ctr -n k8s.io tasks kill -a -s KILL $task;"
@@ -66,7 +71,10 @@ def list_files(root: Path) -> list[str]:
 
 def list_differences(one: Path, other: Path, *, with_inputs: bool = True) -> list[str]:
     def read(path: Path) -> bytes | None:
-        return None if not path.exists() else path.read_bytes() if with_inputs else INPUTS.sub(b"", path.read_bytes())
+        if not path.exists():
+            return None
+        content = path.read_bytes()
+        return content if with_inputs else INPUTS.sub(b"", content)
 
     return [name for name in sorted({*list_files(one), *list_files(other)}) if read(one / name) != read(other / name)]
 
@@ -74,7 +82,8 @@ def list_differences(one: Path, other: Path, *, with_inputs: bool = True) -> lis
 def copy(source: Path, target: Path) -> None:
     """Replaces a file atomically, with the mode and owner of `source`."""
     target.parent.mkdir(parents=True, exist_ok=True)
-    fresh, found = target.with_name(target.name + ".new"), source.stat()
+    fresh = target.with_name(target.name + ".new")
+    found = source.stat()
     fresh.write_bytes(source.read_bytes())
     os.chown(fresh, found.st_uid, found.st_gid)
     fresh.chmod(found.st_mode)
@@ -181,10 +190,8 @@ def read_code(venv: Path) -> dict[str, Any] | None:
         text = (package / "__init__.py").read_text()
     except (OSError, ValueError):
         return None
-    version, data_format = (
-        re.search(r'^__version__ = "(.+)"', text, re.M),
-        re.search(r"^DATA_FORMAT = (\d+)", text, re.M),
-    )
+    version = re.search(r'^__version__ = "(.+)"', text, re.M)
+    data_format = re.search(r"^DATA_FORMAT = (\d+)", text, re.M)
     if version is None:
         return None
     return {
@@ -204,7 +211,8 @@ def find_changed_code() -> str:
 
 def describe() -> dict[str, Any]:
     """Returns the fields of `provisioning.connections.installation.Installed`."""
-    journal, current = read_json(UNDO / "journal.json"), read_code(VENV)
+    journal = read_json(UNDO / "journal.json")
+    current = read_code(VENV)
     has_upgrade = (PREVIOUS / "after").exists()
     return {
         "current": current,

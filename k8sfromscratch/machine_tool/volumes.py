@@ -18,9 +18,11 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ToolError
 
-VOLUMES, CONFIG_MAPS = "/api/v1/persistentvolumes", "/api/v1/namespaces/kube-system/configmaps"
+VOLUMES = "/api/v1/persistentvolumes"
+CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 JOURNAL = "moving-volumes"
-BLOCK_BYTES, POLL_S = 2**20, 0.2
+BLOCK_BYTES = 2**20
+POLL_S = 0.2
 
 
 def list_objects() -> dict[str, list[Object]]:
@@ -31,7 +33,7 @@ def list_objects() -> dict[str, list[Object]]:
 
 
 def has_claims(pod: Object) -> bool:
-    return any(each.keys() & {"persistentVolumeClaim", "ephemeral"} for each in pod["spec"].get("volumes", ()))
+    return any(volume.keys() & {"persistentVolumeClaim", "ephemeral"} for volume in pod["spec"].get("volumes", ()))
 
 
 def read_moves(api: Api) -> dict[str, Object]:
@@ -42,14 +44,16 @@ def read_moves(api: Api) -> dict[str, Object]:
 
 def begin_moves(volumes: list[Object]) -> None:
     """Records the new objects with one write, because the volumes of a pod must not end on different nodes."""
-    api, entries = connect(), {"data": {each["metadata"]["name"]: json.dumps(each) for each in volumes}}
+    api = connect()
+    entries = {"data": {volume["metadata"]["name"]: json.dumps(volume) for volume in volumes}}
     if api.request("PATCH", f"{CONFIG_MAPS}/{JOURNAL}", entries) is None:
         api.request("POST", CONFIG_MAPS, {"metadata": {"name": JOURNAL}} | entries)
 
 
 def rebind(volume: Object, node: str) -> None:
     """Replaces the PersistentVolume by `volume`, which belongs to `node`. Its claim stays, and is bound again."""
-    api, name = connect(), volume["metadata"]["name"]
+    api = connect()
+    name = volume["metadata"]["name"]
     path = f"{VOLUMES}/{name}"
     if claim := volume["spec"].get("claimRef"):
         claim_path = "/api/v1/namespaces/{namespace}/persistentvolumeclaims/{name}".format(**claim)
@@ -61,6 +65,7 @@ def rebind(volume: Object, node: str) -> None:
     while (live := api.request("GET", path)) and live["metadata"]["uid"] == volume["metadata"]["uid"]:
         if time.monotonic() > until_s:
             raise ToolError(f"the PersistentVolume {name} cannot be replaced, because a controller keeps it")
+        # With the policy Delete, the provisioner would delete the files together with the object.
         api.request("PATCH", path, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
         api.request("DELETE", path)
         api.request("PATCH", path, {"metadata": {"finalizers": None}})
@@ -73,18 +78,23 @@ def rebind(volume: Object, node: str) -> None:
 
 
 def end_move(name: str) -> None:
-    api, path = connect(), f"{CONFIG_MAPS}/{JOURNAL}"
-    if not (api.request("PATCH", path, {"data": {name: None}}) or {}).get("data"):
+    api = connect()
+    path = f"{CONFIG_MAPS}/{JOURNAL}"
+    journal = api.request("PATCH", path, {"data": {name: None}}) or {}
+    if not journal.get("data"):
         api.request("DELETE", path)
 
 
-def digest(path: str, directory: str = layout.VOLUMES) -> str:
+def digest(path: str) -> str:
     """Returns a hash of names, owners, modes, times, links, attributes and contents. tar copies no sockets."""
-    root, total, first_names = Path(directory, path), hashlib.sha256(), dict[tuple[int, int], str]()
+    root = Path(layout.VOLUMES, path)
+    total = hashlib.sha256()
+    first_names: dict[tuple[int, int], str] = {}
     waiting = [root]
     while waiting:
         file = waiting.pop()
-        found, name = file.lstat(), str(file.relative_to(root))
+        found = file.lstat()
+        name = str(file.relative_to(root))
         if stat.S_ISSOCK(found.st_mode):
             continue
         first = first_names.setdefault((found.st_dev, found.st_ino), name) if found.st_nlink > 1 else name

@@ -76,10 +76,11 @@ cancel_upload() {
 }
 
 # Prints the processes that have the volume or a part of it mounted. The mounts in the kubelet's directory do not count.
-list_volume_users() {
-    grep -sE "^([^ ]+ ){3}[^ ]*/$1[/ ]" /proc/[0-9]*/mountinfo | grep -v /kubelet/ | cut -d / -f 3 | sort -u |
-        while read -r process; do ! grep -qs kubepods "/proc/$process/cgroup" || echo "$process"; done
-}
+list_volume_users() (
+    cd /proc || exit
+    grep -HsE "^([^ ]+ ){3}[^ ]*/$1[/ ]" [0-9]*/mountinfo | grep -v /kubelet/ | cut -d / -f 1 | sort -u |
+        while read -r process; do ! grep -qs kubepods "$process/cgroup" || echo "$process"; done
+)
 
 # Ends the containers that use the present directory of the volume $1, and moves it into the folder $2.
 set_volume_aside() {

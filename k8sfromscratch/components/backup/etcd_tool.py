@@ -19,7 +19,6 @@ import grpc
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
 
-UNIT = Path("/etc/systemd/system/kube-apiserver.service")
 CALL_S = 10.0
 """Longer than an election, so that a member without a response has no quorum."""
 SNAPSHOT_S = 1800.0
@@ -43,7 +42,7 @@ class EtcdError(Exception):
     """etcd or its certificates cannot be used. The message names the endpoint or file."""
 
 
-def read_access(unit: Path = UNIT) -> Access:
+def read_access(unit: Path) -> Access:
     """Reads the flags in the apiserver's unit. Raises OSError, EtcdError."""
     command = re.search(r"^ExecStart=(.*)$", unit.read_text().replace("\\\n", " "), re.MULTILINE)
     flags = dict(word.split("=", 1) for word in shlex.split(command[1] if command else "") if "=" in word)

@@ -6,18 +6,22 @@ import time
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from k8sfromscratch import Cluster
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 from k8sfromscratch.machine_tool import nodes
 from k8sfromscratch.machine_tool.api import Api
-from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
+from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.nodes import Drain, is_ready
+from k8sfromscratch.provisioning.connections.installation import ApiState
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import build_node_affinity
+from tests.support.folder_machine.machine import FolderMachine
 from tests.support.programs.etcd_cluster import until
 
 WEB = """
@@ -41,24 +45,45 @@ PODS = "/api/v1/namespaces/default/pods"
 
 
 class Running:
-    """A cluster with two nodes. Both pods of `web` run on the first."""
+    """A cluster with two nodes, and a master that reaches it."""
 
-    def __init__(self, cluster: BlockingCluster, directory: Path) -> None:
-        self.cluster, self._directory = cluster, directory
+    first = "node-1"
+    second = "node-2"
+
+    def __init__(self, cluster: BlockingCluster, directory: Path, master: FolderMachine) -> None:
+        self.cluster = cluster
+        self.remote = master.remote
+        self._directory = directory
         self.api, _ = self.sign_in("admin", "system:masters")
-        self.first, self.second = "node-1", "node-2"
-        for name in (self.first, self.second):
-            cluster.wait_for(f"node/{name}", "Ready")
 
     def start_web(self) -> None:
-        nodes.drain([self.second], 60)
+        """Starts both pods on the first node."""
+        self.remote.drain([self.second], 60)
         self.cluster.apply(WEB)
         self.cluster.wait_for("deployment/web", lambda web: web.get("status", {}).get("readyReplicas") == 2)
-        nodes.uncordon(self.second)
+        self.remote.uncordon(self.second)
+
+    def start_pod(self, name: str, **metadata: object) -> None:
+        spec = {"nodeName": self.first, "containers": [{"name": "main", "image": "nginx"}]}
+        self.api.request("POST", PODS, {"metadata": {"name": name, **metadata}, "spec": spec})
+
+    def clear(self) -> None:
+        """Removes what a test has left."""
+        self.api.request("DELETE", "/apis/policy/v1/namespaces/default/poddisruptionbudgets")
+        for plural in ("deployments", "replicasets", "daemonsets"):
+            self.api.request("DELETE", f"/apis/apps/v1/namespaces/default/{plural}")
+        until(lambda: not self.api.request("DELETE", f"{PODS}?gracePeriodSeconds=0").get("items"), "no pods")
+        for name in (self.first, self.second):
+            patch = {
+                "metadata": {"annotations": {nodes.CORDONED: None}},
+                "spec": {"unschedulable": None, "taints": None},
+            }
+            self.api.request("PATCH", f"/api/v1/nodes/{name}", patch)
 
     def sign_in(self, user: str, group: str, later_s: float = 0) -> tuple[Api, str]:
         """Returns a client with a new certificate, and the certificate's fingerprint."""
-        folder, key = self._directory / "pki", pki.make_key()
+        folder = self._directory / "pki"
+        key = pki.make_key()
         authority = pki.Authority(pki.read_certificate(folder / "ca.crt"), pki.read_key(folder / "ca.key"))
         now = datetime.now(UTC) + timedelta(seconds=later_s)
         issued = pki.issue(pki.Spec(user, (group,), usages=("client",)), key, authority, now)
@@ -68,23 +93,25 @@ class Running:
         (self._directory / "user.conf").write_text(yaml.safe_dump(config))
         return Api(self._directory / "user.conf"), hashlib.sha256(issued.public_bytes(Encoding.DER)).hexdigest()
 
+    def describe(self) -> ApiState:
+        return self.remote.read_installation(with_release=False).api
+
     def is_cordoned(self, name: str) -> bool:
         return bool(self.api.request("GET", f"/api/v1/nodes/{name}")["spec"].get("unschedulable"))
 
 
 @pytest.fixture
-def running(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Running]:
-    with Cluster(nodes=2, data_dir=tmp_path) as cluster:
-        running = Running(cluster, tmp_path)
-        monkeypatch.setattr(nodes, "connect", lambda *_: running.api)
-        yield running
+def running(shared_cluster: BlockingCluster, cluster_directory: Path, master: FolderMachine) -> Iterator[Running]:
+    running = Running(shared_cluster, cluster_directory, master)
+    yield running
+    running.clear()
 
 
 def test_the_pods_of_a_controller_leave_one_at_a_time(running: Running) -> None:
     running.start_web()
     nodes._cordon(running.api, running.first)
     assert sum("waits for the replacement" in line for line in Drain(running.api, [running.first]).advance()) == 1
-    nodes.drain([running.first], 120)
+    running.remote.drain([running.first], 120)
     until(
         lambda: (
             [pod["spec"]["nodeName"] for pod in running.api.list_items(PODS) if is_ready(pod)] == [running.second] * 2
@@ -92,24 +119,39 @@ def test_the_pods_of_a_controller_leave_one_at_a_time(running: Running) -> None:
         "both pods are ready on the second node",
     )
     assert running.is_cordoned(running.first)
+    assert [node.name for node in running.describe().nodes if node.is_drained] == [running.first]
+
+
+def test_a_drain_evicts_only_the_named_pods_and_none_of_a_daemon_set(running: Running) -> None:
+    def list_names() -> set[str]:
+        return {pod["metadata"]["name"].partition("-")[0] for pod in running.api.list_items(PODS)}
+
+    running.cluster.apply(WEB.replace("Deployment", "DaemonSet").replace("replicas: 2", ""))
+    for name in ("named", "other"):
+        running.start_pod(name)
+    running.cluster.wait_for("daemonset/web", lambda web: web.get("status", {}).get("numberReady") == 2)
+    agents = {pod["metadata"]["uid"] for pod in running.api.list_items(f"{PODS}?labelSelector=app")}
+    running.remote.drain([running.first], 120, ["default/named"])
+    assert list_names() == {"other", "web"}
+    running.remote.drain([running.first], 120)
+    assert {pod["metadata"]["uid"] for pod in running.api.list_items(PODS)} == agents
 
 
 def test_a_disruption_budget_stops_the_drain_and_a_users_cordon_remains(running: Running) -> None:
     running.start_web()
     running.cluster.apply(BUDGET)
     running.api.request("PATCH", f"/api/v1/nodes/{running.second}", {"spec": {"unschedulable": True}})
-    with pytest.raises(ToolError, match=r"default/web-.*disruption budget"):
-        nodes.drain([running.first, running.second], 0)
+    with pytest.raises(StepFailed, match=r"default/web-.*disruption budget"):
+        running.remote.drain([running.first, running.second], 0)
     assert sum(map(is_ready, running.api.list_items(PODS))) == 2
     assert (running.is_cordoned(running.first), running.is_cordoned(running.second)) == (False, True)
 
 
 def test_pods_that_nothing_would_replace_are_listed(running: Running) -> None:
     running.start_web()
-    spec = {"nodeName": running.first, "containers": [{"name": "main", "image": "nginx"}]}
-    running.api.request("POST", PODS, {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "alone"}, "spec": spec})
-    assert nodes.list_unmanaged_pods(running.first) == ["default/alone"]
-    assert nodes.list_unmanaged_pods(running.second) == []
+    running.start_pod("alone")
+    assert running.remote.list_unmanaged_pods(running.first) == ["default/alone"]
+    assert running.remote.list_unmanaged_pods(running.second) == []
 
 
 def is_accepted(api: Api) -> bool:
@@ -127,35 +169,40 @@ def test_a_revoked_node_is_locked_out_and_its_name_can_be_used_again(running: Ru
 
     (old, _), (successor, fingerprint), (other, _) = sign_in("gone"), sign_in("gone"), sign_in("other")
     assert is_accepted(old)
-    nodes.revoke("gone", time.time())
+    running.remote.revoke_node("gone", time.time())
     assert (is_accepted(old), is_accepted(successor), is_accepted(other)) == (False, False, True)
     assert is_accepted(sign_in("gone", later_s=1)[0])
-    nodes.admit("gone", fingerprint)
+    running.remote.admit_node("gone", fingerprint)
     assert (is_accepted(old), is_accepted(successor)) == (False, True)
-    assert list(nodes.describe(60)["revoked"]) == ["gone"]
+    assert list(running.describe().revoked) == ["gone"]
+
+    assert running.remote.revoke_node("gone", 2**32).startswith("2106-"), "the control host's clock may be ahead"
+    assert running.remote.revoke_node("gone", 0) > "2026", "it may also be behind"
 
     nodes._write_revocation(running.api, "other", "yesterday")
     assert not is_accepted(other)
 
 
-def list_masters() -> list[str]:
-    return [node["name"] for node in nodes.describe(60)["nodes"] if node["is_master"]]
+def list_masters(running: Running) -> list[str]:
+    return [node.name for node in running.describe().nodes if node.is_master]
 
 
 def test_a_master_becomes_a_worker_and_keeps_other_taints(running: Running) -> None:
-    mine, path = {"key": "mine", "effect": "NoSchedule"}, f"/api/v1/nodes/{running.first}"
+    mine = {"key": "mine", "effect": "NoSchedule"}
+    path = f"/api/v1/nodes/{running.first}"
     taints = [mine, {"key": nodes.MASTER, "effect": "NoSchedule"}]
     running.api.request("PATCH", path, {"metadata": {"labels": {nodes.MASTER: ""}}, "spec": {"taints": taints}})
-    assert list_masters() == [running.first]
-    nodes.demote(running.first)
-    assert list_masters() == []
+    assert list_masters(running) == [running.first]
+    running.remote.demote_node(running.first)
+    assert list_masters(running) == []
     found = running.api.request("GET", path)["spec"]["taints"]
     assert mine in found and taints[1] not in found
 
 
 def test_volumes_are_listed_with_their_nodes_and_claims(running: Running) -> None:
     running.api.request("PATCH", "/api/v1/nodes/node-2", {"metadata": {"labels": {"driver/node": "b"}}})
-    size, common = {"storage": "1Mi"}, {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
+    size = {"storage": "1Mi"}
+    common = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
     for name, key, value in (("local", "kubernetes.io/hostname", "gone"), ("csi", "driver/node", "b")):
         terms = [{"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}]
         spec = {
@@ -167,4 +214,12 @@ def test_volumes_are_listed_with_their_nodes_and_claims(running: Running) -> Non
     claim = {"metadata": {"name": "data"}, "spec": {"volumeName": "csi", "resources": {"requests": size}} | common}
     running.api.request("POST", "/api/v1/namespaces/default/persistentvolumeclaims", claim)
     running.cluster.wait_for("persistentvolume/csi", lambda volume: volume["status"].get("phase") == "Bound")
-    assert nodes.describe(60)["volumes"] == {"node-2": ["csi of the claim default/data"], "gone": ["local"]}
+    assert running.describe().volumes == {"node-2": ("csi of the claim default/data",), "gone": ("local",)}
+
+
+@pytest.mark.parametrize(("policy", "listed"), [("Retain", {"node-1": ["db"]}), ("Delete", {})])
+def test_a_released_volume_counts_unless_its_files_are_deleted(policy: str, listed: dict[str, list[str]]) -> None:
+    affinity = build_node_affinity({"metadata": {"name": "node-1"}})
+    spec = {"persistentVolumeReclaimPolicy": policy, "nodeAffinity": affinity}
+    volume = {"metadata": {"name": "db"}, "spec": spec, "status": {"phase": "Released"}}
+    assert nodes.list_bound_volumes(SimpleNamespace(list_items=lambda _: [volume]), []) == listed

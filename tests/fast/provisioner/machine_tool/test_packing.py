@@ -27,9 +27,17 @@ def call(tool: Path, command: str, **arguments: object) -> subprocess.CompletedP
     return subprocess.run(argv, input=json.dumps(arguments), capture_output=True, text=True, check=False)
 
 
-@pytest.mark.parametrize("module", MODULES)
-def test_each_module_loads(tool: Path, module: str) -> None:
-    assert f"'k8sfromscratch.machine_tool.{module}' has no attribute 'absent'" in call(tool, f"{module}.absent").stderr
+def test_each_module_loads(tool: Path) -> None:
+    program = (
+        f"import sys; sys.path.insert(0, sys.argv[1]); from k8sfromscratch.machine_tool import {', '.join(MODULES)}"
+    )
+    loaded = subprocess.check_output([sys.executable, "-I", "-c", f"{program}; print(main.__file__)", tool], text=True)
+    assert loaded.startswith(str(tool))
+
+
+def test_a_release_can_be_switched_while_its_libraries_are_missing(tool: Path) -> None:
+    done = subprocess.run([sys.executable, "-I", "-S", tool, "releases.absent"], capture_output=True, check=False)
+    assert b"has no attribute 'absent'" in done.stderr
 
 
 def list_imports(source: bytes) -> Iterator[str]:

@@ -1,176 +1,263 @@
-"""The machine tool switches a machine's code and units, on a directory tree. tests/search/provisioner/clusters runs it with systemd."""
+"""The machine tool switches a machine's code and units, and goes back. Tests with a lab run it with systemd."""
 
-import json
 import os
-import subprocess
-import sys
-from pathlib import Path
-from typing import Any
+from contextlib import suppress
+from functools import partial
 
 import pytest
 
-from k8sfromscratch.machine_tool.layout import BALANCER_PORT
-from k8sfromscratch.machine_tool.packing import pack_tool
-from k8sfromscratch.provisioning.connections.installation import Installed, parse_release
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool.layout import BALANCER_PORT, UNITS, VENV
+from k8sfromscratch.provisioning.connections.installation import Installed
+from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import render
+from tests.support.folder_machine.folder import Broken, Killed
+from tests.support.folder_machine.machine import STAND_IN, FolderMachine
 
-UNITS, CONFIG, KEY = "etc/systemd/system", "etc/containerd/config.toml", "etc/kubernetes/pki/sa.key"
-
-
-class Tree:
-    def __init__(self, root: Path) -> None:
-        self.root = root
-        (root / "tool.pyz").write_bytes(pack_tool()[1])
-        self.write("bin/systemctl", f'#!/bin/sh\necho "$@" >> {root}/calls\n').chmod(0o755)
-        self.write("bin/sync", "#!/bin/sh\n").chmod(0o755)
-
-    def write(self, name: str, text: str) -> Path:
-        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
-        (self.root / name).write_text(text)
-        return self.root / name
-
-    def read(self, name: str) -> str | None:
-        return (self.root / name).read_text() if (self.root / name).exists() else None
-
-    def install(self, suffix: str, project: str, dependencies: str = "") -> None:
-        """Without `dependencies`, prepares only the package."""
-        venv = f"opt/k8sfromscratch{suffix}"
-        if dependencies:
-            self.write(f"{venv}/bin/python", dependencies)
-        text = '__version__ = "0.37.1"\nDATA_FORMAT = 1\n'
-        self.write(f"{venv}/lib/python3.11/site-packages/k8sfromscratch/__init__.py", text)
-        self.write(f"{venv}/dependencies.stamp", dependencies or "d")
-        self.write(f"{venv}/project.stamp", f"{project}\n")
-
-    def run(self, command: str, **arguments: Any) -> str:
-        environment = {"KFS_ROOT": str(self.root), "PATH": f"{self.root}/bin:{os.environ['PATH']}"}
-        words = [sys.executable, "-I", "-S", self.root / "tool.pyz", f"releases.{command}"]
-        return subprocess.check_output(words, input=json.dumps(arguments), env=environment, text=True)
-
-    def status(self) -> Installed:
-        return parse_release(json.loads(self.run("describe")))
-
-    def switch(self, project: str = "", dependencies: str = "", **units: str) -> None:
-        if project:
-            self.install(".next", project, dependencies)
-        texts = {f"{name}.service": text and unit(text) for name, text in units.items()}
-        self.run("switch", units=texts, drop_ins=[], has_code=bool(project), is_drained=False, checks=[])
+CONFIG = "/etc/containerd/config.toml"
+KEY = f"{layout.PKI}/sa.key"
+PACKAGE = "lib/python3.11/site-packages/k8sfromscratch"
+RELEASE = f"{layout.STATE}/release"
 
 
 def unit(flags: str, inputs: str = "") -> str:
     return f"Environment=KFS_INPUTS={inputs or flags}\nExecStart=program {flags}\n"
 
 
+def install(machine: FolderMachine, venv: str, project: str, dependencies: str = "") -> None:
+    """Without `dependencies`, prepares only the package."""
+    if dependencies:
+        machine.write(f"{venv}/bin/library", dependencies)
+    if dependencies and venv != VENV:
+        (machine / venv / "bin/python").symlink_to(STAND_IN)
+    machine.write(f"{venv}/{PACKAGE}/__init__.py", '__version__ = "0.37.1"\nDATA_FORMAT = 1\n')
+    machine.write(f"{venv}/{PACKAGE}/code.py", f"the code of {project}")
+    machine.write(f"{venv}/dependencies.stamp", dependencies or "d")
+    machine.write(f"{venv}/project.stamp", f"{project}\n")
+
+
+def switch(
+    machine: FolderMachine, project: str = "", dependencies: str = "", *, is_drained: bool = False, **units: str
+) -> None:
+    if project:
+        install(machine, layout.NEXT_VENV, project, dependencies)
+    texts = {f"{name}.service": text and unit(text) for name, text in units.items()}
+    machine.remote.switch(texts, [], [], has_code=bool(project), is_drained=is_drained)
+
+
 @pytest.fixture
-def tree(tmp_path: Path) -> Tree:
+def tree(machine: FolderMachine) -> FolderMachine:
     """A machine of an earlier release, at the beginning of an upgrade."""
-    tree = Tree(tmp_path)
-    tree.install("", "p1", "d")
-    for name, text in {f"{UNITS}/a.service": unit("old"), f"{UNITS}/b.service": unit("old"), CONFIG: "old"}.items():
-        tree.write(name, text)
-    tree.write(KEY, "old")
-    tree.run("checkpoint")
-    tree.write(CONFIG, "new")
-    tree.write(KEY, "new")
-    return tree
+    machine.install_python()
+    install(machine, VENV, "p1", "d")
+    machine.write(f"{UNITS}/a.service", unit("old"))
+    machine.write(f"{UNITS}/b.service", unit("old"))
+    machine.write(CONFIG, "old", 0o640)
+    machine.write(KEY, "old")
+    machine.remote.checkpoint()
+    machine.write(CONFIG, "new")
+    machine.write(KEY, "new")
+    return machine
 
 
-def assert_old(tree: Tree) -> None:
-    assert tree.status() == Installed(
-        tree.status().current, units=("a.service", "b.service"), has_checkpoint=True, is_committed=True
-    )
-    assert tree.status().current.identity == "d p1" and tree.read("opt/k8sfromscratch/bin/python") == "d"
+def assert_old(tree: FolderMachine) -> None:
+    found = tree.remote.read_release()
+    assert found == Installed(found.current, units=("a.service", "b.service"), has_checkpoint=True, is_committed=True)
+    assert found.current.identity == "d p1" and tree.read(f"{VENV}/bin/library") == "d"
+    assert tree.read(f"{VENV}/{PACKAGE}/code.py") == "the code of p1"
     assert tree.read(f"{UNITS}/a.service") == tree.read(f"{UNITS}/b.service") == unit("old")
-    assert (tree.read(CONFIG), tree.read(KEY)) == ("old", "new"), "keys never go back"
+    assert tree.read(CONFIG) == "old" and (tree / CONFIG).stat().st_mode & 0o777 == 0o640
+    assert tree.read(KEY) == "new", "keys never go back"
 
 
-def test_two_failed_attempts_go_back_to_the_last_healthy_state(tree: Tree) -> None:
-    tree.switch("p2", a="second", b="", c="added")
-    tree.switch("p3", "e", a="third")
-    assert (tree.status().current.identity, tree.status().earlier.identity) == ("e p3", "d p1")
-    tree.run("undo")
-    tree.run("undo")
-    tree.run("commit")
+def test_two_failed_attempts_go_back_to_the_last_healthy_state(tree: FolderMachine) -> None:
+    switch(tree, "p2", a="second", b="", c="added")
+    switch(tree, "p3", "e", a="third")
+    assert (tree.remote.read_release().current.identity, tree.remote.read_release().earlier.identity) == (
+        "e p3",
+        "d p1",
+    )
+    tree.remote.undo()
+    tree.remote.undo()
+    tree.remote.commit()
     assert_old(tree)
-    assert tree.read("calls").count("restart a.service b.service") == 1
+    assert tree.steps.count("systemctl restart a.service b.service") == 1
 
 
-def test_a_finished_upgrade_goes_back_once(tree: Tree) -> None:
-    tree.switch("p2", a="new", c="added")
-    tree.run("commit")
-    tree.run("commit")
-    assert tree.status().earlier.identity == "d p1" and tree.status().unfinished is None
-    tree.run("reopen")
-    assert tree.status().is_rollback
-    tree.run("undo")
-    tree.run("commit")
+def test_a_finished_upgrade_goes_back_once(tree: FolderMachine) -> None:
+    switch(tree, "p2", a="new", c="added")
+    tree.remote.commit()
+    tree.remote.commit()
+    assert tree.remote.read_release().earlier.identity == "d p1" and tree.remote.read_release().unfinished is None
+    tree.remote.reopen()
+    assert tree.remote.read_release().is_rollback
+    tree.remote.undo()
+    tree.remote.commit()
     assert_old(tree)
 
 
-def test_a_deployment_follows_a_power_failure_at_the_start_of_a_rollback(tree: Tree) -> None:
-    tree.switch("p2", a="new")
-    tree.run("commit")
+def test_a_deployment_follows_a_power_failure_at_the_start_of_a_rollback(tree: FolderMachine) -> None:
+    switch(tree, "p2", a="new")
+    tree.remote.commit()
     (tree.root / "opt/k8sfromscratch.previous").rename(tree.root / "opt/k8sfromscratch.undo")
-    tree.run("commit")
-    assert tree.status().current.identity == "d p2" and tree.status().earlier is None
+    tree.remote.commit()
+    assert tree.remote.read_release().current.identity == "d p2" and tree.remote.read_release().earlier is None
 
 
-def test_later_settings_are_noticed_but_not_new_certificates(tree: Tree) -> None:
-    tree.switch("p2", a="new")
-    tree.run("commit")
+def test_later_settings_are_noticed_but_not_new_certificates(tree: FolderMachine) -> None:
+    switch(tree, "p2", a="new")
+    tree.remote.commit()
     tree.write(f"{UNITS}/a.service", unit("new", inputs="renewed"))
-    assert tree.status().changed_since == ()
-    tree.switch(b="later")
-    tree.run("commit")
-    assert tree.status().changed_since == (f"{UNITS}/b.service",) and tree.status().earlier.identity == "d p1"
+    assert tree.remote.read_release().changed_since == ()
+    switch(tree, b="later")
+    tree.remote.commit()
+    assert (
+        tree.remote.read_release().changed_since == ("etc/systemd/system/b.service",)
+        and tree.remote.read_release().earlier.identity == "d p1"
+    )
 
 
-def test_going_back_never_removes_a_member_of_etcd(tree: Tree) -> None:
-    tree.switch("p2", a="new")
+def test_going_back_never_removes_a_member_of_etcd(tree: FolderMachine) -> None:
+    switch(tree, "p2", a="new")
     tree.write(f"{UNITS}/etcd.service", unit("joined"))
-    tree.run("commit")
-    assert tree.status().changed_since == (f"{UNITS}/etcd.service",)
-    tree.switch(a="broken")
-    tree.run("undo")
+    tree.remote.commit()
+    assert tree.remote.read_release().changed_since == ("etc/systemd/system/etcd.service",)
+    switch(tree, a="broken")
+    tree.remote.undo()
     assert tree.read(f"{UNITS}/etcd.service")
 
 
 @pytest.mark.parametrize("state", ["pending", "switched", "started"])
-def test_a_worker_that_goes_back_uses_no_missing_balancer(tree: Tree, state: str) -> None:
+def test_a_worker_that_goes_back_uses_no_missing_balancer(tree: FolderMachine, state: str) -> None:
     def build_kubeconfig(url: str, key: str) -> str:
         return render("kubeconfig.j2", clusters={"a": url}, ca="ca", user="node", certificate="crt", key=key)
 
-    path, master, local = (
-        "etc/kubernetes/kubelet.kubeconfig",
-        "https://192.0.2.11:6443",
-        f"https://127.0.0.1:{BALANCER_PORT}",
-    )
+    path = layout.KUBELET_KUBECONFIG
+    master = "https://192.0.2.11:6443"
+    local = f"https://127.0.0.1:{BALANCER_PORT}"
     tree.write(path, build_kubeconfig(master, "old"))
-    tree.run("commit")
-    tree.write(path, build_kubeconfig(local, "new"))
+    tree.remote.commit()
+    tree.write(path, build_kubeconfig(local, "new"), 0o600)
     if state == "switched":
-        tree.switch("p2", **{"apiserver-balancer": "new"})
+        switch(tree, "p2", **{"apiserver-balancer": "new"})
     if state == "started":
         tree.write(f"{UNITS}/apiserver-balancer.service", unit("new"))
-    tree.run("undo")
+    tree.remote.undo()
     assert tree.read(path) == build_kubeconfig(local if state == "started" else master, "new")
+    assert tree.has_private_files(path)
 
 
-def test_addons_that_follow_an_upgrade_with_a_limit_do_not_prevent_a_rollback(tree: Tree) -> None:
+def test_addons_that_follow_an_upgrade_with_a_limit_do_not_prevent_a_rollback(tree: FolderMachine) -> None:
     manifest = "etc/kubernetes/manifests.d/dns.yaml"
-    tree.write(manifest, "old image")
-    tree.run("commit")
-    tree.switch("p2", a="new")
-    tree.run("commit")
+    tree.write(f"/{manifest}", "old image")
+    tree.remote.commit()
+    switch(tree, "p2", a="new")
+    tree.remote.commit()
     for text, changed in (("new image", ()), ("another setting", (manifest,))):
-        tree.write(manifest, text)
-        tree.run("commit")
-        assert tree.status().changed_since == changed
+        tree.write(f"/{manifest}", text)
+        tree.remote.commit()
+        assert tree.remote.read_release().changed_since == changed
 
 
 @pytest.mark.parametrize("name", ["lib/python3.11/site-packages/k8sfromscratch/more.py", "bin/kubelet"])
-def test_edited_code_is_noticed(tree: Tree, name: str) -> None:
-    assert tree.status().changed_file == ""
-    edited = tree.write(f"opt/k8sfromscratch/{name}", "")
+def test_edited_code_is_noticed(tree: FolderMachine, name: str) -> None:
+    assert tree.remote.read_release().changed_file == ""
+    edited = tree.write(f"{VENV}/{name}", "")
     os.utime(edited, (2**33, 2**33))
-    assert tree.status().changed_file == str(edited)
+    assert tree.remote.read_release().changed_file == f"{VENV}/{name}"
+
+
+@pytest.mark.parametrize("dependencies", ["", "e"], ids=["package", "venv"])
+def test_each_moment_of_an_upgrade_and_a_rollback_leaves_a_way_back(tree: FolderMachine, dependencies: str) -> None:
+    def check(step: str) -> None:
+        files = tree.read_tree("/opt") | tree.read_tree("/etc") | tree.read_tree(RELEASE)
+        assert "the code of p1" in files.values() and unit("old") in files.values(), step
+        assert files[f"{UNITS}/a.service"] in (unit("old"), unit("new")) and files[CONFIG] in ("old", "new"), step
+        for venv in (VENV, f"{VENV}.undo", f"{VENV}.previous"):
+            if f"{venv}/project.stamp" in files and f"{venv}/{PACKAGE}/__init__.py" in files:
+                assert files.get(f"{venv}/{PACKAGE}/code.py") == "the code of " + files[f"{venv}/project.stamp"].strip()
+        if (tree / RELEASE / "good").exists():
+            assert f"{RELEASE}/good/servers.json" in files and f"{RELEASE}/good{CONFIG}" in files, step
+        if step.startswith(("rename", "replace", "unlink", "systemctl")):
+            assert tree.is_locked(f"{RELEASE}/lock"), step
+        if step.startswith("systemctl restart"):
+            assert all(map(tree.has_synced_content, (VENV, UNITS, f"{RELEASE}/undo/a.service")))
+
+    install(tree, layout.NEXT_VENV, "p2", dependencies)
+    with tree.watching(check):
+        tree.remote.switch({"a.service": unit("new")}, [], [], has_code=True, is_drained=False)
+        assert "a.service" in tree.system.enabled
+        for step in (tree.remote.commit, tree.remote.reopen, tree.remote.undo, tree.remote.commit):
+            step()
+    assert_old(tree)
+    assert tree.steps.count("signal SIGHUP SIG_IGN") == 6, "a change continues if the connection breaks"
+
+
+def test_a_killed_switch_of_units_can_be_taken_back(tree: FolderMachine) -> None:
+    change = partial(switch, tree, a="new", b="", c="added")
+    for _ in tree.interrupt(change, Killed, ("replace", "unlink", "systemctl restart")):
+        tree.remote.undo()
+        tree.remote.commit()
+        assert_old(tree)
+
+
+def test_a_failed_step_of_a_switch_is_reported(tree: FolderMachine) -> None:
+    for interruption in tree.interrupt(partial(switch, tree, a="new", b=""), Broken, ("sync", "systemctl")):
+        assert isinstance(interruption.error, StepFailed), interruption.step
+
+
+def test_a_later_checkpoint_keeps_the_healthy_state(tree: FolderMachine) -> None:
+    tree.remote.checkpoint()
+    tree.remote.undo()
+    assert_old(tree)
+
+
+def test_saved_settings_keep_their_owner_and_are_never_readable(tree: FolderMachine) -> None:
+    proxy = tree.write("/etc/kubernetes/proxy.env", "a password", 0o600)
+    with suppress(PermissionError):
+        os.chown(proxy, 1234, 1234)
+    owner = proxy.stat().st_uid
+    (tree / RELEASE).chmod(0o700)
+    with tree.revealing_nothing("config.toml", "config.toml.new"):
+        tree.remote.commit()
+        proxy.unlink()
+        tree.remote.undo()
+    assert proxy.read_text() == "a password" and proxy.stat().st_uid == owner
+
+
+def test_a_removed_drop_in_has_a_copy(tree: FolderMachine) -> None:
+    path = f"{UNITS}/a.service.d/own.conf"
+    tree.write(path, "the owner's drop-in")
+    with tree.always(lambda: tree.find("the owner's drop-in")):
+        tree.remote.switch({}, [path], [], has_code=False, is_drained=False)
+    assert tree.find("the owner's drop-in") == [layout.DROP_INS + path]
+
+
+def test_the_units_of_others_are_neither_saved_nor_removed(tree: FolderMachine) -> None:
+    tree.write(f"{UNITS}/own.service", "ExecStart=own")
+    switch(tree, "p2", a="new")
+    tree.remote.commit()
+    assert tree.find("ExecStart=own") == [f"{UNITS}/own.service"]
+
+
+@pytest.mark.parametrize("is_drained", [False, True])
+def test_containers_are_killed_only_on_a_drained_node(tree: FolderMachine, is_drained: bool) -> None:
+    tree.system.outputs["ctr -n k8s.io tasks ls"] = "agent\n"
+    switch(tree, a="new", is_drained=is_drained)
+    switch(tree, b="new")
+    assert tree.remote.read_release().was_drained == is_drained
+    for _ in range(2):
+        tree.remote.undo()
+    assert tree.steps.count("ctr -n k8s.io tasks kill -a -s KILL agent") == 2 * is_drained
+
+
+def test_no_rollback_goes_back_behind_a_restore(tree: FolderMachine) -> None:
+    switch(tree, "p2", a="new")
+    tree.remote.commit()
+    switch(tree, "p3", a="newer")
+    tree.remote.forget_releases()
+    found = tree.remote.read_release()
+    assert found == Installed(found.current, units=("a.service", "b.service"), is_restored=True)
+    assert not tree.find("the code of p1") and not tree.find("the code of p2")
+    tree.remote.commit()
+    assert tree.remote.read_release().is_committed

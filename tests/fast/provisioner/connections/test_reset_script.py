@@ -1,0 +1,245 @@
+"""The real `remember.sh` and `reset.sh`: a reset removes what a deployment has added, and nothing else."""
+
+import pytest
+
+from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.system import RESET
+from tests.support.folder_machine.folder import Broken, Killed
+from tests.support.folder_machine.machine import FolderMachine
+
+CONFIG = "/etc/containerd/config.toml"
+VOLUME = f"{layout.VOLUMES}/db/rows"
+POD_MOUNT = "/var/lib/kubelet/pods/0123/volumes/my disk"
+OWNERS_DATA = {
+    "/var/lib/containerd/content/layer": "a layer from before the deployment",
+    "/var/lib/docker/volumes/shop/orders": "a volume of Docker",
+    "/etc/docker/daemon.json": "the settings of Docker",
+    "/opt/cni/bin/own": "the owner's plugin",
+    "/run/netns/own": "the owner's network",
+    f"{layout.UNITS}/shop.service": "the owner's service",
+}
+REPLACED = {CONFIG: "the owner's settings", f"{layout.UNITS}/containerd.service": "the owner's unit"}
+LEFT_BY_TESTS = ("/proc/", "/sys/", "/mnt/")
+
+
+def read_files(machine: FolderMachine) -> dict[str, str]:
+    return {path: text for path, text in machine.read_tree().items() if not path.startswith(LEFT_BY_TESTS)}
+
+
+def deploy(machine: FolderMachine, *services: str) -> None:
+    machine.remote.remember_state()
+    for name in services:
+        machine.install_service(name)
+    for path in (f"{layout.VENV}/project.stamp", f"{layout.STATE}/release/good/settings", VOLUME):
+        machine.write(path, "ours")
+
+
+@pytest.fixture
+def short_lists(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each entry of the lists costs several processes, so most tests keep only those that they need."""
+    for name in ("CONFIGURATION", "PARENTS", "USERS", "SYSCTLS", "LINKS"):
+        monkeypatch.setitem(RESET, name, ())
+    needed = ("/var/lib/kubelet", "/var/lib/docker", layout.ETCD_DATA)
+    monkeypatch.setitem(RESET, "DATA", [entry for entry in RESET["DATA"] if entry.endswith(needed)])
+
+
+with_short_lists = pytest.mark.usefixtures("short_lists")
+
+
+def list_changes(machine: FolderMachine, *programs: str) -> list[str]:
+    return [step for step in machine.steps if step.startswith(programs)]
+
+
+def test_killed_resets_end_with_the_machine_as_its_owner_had_it(machine: FolderMachine) -> None:
+    system = machine.system
+    for path, text in (OWNERS_DATA | REPLACED).items():
+        machine.write(path, text)
+    system.active = {"containerd.service", "shop.service"}
+    system.users["etcd"] = "the owner's user"
+    deploy(machine, "containerd", "kubelet", "etcd")
+    system.users["kube-apiserver"] = "Kubernetes component"
+    for path in (CONFIG, layout.KEYS, f"{layout.ETCD_DATA}/db/data.mdb"):
+        machine.write(path, "ours")
+    machine.remote.remember_state()  # the next deployment
+    for point in (POD_MOUNT, "/var/lib/kubelet/plugins/disk"):
+        system.mount(point)
+    system.mount("/run/netns/own")
+    machine.write(f"{POD_MOUNT}/rows", "the data of a pod")
+    kills = ["rm -f /var/lib/systemd/timers/stamp-etcd", "userdel", f"rm -rf {layout.ORIGINAL_STATE}.new"]
+
+    def check_and_kill(step: str) -> None:
+        if step.startswith(("rm ", "umount ", "cp ", "mv ")):
+            files = machine.read_tree()
+            assert OWNERS_DATA.items() <= files.items()
+            assert {*REPLACED.values(), "the data of a pod"} <= {*files.values()}
+        if step.startswith(("rm ", "umount ")):
+            has_owners_unit = machine.read(f"{layout.UNITS}/containerd.service") == "the owner's unit"
+            assert system.active <= {"shop.service", "containerd.service" if has_owners_unit else ""}, step
+        if kills and step.startswith(kills[0]):
+            del kills[0]
+            raise Killed
+
+    with machine.watching(check_and_kill):
+        for _ in range(len(kills)):
+            with pytest.raises(Killed):
+                machine.remote.reset()
+    assert not (machine / layout.ORIGINAL_STATE).exists(), "a half of the record must not count as one"
+    files = {path: text for path, text in read_files(machine).items() if not path.startswith(layout.ORIGINAL_STATE)}
+    assert files == OWNERS_DATA | REPLACED
+    assert system.active == {"containerd.service", "shop.service"}
+    assert system.users.keys() == {"root", "etcd"}
+    assert machine.steps.count("systemctl stop containerd.service") == 2, "the third run keeps the owner's service"
+
+
+def test_a_machine_without_our_software_is_left_alone(machine: FolderMachine) -> None:
+    for path in (layout.KEYS, f"{layout.ETCD_DATA}/member/db", VOLUME):
+        machine.write(path, "of another installer")
+    assert machine.remote.reset() == []
+    assert machine.steps == []
+
+
+def test_the_record_is_private_and_complete_before_it_has_its_name(machine: FolderMachine) -> None:
+    machine.write(f"{layout.PKI}/ca.key", "the key of an earlier cluster")
+    machine.write(f"{layout.ETCD_DATA}/member/db", "the data of an earlier cluster")
+    machine.write(f"{layout.ORIGINAL_STATE}.new/partial")
+    record = layout.ORIGINAL_STATE
+
+    def is_absent_or_complete() -> bool:
+        has_entry = f"used {machine / layout.ETCD_DATA}\n" in (machine.read(f"{record}/data") or "")
+        is_synced = machine.has_synced_content(f"{record}/data") and machine.has_synced_content(f"{record}/files")
+        return (has_entry and is_synced) or not (machine / record).exists()
+
+    with machine.revealing_nothing(), machine.always(is_absent_or_complete):
+        machine.remote.remember_state()
+    assert len(machine.find("the key of an earlier cluster")) == 2
+
+
+def test_no_record_remains_if_a_copy_has_failed(machine: FolderMachine) -> None:
+    machine.write(CONFIG, "the owner's settings")
+    for interruption in machine.interrupt(machine.remote.remember_state, Broken, ("cp ",)):
+        assert isinstance(interruption.error, StepFailed)
+        assert not (machine / layout.ORIGINAL_STATE).exists()
+
+
+@pytest.mark.parametrize(
+    ("point", "keeps_volumes", "has_volume_disk"),
+    [
+        (POD_MOUNT, False, False),
+        (f"{layout.VOLUMES}/db/share", False, False),
+        (f"{layout.VOLUMES}/db/share", False, True),
+        (f"{layout.STATE}/backups", True, False),
+        (f"{layout.STATE}/backups", False, True),
+    ],
+)
+@with_short_lists
+def test_a_folder_with_a_mount_is_not_deleted(
+    machine: FolderMachine, point: str, keeps_volumes: bool, has_volume_disk: bool
+) -> None:
+    deploy(machine, *(["kubelet"] if point == POD_MOUNT else []))
+    if has_volume_disk:
+        machine.system.mount(layout.VOLUMES)
+    machine.system.mount(point, is_busy=True)
+    machine.write(f"{point}/rows", "the data of the user")
+    with pytest.raises(StepFailed, match="are mounted") as refusal:
+        machine.remote.reset(keeps_volumes=keeps_volumes)
+    assert point in str(refusal.value).replace(r"\040", " ")
+    assert machine.read(f"{point}/rows") == "the data of the user"
+    assert (machine / layout.ORIGINAL_STATE).exists(), "the next run needs the record"
+
+
+@with_short_lists
+def test_a_mount_is_also_found_behind_a_link(machine: FolderMachine) -> None:
+    (machine / layout.STATE).symlink_to(machine.make_directory("/srv/second disk"))
+    deploy(machine)
+    machine.system.mount("/srv/second disk/volumes/db")
+    with pytest.raises(StepFailed, match="are mounted"):
+        machine.remote.reset()
+    assert machine.read(VOLUME) == "ours"
+
+
+@pytest.mark.parametrize("is_disk", [False, True])
+@with_short_lists
+def test_a_disk_that_is_mounted_after_the_check_keeps_its_files(machine: FolderMachine, is_disk: bool) -> None:
+    deploy(machine)
+    if is_disk:
+        machine.system.mount(layout.STATE)
+
+    def mount_late(step: str) -> None:
+        if step.startswith("rm ") and layout.STATE in step:
+            machine.system.mount(f"{layout.VOLUMES}/db", is_bind=False)
+
+    with machine.watching(mount_late), pytest.raises(StepFailed, match="different device"):
+        machine.remote.reset()
+    assert machine.read(VOLUME) == "ours"
+
+
+@with_short_lists
+def test_volumes_remain_on_request(machine: FolderMachine) -> None:
+    deploy(machine)
+    machine.system.mount(f"{layout.VOLUMES}/db")
+    assert machine.remote.reset(keeps_volumes=True) == [f"the persistent volumes in {layout.VOLUMES}"]
+    assert read_files(machine) == {VOLUME: "ours"}
+
+
+@with_short_lists
+def test_a_disk_or_a_link_loses_only_its_content(machine: FolderMachine) -> None:
+    (machine / layout.ETCD_DATA).symlink_to(machine.make_directory("/srv/etcd"))
+    deploy(machine, "etcd")
+    machine.write(f"{layout.ETCD_DATA}/db/data.mdb", "ours")
+    machine.system.mount(layout.VOLUMES)
+    machine.write(f"{layout.VOLUMES}/lost+found/12", "found by fsck")
+    machine.remote.reset()
+    assert read_files(machine) == {f"{layout.VOLUMES}/lost+found/12": "found by fsck"}
+    assert (machine / layout.ETCD_DATA).is_symlink()
+
+
+def test_the_containers_packages_and_rules_of_others_remain(machine: FolderMachine) -> None:
+    outputs = machine.system.outputs
+    outputs |= {"dpkg-query": "installed nftables\n", "nft list tables": "table inet kube-proxy\n"}
+    machine.make_directory("/sys/class/net/cni0")
+    deploy(machine, "containerd", "docker")
+    machine.make_directory("/sys/class/net/flannel.1")
+    later_data = {"/var/lib/containerd/layer": "of the namespace shop", "/var/lib/docker/layer": "of a container"}
+    for path, text in later_data.items():
+        machine.write(path, text)
+    packages = ("nftables", "runc", "docker.io", "postgresql")
+    outputs |= {
+        "ctr namespaces list": "k8s.io\nshop\n",
+        "ctr --namespace shop images list": "web\n",
+        "docker ps --all --quiet --filter": "pod\n",
+        "docker ps": "own\n",
+        "dpkg-query": "".join(f"installed {name}\n" for name in packages),
+        "apt-get --simulate": "".join(f"Remv {name} [1]\n" for name in packages[:3]),
+        "nft list tables": "table inet kube-proxy\ntable ip flannel-ipv4\ntable inet own\ntable ip filter\n",
+        "nft list table ip filter": "table ip filter {\n chain INPUT {\n tcp dport 23 drop\n }\n}\n",
+    }
+    assert len(machine.remote.reset()) == 3
+    assert read_files(machine) == later_data
+    assert list_changes(machine, "docker rm", "ip link", "nft delete", "apt-mark", "apt-get -qq") == [
+        "docker rm --force --volumes pod",
+        "ip link delete flannel.1",
+        "nft delete table ip flannel-ipv4",
+        "apt-mark auto runc",
+        "apt-get -qq -y -o DPkg::Lock::Timeout=120 purge runc",
+    ]
+
+
+@with_short_lists
+def test_without_a_record_the_data_of_the_runtimes_remain(machine: FolderMachine) -> None:
+    machine.install_service("docker")
+    machine.write("/var/lib/docker/layer", "of unknown origin")
+    machine.system.outputs |= {"dpkg-query": "installed runc\n", "apt-get --simulate": "Remv runc [1]\n"}
+    machine.remote.reset()
+    assert read_files(machine) == {"/var/lib/docker/layer": "of unknown origin"}
+    assert list_changes(machine, "apt-") == []
+
+
+@with_short_lists
+def test_nothing_is_deleted_under_pods_that_do_not_end(machine: FolderMachine) -> None:
+    deploy(machine, "kubelet")
+    machine.write("/sys/fs/cgroup/kubepods/cgroup.procs")
+    machine.replace_program("seq", "1\n")
+    with pytest.raises(StepFailed, match="do not end"):
+        machine.remote.reset()
+    assert machine.read(VOLUME) == "ours"
