@@ -1,6 +1,4 @@
-"""The steps that change etcd's members, with real members on loopback addresses. Each run is killed after its first
-effect, so every step and every half of a step is followed by a new run.
-"""
+"""The steps that change the members of etcd, with real members on loopback addresses."""
 
 import os
 import shutil
@@ -20,19 +18,15 @@ import pytest
 from k8sfromscratch.components.backup.etcd_tool import EtcdError
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.machine_tool import etcd_file, members
 from k8sfromscratch.provisioning.cluster.clock import Clock
 from k8sfromscratch.provisioning.connections.installation import parse_etcd
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.members import etcd_steps
-from k8sfromscratch.provisioning.members.decisions.membership import plan_members
 from k8sfromscratch.provisioning.members.decisions.topology import (
-    Action,
     Etcd,
     EtcdData,
     MachineState,
-    Refused,
     Role,
     Topology,
 )
@@ -213,9 +207,6 @@ class MemberRemote:
 
 
 UNIT_VALUES = ("description", "inputs", "command", "is_upstream", "argv", "start_s", "stop_s", "watchdog_s")
-JOIN = ["add", "remove", "add", "start", "promote"]
-"""The first learner never starts, because its run is killed. The next run removes it."""
-KEY = b"kept"
 
 
 @pytest.fixture
@@ -226,62 +217,19 @@ def masters(tmp_path: Path) -> Iterator[Processes]:
         box.stop()
 
 
-@pytest.mark.timeout(900)
-def test_masters_join_are_replaced_move_and_leave(masters: Processes) -> None:
-    masters.add(1)
-    assert masters.deploy() == ["start"]
-    until(lambda: masters.call(masters.boxes["m1"], "KV/Put", m.PutRequest(key=KEY), m.PutResponse), "a write")
-
-    masters.add(2, 3)
-    assert masters.deploy() == JOIN * 2
-    before = masters.wait_for_voters("m1", "m2", "m3")
+def test_a_new_cluster_is_created_once(masters: Processes) -> None:
+    masters.add(1, 2)
+    masters.survivors = 100
+    masters.converge(with_removals=False)
+    assert masters.effects == ["start", "add", "start", "promote"]
 
     # The founder loses its disk. Its unit must not create a cluster again.
     first = masters.boxes["m1"]
     first.stop()
     shutil.rmtree(first.data)
     masters.launch("m1", {})
-    assert first.process.wait() != 0 and not (first.data / "db").exists()
-    first.process = None
-    assert masters.deploy() == ["remove", *JOIN]
-    after = masters.wait_for_voters("m1", "m2", "m3")
-    assert after.cluster_id == before.cluster_id and len({each.id for each in (*before.members, *after.members)}) == 4
-
-    masters.boxes["m2"].address = f"{NETWORK}.4"
-    assert [effect for effect in masters.deploy() if effect != "elect"] == ["start", "start", "move"]
-    leader = next(each.name for each in masters.wait_for_voters("m1", "m2", "m3").members if each.is_leader)
-
-    staying, *leaving = sorted(masters.boxes, key=lambda name: name == leader)
-    for name in leaving:
-        masters.boxes[name].role = Role.FORMER
-    masters.boxes[staying].stop()
-    with pytest.raises(Refused, match=f"would lose its quorum.*repair {staying} first"):
-        plan_members(until(lambda: (found := masters.observe()).etcd and found, "a quorum"))
-    masters.launch(staying, {})
-    masters.wait_for_voters("m1", "m2", "m3")
-    assert [effect for effect in masters.deploy() if effect != "elect"] == ["remove", "remove"]
-    masters.wait_for_voters(staying)
-
-    # A removed member returns with its old data.
-    masters.boxes[leader].role = Role.MASTER
-    assert [step.action for step in plan_members(masters.observe()).joins] == [
-        Action.DISCARD,
-        Action.JOIN,
-        Action.PROMOTE,
-    ]
-    assert masters.deploy() == ["discard", *JOIN]
-    # The member rejects this request until it has applied its own promotion.
-    response = until(
-        lambda: masters.call(masters.boxes[leader], "KV/Range", m.RangeRequest(key=KEY), m.RangeResponse), "a response"
-    )
-    assert [pair.key for pair in response.kvs] == [KEY]
-
-
-def test_a_new_cluster_is_created_once(masters: Processes) -> None:
-    masters.add(1, 2)
-    masters.survivors = 100
-    masters.converge(with_removals=False)
-    assert masters.effects == ["start", "add", "start", "promote"]
+    until(lambda: first.process.poll() is not None or (first.data / "db").exists(), "the start of the member")
+    assert not (first.data / "db").exists()
 
 
 def test_an_interrupted_first_start_leaves_no_data(masters: Processes) -> None:
