@@ -12,6 +12,7 @@ import io
 import os
 import shutil
 import stat
+import sys
 import tempfile
 import threading
 from collections.abc import Callable, Iterator
@@ -271,6 +272,7 @@ class Folder:
         with ExitStack() as stack:
             stack.callback(os.umask, os.umask(0o022))
             stack.enter_context(patch.object(tempfile, "tempdir", str(self.make_directory("/tmp"))))
+            stack.enter_context(patch.object(sys, "dont_write_bytecode", True))  # for late imports
             for name in PYTHON_CALLS:
                 stack.enter_context(replace(os, name, self._follow_call))
             stack.enter_context(replace(os, "fsync", self._follow_sync))
