@@ -65,6 +65,7 @@ class FolderMachine(Folder):
         self._programs = programs
         self._directory = directory
         self._listener = socket.create_server(("127.0.0.1", 0))
+        self._running: list[subprocess.Popen[bytes]] = []
         self._services: dict[str, subprocess.Popen[bytes]] = {}
         for path in ("/run", "/tmp", "/usr", "/var/lib", "/sys/class/net", "/sys/fs/cgroup", layout.UNITS):
             self.make_directory(path)
@@ -89,6 +90,10 @@ class FolderMachine(Folder):
         (self._programs / name).unlink(missing_ok=True)
         (self._programs / name).symlink_to(STAND_IN)
         self.system.outputs[name] = output
+
+    def hang_up(self) -> None:
+        """Sends the signal of a closed connection to the running command."""
+        os.killpg(self._running[-1].pid, signal.SIGHUP)
 
     def save(self) -> Callable[[], None]:
         restore_files = super().save()
@@ -162,6 +167,7 @@ class FolderMachine(Folder):
         ):
             os.pwrite(given.fileno(), stdin.encode(), 0)
             process = self._start(words, cwd=self.root, stdin=given, stdout=stdout, stderr=stderr)
+            self._running.append(process)
             end = os.pidfd_open(process.pid)
             try:
                 waiting = select.poll()
@@ -171,7 +177,7 @@ class FolderMachine(Folder):
                     self._serve(stdin)
             finally:
                 os.close(end)
-                _end(process)
+                _end(self._running.pop())
             texts = [os.pread(file.fileno(), file.tell(), 0).decode(errors="replace") for file in (stdout, stderr)]
         return Reply(process.returncode, *texts)
 

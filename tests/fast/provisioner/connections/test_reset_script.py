@@ -13,12 +13,11 @@ VOLUME = f"{layout.VOLUMES}/db/rows"
 POD_MOUNT = "/var/lib/kubelet/pods/0123/volumes/my disk"
 OWNERS_DATA = {
     "/var/lib/containerd/content/layer": "a layer from before the deployment",
-    "/var/lib/docker/volumes/shop/orders": "a volume of Docker",
-    "/etc/docker/daemon.json": "the settings of Docker",
     "/opt/cni/bin/own": "the owner's plugin",
     "/run/netns/own": "the owner's network",
     f"{layout.UNITS}/shop.service": "the owner's service",
 }
+OWNERS_LATER_DATA = {"/var/lib/docker/volumes/shop/orders": "a volume of Docker", "/etc/docker/daemon.json": "{}"}
 REPLACED = {CONFIG: "the owner's settings", f"{layout.UNITS}/containerd.service": "the owner's unit"}
 LEFT_BY_TESTS = ("/proc/", "/sys/", "/mnt/")
 
@@ -40,7 +39,7 @@ def short_lists(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each entry of the lists costs several processes, so most tests keep only those that they need."""
     for name in ("CONFIGURATION", "PARENTS", "USERS", "SYSCTLS", "LINKS"):
         monkeypatch.setitem(RESET, name, ())
-    needed = ("/var/lib/kubelet", "/var/lib/docker", layout.ETCD_DATA)
+    needed = ("/var/lib/kubelet", "/var/lib/docker", "/var/lib/containerd", layout.ETCD_DATA)
     monkeypatch.setitem(RESET, "DATA", [entry for entry in RESET["DATA"] if entry.endswith(needed)])
 
 
@@ -61,6 +60,8 @@ def test_killed_resets_end_with_the_machine_as_its_owner_had_it(machine: FolderM
     system.users["kube-apiserver"] = "Kubernetes component"
     for path in (CONFIG, layout.KEYS, f"{layout.ETCD_DATA}/db/data.mdb"):
         machine.write(path, "ours")
+    for path, text in OWNERS_LATER_DATA.items():
+        machine.write(path, text)
     machine.remote.remember_state()  # the next deployment
     for point in (POD_MOUNT, "/var/lib/kubelet/plugins/disk"):
         system.mount(point)
@@ -86,7 +87,7 @@ def test_killed_resets_end_with_the_machine_as_its_owner_had_it(machine: FolderM
                 machine.remote.reset()
     assert not (machine / layout.ORIGINAL_STATE).exists(), "a half of the record must not count as one"
     files = {path: text for path, text in read_files(machine).items() if not path.startswith(layout.ORIGINAL_STATE)}
-    assert files == OWNERS_DATA | REPLACED
+    assert files == OWNERS_DATA | OWNERS_LATER_DATA | REPLACED
     assert system.active == {"containerd.service", "shop.service"}
     assert system.users.keys() == {"root", "etcd"}
     assert machine.steps.count("systemctl stop containerd.service") == 2, "the third run keeps the owner's service"
@@ -158,20 +159,20 @@ def test_a_mount_is_also_found_behind_a_link(machine: FolderMachine) -> None:
     assert machine.read(VOLUME) == "ours"
 
 
-@pytest.mark.parametrize("is_disk", [False, True])
+@pytest.mark.parametrize("disk", ["", layout.STATE, layout.VOLUMES])
 @with_short_lists
-def test_a_disk_that_is_mounted_after_the_check_keeps_its_files(machine: FolderMachine, is_disk: bool) -> None:
+def test_a_disk_that_is_mounted_after_the_check_keeps_its_files(machine: FolderMachine, disk: str) -> None:
     deploy(machine)
-    if is_disk:
-        machine.system.mount(layout.STATE)
+    if disk:
+        machine.system.mount(disk)
 
     def mount_late(step: str) -> None:
         if step.startswith("rm ") and layout.STATE in step:
-            machine.system.mount(f"{layout.VOLUMES}/db", is_bind=False)
+            machine.system.mount(f"{layout.STATE}/release/good", is_bind=False)
 
     with machine.watching(mount_late), pytest.raises(StepFailed, match="different device"):
         machine.remote.reset()
-    assert machine.read(VOLUME) == "ours"
+    assert machine.read(f"{layout.STATE}/release/good/settings") == "ours"
 
 
 @with_short_lists
@@ -223,6 +224,27 @@ def test_the_containers_packages_and_rules_of_others_remain(machine: FolderMachi
         "apt-mark auto runc",
         "apt-get -qq -y -o DPkg::Lock::Timeout=120 purge runc",
     ]
+
+
+@with_short_lists
+@pytest.mark.parametrize("listing", ["docker volume ls", "docker images", "ctr --namespace shop containers list"])
+def test_any_object_of_another_program_keeps_the_data_of_its_runtime(machine: FolderMachine, listing: str) -> None:
+    runtime = "docker" if listing.startswith("docker") else "containerd"
+    deploy(machine, runtime)
+    machine.write(f"/var/lib/{runtime}/layer", "of the shop")
+    machine.system.outputs |= {"ctr namespaces list": "shop\n", listing: "shop\n"}
+    machine.remote.reset()
+    assert read_files(machine) == {f"/var/lib/{runtime}/layer": "of the shop"}
+
+
+@with_short_lists
+def test_a_limit_returns_unless_the_owner_has_changed_it(machine: FolderMachine) -> None:
+    deploy(machine)
+    ours = machine.write("/proc/sys/fs/ours", "8192\n")
+    changed = machine.write("/proc/sys/fs/changed", "9000\n")
+    machine.write(layout.RAISED_LIMITS, f"{ours} 128 8192\n{changed} 128 8192\n")
+    machine.remote.reset()
+    assert (ours.read_text(), changed.read_text()) == ("128\n", "9000\n")
 
 
 @with_short_lists

@@ -193,6 +193,12 @@ def test_only_one_start_of_a_member_may_create_a_cluster(master: FolderMachine) 
     assert set(variables) == {"ETCD_INITIAL_CLUSTER_STATE=new\n"}
 
 
+def test_a_member_starts_and_an_update_ends_although_the_connection_breaks(master: FolderMachine) -> None:
+    with master.watching(lambda _: master.hang_up()):
+        master.remote.start_member(MEMBER_FILES, {})
+        master.remote.update_system()
+
+
 def test_a_written_file_is_private_unless_it_is_declared_public(master: FolderMachine) -> None:
     with master.revealing_nothing("etcd.service.new"):
         master.remote.start_member(MEMBER_FILES, {})
@@ -246,7 +252,7 @@ def test_restored_data_are_private_and_on_the_disk_before_they_are_used(master: 
         assert all(master.has_synced_entries(f"{layout.ETCD_DATA}/{name}") for name in ("", "restored", "restored/db"))
         master.remote.set_data_aside("before")
         master.remote.use_staged_data()
-    assert master.read(DATABASE) == "the restored database"
+    assert master.read(DATABASE) == "the restored database" and master.has_private_files(DATABASE)
     assert not (master / layout.ETCD_DATA / "wal").exists(), "the old log would be applied to the restored data"
     assert master.has_synced_entries(layout.ETCD_DATA)
     assert any(step.startswith("chown") for step in master.steps), "etcd does not run as root"

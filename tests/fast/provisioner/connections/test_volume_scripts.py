@@ -3,6 +3,7 @@
 import io
 import os
 import random
+import struct
 import tarfile
 from contextlib import suppress
 from functools import partial
@@ -20,6 +21,8 @@ VOLUME = f"{layout.VOLUMES}/db"
 UPLOADED = f"{layout.VOLUMES}/.incoming/db"
 UNFINISHED = f"{layout.VOLUMES}/.incoming/.db"
 OLD, NEW = "the present rows", "the uploaded rows"
+ACCESS_LIST = struct.pack("<I" + "HHi" * 5, 2, *(1, 6, -1), *(2, 4, 1234), *(4, 4, -1), *(16, 4, -1), *(32, 4, -1))
+"""Lets the user 1234 read, in the format of the kernel: a version, then the kind, rights and ID of each entry."""
 NO_PROCESS = 2**22 + 1
 """Linux has no such process ID."""
 
@@ -52,6 +55,7 @@ def test_a_copy_has_the_hash_of_its_source(
     os.truncate(shared, 2**24)
     with suppress(OSError):  # the file system has no attributes, or the user is not root
         os.setxattr(shared, "user.checksum", b"0123")
+        os.setxattr(node / VOLUME / "rows", "system.posix_acl_access", ACCESS_LIST)
         os.chown(shared, 1234, 1234)
     with node.revealing_nothing():
         with (tmp_path / "archive").open("wb") as output:
@@ -59,6 +63,8 @@ def test_a_copy_has_the_hash_of_its_source(
         node.remote.upload_volume("db", tmp_path / "archive")
     assert node.remote.hash_volume("db", is_uploaded=True) == node.remote.hash_volume("db", is_uploaded=False)
     assert (node / UPLOADED / "shared/file").stat().st_blocks < 2**10, "the holes would fill the disk"
+    with tarfile.open(tmp_path / "archive") as packed:
+        assert packed.next().uname == "", "a name can belong to another user on the next machine"
     assert node.read_tree("/run") == {}
     node.write(f"{UPLOADED}/rows", NEW)
     assert node.remote.hash_volume("db", is_uploaded=True) != node.remote.hash_volume("db", is_uploaded=False)

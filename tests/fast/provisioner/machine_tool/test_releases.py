@@ -72,6 +72,7 @@ def assert_old(tree: FolderMachine) -> None:
 
 def test_two_failed_attempts_go_back_to_the_last_healthy_state(tree: FolderMachine) -> None:
     switch(tree, "p2", a="second", b="", c="added")
+    switch(tree, "p2b")
     switch(tree, "p3", "e", a="third")
     assert (tree.remote.read_release().current.identity, tree.remote.read_release().earlier.identity) == (
         "e p3",
@@ -217,7 +218,7 @@ def test_saved_settings_keep_their_owner_and_are_never_readable(tree: FolderMach
     with suppress(PermissionError):
         os.chown(proxy, 1234, 1234)
     owner = proxy.stat().st_uid
-    (tree / RELEASE).chmod(0o700)
+    assert (tree / RELEASE).stat().st_mode & 0o777 == 0o700
     with tree.revealing_nothing("config.toml", "config.toml.new"):
         tree.remote.commit()
         proxy.unlink()
