@@ -93,7 +93,6 @@ def struct(draw: st.DrawFn, node: SchemaNode, depth: int) -> dict[str, Any]:
     max_examples=10,
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large, HealthCheck.filter_too_much],
-    derandomize=True,
 )
 @given(data=st.data())
 @pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: f"{resource.group_resource}/{resource.version}")

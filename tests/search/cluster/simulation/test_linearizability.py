@@ -70,7 +70,7 @@ def histories(draw: st.DrawFn) -> list[Operation]:
     return found
 
 
-@settings(max_examples=300, deadline=None, derandomize=True)
+@settings(max_examples=300, deadline=None)
 @given(histories())
 def test_the_checker_matches_a_search_through_all_orders(history: list[Operation]) -> None:
     assert is_linearizable(history) is search_all_orders(history)
