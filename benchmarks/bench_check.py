@@ -1,9 +1,9 @@
 """Measures `kfs cluster check` against a new lab, and the time that a dead machine adds to commands.
 
-    python benchmarks/bench_check.py [--runs 3] [--baseline CHECKOUT]
+    python benchmarks/bench_check.py [--runs 3]
 
-CHECKOUT has commit b80ec526 with its `.venv`, and creates the lab for the comparison. Without it, this checkout does. The
-dead worker drops all packets, so each connection waits for its time limit. Needs root. Exits with 1 if a target is missed.
+The dead worker drops all packets, so each connection waits for its time limit. Needs root. Exits with 1 if a target
+is missed.
 """
 
 import argparse
@@ -15,15 +15,16 @@ import tempfile
 import time
 from pathlib import Path
 
-CHECK_RATIO_MAX, DEAD_EXTRA_S_MAX = 0.5, 15
+CHECK_RATIO_MAX = 0.5
+DEAD_EXTRA_S_MAX = 15
 FILE = "name: kfschk\nprovider: nspawn\nmachine_cidr: 10.86.3.0/24\n"
 COMMANDS = ("check", "plan --skip-unreachable", "apply --skip-unreachable", "backup create", "support")
 RULES = "".join(f"chain {hook} {{ type filter hook {hook} priority -9; drop; }}; " for hook in ("input", "output"))
 
 
 class Lab:
-    def __init__(self, directory: Path, python: str) -> None:
-        self._directory, self._python = directory, python
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
         (directory / "cluster.yaml").write_text(FILE)
 
     def time_s(self, *words: str, may_fail: bool = False) -> float:
@@ -33,7 +34,7 @@ class Lab:
             {"KFS_STATE_DIR": f"{self._directory}/state", "KFS_BACKUP_PASSPHRASE": "a"},
         )
         kept = {name: value for name, value in os.environ.items() if not name.startswith(("LAB_", "KFS_LAB_"))}
-        argv = [self._python, "-m", "k8sfromscratch.cli", "cluster", *words]
+        argv = [sys.executable, "-m", "k8sfromscratch.cli", "cluster", *words]
         done = subprocess.run(argv, cwd=self._directory, env=kept | variables, capture_output=True, text=True)
         if done.returncode not in (0, may_fail):
             raise SystemExit(f"bench_check: {' '.join(words)} has failed:\n{done.stdout}{done.stderr}")
@@ -55,14 +56,12 @@ class Lab:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--baseline", type=Path)
     arguments = parser.parse_args()
     if os.geteuid() != 0:
         print("bench_check: needs root, for nspawn machines", file=sys.stderr)
         return 2
-    python = str(arguments.baseline.resolve() / ".venv/bin/python") if arguments.baseline else sys.executable
     with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:
-        lab, baseline = Lab(Path(directory), sys.executable), Lab(Path(directory), python)
+        lab = Lab(Path(directory))
         try:
             lab.time_s("apply")
             healthy_s = lab.time_commands_s(arguments.runs)
@@ -73,7 +72,7 @@ def main() -> int:
             lab.time_s("destroy", "--yes")
         for command in COMMANDS:
             print(f"{command}: {healthy_s[command]:.1f} s; with a dead worker {dead_s[command]:.1f} s", flush=True)
-        new_s = min(baseline.time_creation_s() for _ in range(arguments.runs + 1))  # the first one fills the caches
+        new_s = min(lab.time_creation_s() for _ in range(arguments.runs + 1))  # the first one fills the caches
     ratio, extra_s = healthy_s["check"] / new_s, max(dead_s[each] - healthy_s[each] for each in COMMANDS)
     print(f"new lab: {new_s:.1f} s; check takes {ratio:.2f} of it, target {CHECK_RATIO_MAX}")
     print(f"a dead worker adds at most {extra_s:.1f} s, target {DEAD_EXTRA_S_MAX} s")

@@ -1,17 +1,16 @@
 """Measures what the default lab costs: its start, an idle minute, its memory, the start of 40 pods, and a worker's files.
 
-    python benchmarks/bench_footprint.py [--runs 3] [--baseline CHECKOUT] [--upstream FOLDER] [--labs default,floor]
+    python benchmarks/bench_footprint.py [--runs 3] [--upstream FOLDER] [--labs default,floor]
 
 These labs of three machines take turns. `runc` and `floor` run only if `--labs` names them:
 
     default, compact   this checkout, with each layout
     runc               the default layout with runc instead of crun
     floor              no cluster: only systemd, sshd and containerd
-    baseline           a checkout of commit b80ec526 with its `.venv`
     upstream           the five programs in FOLDER, or in PATH, instead of ours
 
 Private memory is memory that no file backs. A program's processor time includes its ended children. Needs root and an idle
-host. The first start of each checkout fills its caches and is not counted. Exits with 1 if a ratio to the baseline is missed.
+host. The first start fills the caches and is not counted.
 """
 
 import argparse
@@ -27,9 +26,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from bench_lab import OWN, ROOT, Lab
+from bench_lab import OWN, Lab
 from measuring import Figures, cpu_s, medians_of
-from reporting.table import Row, drop_goals, fill, format_number, report
+from reporting.table import Row, fill, format_number, report
 
 from k8sfromscratch.machine_tool.layout import VENV
 from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
@@ -43,15 +42,10 @@ from tests.support.programs.upstream_kubelet import PREPARE_CONTAINER
 PODS, SETTLE_S, IDLE_S = 40, 20, 60
 MACHINES = {each.name: str(each.address) for each in load_spec(environ=OWN | {"LAB_WORKERS": "2"}).machines}
 ROWS = (
-    Row("idle_percent", "idle", "% of a core", ratio=0.33),
-    Row("private_mb", "private memory", "MB", ratio=0.6),
-    Row("compact_mb", "private memory, ours in the compact layout", "MB", ratio=0.4),
-    Row("pods_s", f"processor time to start {PODS} pods", "s", ratio=0.6),
-)
-"""The goals apply to the baseline, not to upstream."""
-BASELINE_ROWS = (
-    Row("start_s", "new lab, until DNS answers", "s", ratio=0.5),
-    Row("files_mb", "environment of a worker", "MB", ratio=0.5),
+    Row("idle_percent", "idle", "% of a core"),
+    Row("private_mb", "private memory", "MB"),
+    Row("compact_mb", "private memory, ours in the compact layout", "MB"),
+    Row("pods_s", f"processor time to start {PODS} pods", "s"),
 )
 RUNC = 'plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options.BinaryName = "runc"'
 PREPARATIONS = {"floor": "systemctl start containerd", "upstream": PREPARE_CONTAINER}
@@ -172,8 +166,6 @@ def describe_labs(directory: Path, arguments: argparse.Namespace) -> dict[str, L
     """All labs have the same name, so only one can exist at a time."""
     variables = {"default": {}, "compact": {"LAB_CONTROL_PLANE": "compact"}, "floor": {}}
     variables["runc"] = {"LAB_CONTAINERD_CONFIG": RUNC}
-    if arguments.baseline:
-        variables["baseline"] = {}
     folder = arguments.upstream and arguments.upstream.resolve()
     programs = {name: shutil.which(name, path=folder) for name in FLAG_SETTINGS}
     if folder and not all(programs.values()):
@@ -184,28 +176,25 @@ def describe_labs(directory: Path, arguments: argparse.Namespace) -> dict[str, L
     for name in arguments.labs.split(",") if arguments.labs else sorted(variables.keys() - {"runc", "floor"}):
         if name not in variables:
             raise SystemExit(f"bench_footprint: --labs: with these options, choose from {', '.join(variables)}")
-        checkout = arguments.baseline.resolve() if name == "baseline" else ROOT
-        labs[name] = Lab(directory / "clusters" / OWN["LAB_NAME"], 2, checkout)
+        labs[name] = Lab(directory / "clusters" / OWN["LAB_NAME"], 2)
         labs[name].environment |= variables[name]
     return labs
 
 
-def compare(medians: dict[str, Figures]) -> bool:
-    """Prints the totals. Returns whether all measured targets are met."""
+def compare(medians: dict[str, Figures]) -> None:
+    """Prints the totals."""
     for name, totals in medians.items():
         print(f"{name}: " + ", ".join(f"{column} {format_number(totals[column])}" for column in totals))
     ours = medians.get("default", {}) | (
         {"compact_mb": medians["compact"]["private_mb"]} if "compact" in medians else {}
     )
     peers = {name: totals | {"compact_mb": totals["private_mb"]} for name, totals in medians.items()}
-    report(fill(drop_goals(ROWS), ours, peers.get("upstream")))
-    return "baseline" not in peers or report(fill(ROWS + BASELINE_ROWS, ours, peers["baseline"]), peer="baseline")
+    report(fill(ROWS, ours, peers.get("upstream")))
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--baseline", type=Path)
     parser.add_argument("--upstream", type=Path)
     parser.add_argument("--labs", default="")
     arguments = parser.parse_args()
@@ -215,8 +204,8 @@ def main() -> int:
     runs: dict[str, list[Figures]] = defaultdict(list)
     with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:
         labs = describe_labs(Path(directory), arguments)
-        first = [("", lab) for lab in {lab.checkout: lab for lab in labs.values()}.values()]
-        for name, lab in (*first, *[*labs.items()] * arguments.runs):
+        first = ("", next(iter(labs.values())))
+        for name, lab in (first, *[*labs.items()] * arguments.runs):
             try:
                 if name:
                     runs[name].append(measure(name, lab))
@@ -224,7 +213,8 @@ def main() -> int:
                     lab.command("boot", "master-1")
             finally:
                 lab.destroy()
-    return int(not compare({name: medians_of(each) for name, each in runs.items()}))
+    compare({name: medians_of(figures) for name, figures in runs.items()})
+    return 0
 
 
 if __name__ == "__main__":

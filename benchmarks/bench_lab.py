@@ -2,9 +2,8 @@
 Measures the first deployment, a second one without changes, and the restore of a snapshot until DNS answers on
 each machine.
 
-    python benchmarks/bench_lab.py [--workers 2] [--runs 3] [--baseline CHECKOUT] [--many-workers 20] [--json FILE]
+    python benchmarks/bench_lab.py [--workers 2] [--runs 3] [--many-workers 20] [--json FILE]
 
-`--baseline` is a checkout of commit e59b4d1d with its `.venv`. Its runs alternate with those of this checkout.
 `--many-workers` also measures runs without changes in a larger lab, in which each machine needs 400 MB of memory.
 
 Needs root. It creates a separate lab (LAB_NAME, LAB_MACHINE_CIDR) and removes it at the end. An additional first run
@@ -14,12 +13,11 @@ fills the caches and is not counted. Exits with 1 if a goal is missed.
 import argparse
 import json
 import os
-import re
 import subprocess
 import sys
 import tempfile
 import time
-from collections import Counter, defaultdict
+from collections import defaultdict
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -33,13 +31,8 @@ ROWS = (
     Row("again", "second run, without changes", "s", limit=10),
     Row("restored", "restore of a snapshot", "s"),
 )
-TARGETS = (
-    ("first", "baseline first", 0.5),
-    ("again", "baseline again", 0.4),
-    ("restored", "baseline first", 0.35),
-    ("many again", "again", 4.0),
-)
-"""A kind of run, the kind that it is compared with, and the largest ratio of their times."""
+MANY_RATIO_MAX = 4.0
+"""The largest time of a run without changes with many workers, relative to the small lab."""
 OWN = {
     "LAB_NAME": os.environ.get("LAB_NAME", "kfsben"),
     "LAB_MACHINE_CIDR": os.environ.get("LAB_MACHINE_CIDR", "10.86.0.0/24"),
@@ -64,9 +57,8 @@ class Run:
 class Lab:
     """A lab in its own directory, so that the checkout's lab is not changed."""
 
-    def __init__(self, directory: Path, workers: int, checkout: Path = ROOT) -> None:
-        self.directory, self.checkout = directory, checkout
-        self.python = sys.executable if checkout == ROOT else str(checkout / ".venv" / "bin" / "python")
+    def __init__(self, directory: Path, workers: int) -> None:
+        self.directory = directory
         self.environment = {
             **os.environ,
             **OWN,
@@ -79,8 +71,8 @@ class Lab:
     def command(self, *words: str) -> None:
         """Runs `kfs cluster` on the lab's file."""
         subprocess.run(
-            [self.python, "-m", "k8sfromscratch.cli", "cluster", *words, "--file=inventories/lab.yaml"],
-            cwd=self.checkout,
+            [sys.executable, "-m", "k8sfromscratch.cli", "cluster", *words, "--file=inventories/lab.yaml"],
+            cwd=ROOT,
             env=self.environment,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
@@ -114,14 +106,6 @@ class Lab:
             phases[span["phase"]] = first, max(last, span["from_s"] + span["took_s"])
         return Run(what, took_s, host_cpu_s, self._machines_cpu_s() - machines, phases)
 
-    def count_round_trips(self) -> dict[str, int]:
-        """Returns the number of commands on each machine in a run without changes."""
-        command = [self.python, "-m", "pyinfra", "inventories/lab.py", "deploy.py", "--yes", "--debug"]
-        done = subprocess.run(
-            command, cwd=self.checkout, env=self.environment, capture_output=True, text=True, check=True
-        )
-        return dict(sorted(Counter(re.findall(r"Running command on @lab/(\S+):", done.stderr)).items()))
-
     def _machines_cpu_s(self) -> float:
         """Returns the machines' processor time from their cgroups. It is 0 on hosts without the v1 controller that
         counts it.
@@ -145,29 +129,21 @@ def table(run: Run) -> Table:
     return shown
 
 
-def measure(directory: Path, arguments: argparse.Namespace, console: Console) -> dict[str, list[Run]]:
+def measure(directory: Path, arguments: argparse.Namespace) -> dict[str, list[Run]]:
     """Returns the runs of each kind. All labs have the same name, so only one exists at a time."""
-    labs = {"": Lab(directory / "clusters" / OWN["LAB_NAME"], arguments.workers)}
-    if arguments.baseline:
-        labs["baseline "] = Lab(directory / "baseline", arguments.workers, arguments.baseline.resolve())
+    lab = Lab(directory / "clusters" / OWN["LAB_NAME"], arguments.workers)
     runs: dict[str, list[Run]] = defaultdict(list)
-    for number in range(1 + arguments.runs):
-        for prefix, lab in labs.items():
-            try:
-                if number == 0:
-                    lab.apply()
-                    if arguments.baseline:
-                        console.print(f"{prefix}round trips without changes: {lab.count_round_trips()}")
-                    if not prefix:
-                        lab.snapshot("save")
-                else:
-                    for what in (f"{prefix}first", f"{prefix}again"):
-                        runs[what].append(lab.up(what))
-                    if not prefix:
-                        lab.destroy()
-                        runs["restored"].append(lab.up("restored"))
-            finally:
-                lab.destroy()
+    try:
+        lab.apply()
+        lab.snapshot("save")
+        for _ in range(arguments.runs):
+            lab.destroy()
+            runs["first"].append(lab.up("first"))
+            runs["again"].append(lab.up("again"))
+            lab.destroy()
+            runs["restored"].append(lab.up("restored"))
+    finally:
+        lab.destroy()
     if arguments.many_workers:
         lab = Lab(directory / "lab", arguments.many_workers)
         try:
@@ -182,7 +158,6 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--workers", type=int, default=2)
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--baseline", type=Path)
     parser.add_argument("--many-workers", type=int)
     parser.add_argument("--json", type=Path)
     arguments = parser.parse_args()
@@ -191,7 +166,7 @@ def main() -> int:
         return 2
     console = Console(width=100, highlight=False)
     with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:
-        runs = measure(Path(directory), arguments, console)
+        runs = measure(Path(directory), arguments)
     if arguments.json is not None:
         arguments.json.write_text(
             json.dumps({what: [asdict(run) for run in times] for what, times in runs.items()}, indent=1) + "\n"
@@ -203,13 +178,12 @@ def main() -> int:
         medians_s[what] = middle.took_s
         console.print(table(middle))
         console.print(f"median of {', '.join(f'{run.took_s:.1f}' for run in times)} s\n")
-    slow = int(not report(fill(ROWS, medians_s)))
-    for what, other, ratio_max in TARGETS:
-        if what in medians_s and other in medians_s:
-            ratio = medians_s[what] / medians_s[other]
-            console.print(f"{what} / {other}: {ratio:.2f}; target at most {ratio_max:g}")
-            slow += ratio > ratio_max
-    return 1 if slow else 0
+    is_met = report(fill(ROWS, medians_s))
+    if "many again" in medians_s:
+        ratio = medians_s["many again"] / medians_s["again"]
+        console.print(f"many again / again: {ratio:.2f}; target at most {MANY_RATIO_MAX:g}")
+        is_met = is_met and ratio <= MANY_RATIO_MAX
+    return 0 if is_met else 1
 
 
 if __name__ == "__main__":

@@ -50,6 +50,7 @@ SECTIONS = {
         "--services=1000 --changes=5",
         "kube-proxy nft",
     ),
+    "load_balancers": Section("Load balancers", "one master, two workers; one run", ""),
     "dns": Section(
         "DNS", "queries per second of processor time; median of 5 rounds", "--rounds=5", "coredns", "CoreDNS"
     ),
