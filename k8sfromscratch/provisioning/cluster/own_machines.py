@@ -232,7 +232,7 @@ def load_machines(environ: Mapping[str, str] = os.environ) -> OwnMachines:
             f"set {MACHINES_VARIABLE} to the file that lists your machines: docs/howto/clusters/machines.md contains an example"
         )
     file = ClusterFile.read(Path(environ[MACHINES_VARIABLE]).expanduser())
-    # Files of earlier releases have paths that are relative to the working directory.
+    # Release 0.37.1 also accepts paths that are relative to the working directory.
     return parse_machines(file, Path())
 
 
