@@ -329,7 +329,7 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=1)
     parser.add_argument("--only", choices=MODES, action="append", help="default: separate, and upstream if it exists")
     parser.add_argument("--restarts", action="store_true", help="kill and restart the programs at the end")
-    parser.add_argument("--record", type=Path, help="append the medians to this file, for plot_sizes.py")
+    parser.add_argument("--record", type=Path, help="append the medians to this file, for reporting.plot_sizes")
     parser.add_argument("--nodes-of", help=argparse.SUPPRESS)
     given = parser.parse_args()
     if given.nodes_of:

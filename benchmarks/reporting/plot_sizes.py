@@ -1,10 +1,9 @@
 """Draws the plot of docs/howto/clusters/sizing.md from the figures of `bench_scale.py --record benchmarks/sizes.csv`.
 
-pip install matplotlib && python benchmarks/plot_sizes.py
+pip install matplotlib && PYTHONPATH=benchmarks python -m reporting.plot_sizes
 """
 
 import csv
-from pathlib import Path
 
 from matplotlib import pyplot, ticker
 from measuring import REPOSITORY
@@ -14,7 +13,7 @@ PANELS = {"fill.cpu_s": "processor time to start all pods, s", "memory_mb": "mem
 
 
 def main() -> None:
-    with Path(__file__).with_name("sizes.csv").open() as file:
+    with (REPOSITORY / "benchmarks" / "sizes.csv").open() as file:
         rows = sorted(csv.DictReader(file), key=lambda row: int(row["pods"]))
     pyplot.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "sizes", "font.family": "sans-serif"})
     figure, panels = pyplot.subplots(1, len(PANELS), figsize=(9, 3.6), layout="constrained")
