@@ -45,11 +45,11 @@ def run_lab_tests(minutes: float = 25, *, ignored: Sequence[str] = (), options: 
     return run_pytest("the lab's tests", minutes, *LAB_TESTS, ignored=(KILLED, *ignored), options=options)
 
 
-def run_vm_lab_tests(driver: str, *, ignored_if_emulated: Sequence[str] = ()) -> Step:
-    """`driver` is that of libvirt's domains: `kvm` if it works, otherwise `qemu`."""
+def run_vm_lab_tests(driver: str, minutes: float, *, ignored_if_emulated: Sequence[str] = ()) -> Step:
+    """`driver` is that of libvirt's domains: `kvm` if it works, otherwise `qemu`. `minutes` applies to `qemu`."""
     if driver == "kvm":
         return run_lab_tests(20)
-    return run_lab_tests(20, ignored=ignored_if_emulated, options=("-m", EMULATED))
+    return run_lab_tests(minutes, ignored=ignored_if_emulated, options=("-m", EMULATED))
 
 
 def build_vm_variables(driver: str) -> dict[str, str]:
@@ -61,8 +61,8 @@ def build_vm_variables(driver: str) -> dict[str, str]:
 def build_vagrant_group(driver: str, checkout: Path) -> Group:
     """Returns the group that runs `vagrant up` with our box, and tests its cluster."""
     steps = (
-        Step("vagrant up", ("vagrant", "up", "--provider=libvirt"), 12, "prepare"),
-        run_vm_lab_tests(driver, ignored_if_emulated=[_NFS]),
+        Step("vagrant up", ("vagrant", "up", "--provider=libvirt"), 9, "prepare"),
+        run_vm_lab_tests(driver, 8, ignored_if_emulated=[_NFS]),
         Step("vagrant provision", ("vagrant", "provision"), 2),
         Step("vagrant destroy", ("vagrant", "destroy", "-f"), 1, "clean up"),
         Step("remove the box", (PYTHON, "-m", "k8sfromscratch.cli", "cluster", "box", "--remove"), 1, "clean up"),

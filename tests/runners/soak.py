@@ -114,7 +114,7 @@ def _plan_three_masters() -> Group:
 
 def _plan_lab_on_libvirt(driver: str) -> Group:
     variables = _build_variables(83, "libvirt") | build_vm_variables(driver)
-    return Group("libvirt", run_in_lab(run_vm_lab_tests(driver), up_minutes=10), variables, needs_libvirt=True)
+    return Group("libvirt", run_in_lab(run_vm_lab_tests(driver, 20), up_minutes=10), variables, needs_libvirt=True)
 
 
 def _plan_lab_in_docker() -> Group:
