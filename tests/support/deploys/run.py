@@ -190,6 +190,7 @@ def run_deploy(
             patch.object(pyinfra, "is_cli", True),
             # `inspect` would also look up the source text of these places, which pyinfra does not use.
             patch.multiple("pyinfra.api.util", stack=_list_frames, getframeinfo=_locate_frame),
+            patch.object(session, "inspect", SimpleNamespace(stack=lambda _: [])),
             patch.object(sys, "argv", ["pyinfra", "--dry" if is_dry else "--yes"]),
             patch.object(session, "Remote", lambda shell: _Remote(shell, by_name[shell.name])),
             patch.object(build, "ensure", artifacts if callable(artifacts) else lambda *_, **__: artifacts),

@@ -154,6 +154,8 @@ class System:
                 return {path: self._describe_file(path) for path in items if path in self.files}
             case "Certificates":
                 return {path: "" if path in self.expired else self.files[path] for path in items}
+            case "Texts":
+                return {path: self.files[path] for path in items}
             case "Units":
                 return {unit: self._describe_unit(unit) for unit in items}
             case "Packages":

@@ -7,6 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.cli.main import main
+from tests.support.programs.in_process import run_main, using_state_directory
+
 
 class User:
     def __init__(self, home: Path) -> None:
@@ -19,10 +22,15 @@ class User:
         }
         self.environment = kept | {"HOME": str(home)}
 
-    def kfs(self, *words: str, status: int = 0, **options: object) -> subprocess.CompletedProcess[str]:
-        return self.run("cluster", *words, status=status, **options)
+    def kfs(self, *words: str, status: int = 0, stdin: int | None = None) -> subprocess.CompletedProcess[str]:
+        """Runs a subcommand in this process."""
+        with using_state_directory(self.clusters.parent):
+            done = run_main(lambda: main(["cluster", *words]), self.environment, cwd=self.home, stdin=stdin)
+        assert done.returncode == status, done.stdout + done.stderr
+        return done
 
     def run(self, *words: str, status: int = 0, **options: object) -> subprocess.CompletedProcess[str]:
+        """Runs any command of `kfs` in a process of its own."""
         done = subprocess.run(
             [sys.executable, "-m", "k8sfromscratch.cli", *words],
             **{"cwd": self.home, "stdin": subprocess.DEVNULL, **options},

@@ -66,7 +66,7 @@ def test_a_cluster_runs_in_the_background_until_it_is_destroyed(user: User) -> N
             taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             taken.bind(("127.0.0.1", port))
             taken.listen()
-        user.kfs("start", "--name=shop")
+        user.run("cluster", "start", "--name=shop")
     assert "kept" in list_config_maps(merged), "the user's kubeconfig has the new port"
 
     user.kfs("destroy", "--name=shop", "--yes")

@@ -217,11 +217,19 @@ def masters(tmp_path: Path) -> Iterator[Processes]:
         box.stop()
 
 
-def test_a_new_cluster_is_created_once(masters: Processes) -> None:
+def test_a_new_cluster_is_created_once_and_its_leader_leaves(masters: Processes) -> None:
     masters.add(1, 2)
     masters.survivors = 100
     masters.converge(with_removals=False)
     assert masters.effects == ["start", "add", "start", "promote"]
+
+    masters.boxes["m1"].role = Role.FORMER
+    masters.converge(with_removals=True)
+    masters.wait_for_voters("m2")
+    masters.boxes["m2"].address = f"{NETWORK}.4"
+    masters.converge(with_removals=True)
+    masters.wait_for_voters("m2")
+    assert masters.effects[-3:] == ["remove", "start", "move"]
 
     # The founder loses its disk. Its unit must not create a cluster again.
     first = masters.boxes["m1"]

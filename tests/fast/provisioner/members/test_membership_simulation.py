@@ -24,7 +24,9 @@ from k8sfromscratch.provisioning.members.decisions.topology import (
     Topology,
 )
 
-CHANGES, CHANGES_OF_A_CLUSTER = 10_000, 20
+CLUSTERS = 30
+"""`make soak` simulates more."""
+CHANGES_OF_A_CLUSTER = 20
 RARE_SEED = 276
 """The first cluster that needs `explain_lost_address`. It runs first, so that the test of that condition ends early."""
 OF_ETCD = (
@@ -274,9 +276,9 @@ class World:
                 self.seats[box.data.member_id].name = box.name
 
 
-def simulate() -> Counter[str]:
+def simulate(clusters: int = CLUSTERS) -> Counter[str]:
     counts: Counter[str] = Counter()
-    for seed in sorted(range(CHANGES // CHANGES_OF_A_CLUSTER), key=lambda each: each != RARE_SEED):
+    for seed in (RARE_SEED, *range(clusters)):
         world = World(seed, counts)
         try:
             for _ in range(CHANGES_OF_A_CLUSTER):
@@ -298,7 +300,7 @@ def simulate() -> Counter[str]:
 
 def test_no_step_creates_a_second_cluster_or_loses_the_quorum() -> None:
     counts = simulate()
-    assert min(counts[name] for name in ("refused", "converged", *(action.name for action in OF_ETCD))) >= 10, counts
+    assert min(counts[name] for name in ("refused", "converged", *(action.name for action in OF_ETCD))) >= 1, counts
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,8 @@ from tests.support.deploys.run import build_hosts, cluster_data
 from tests.support.deploys.simulated_host import SimulatedHost
 
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+Deploy = Callable[[str], tuple[Path, list[SimulatedHost]]]
+"""Returns the control host's folder and the hosts of a configuration after its deployment."""
 FILES = {
     "scheduler.yaml": "{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration}\n",
     "authentication.yaml": "{apiVersion: apiserver.config.k8s.io/v1, kind: AuthenticationConfiguration}\n",

@@ -16,8 +16,7 @@ import pytest
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.machine_tool.layout import KEYS, MANIFESTS
-from tests.fast.provisioner.roles.configurations import CONFIGURATIONS, configure
-from tests.support.deploys.run import run_cluster
+from tests.fast.provisioner.roles.configurations import CONFIGURATIONS, Deploy
 
 RECORDS = Path(__file__).with_name("installed")
 MASKS = {
@@ -31,10 +30,9 @@ Files = dict[str, list[str]]
 Cluster = dict[str, Files]
 
 
-def install(name: str, folder: Path) -> Cluster:
+def install(name: str, deploy: Deploy) -> Cluster:
     """Returns the lines of each file, after one with its mode and owner, for a master, a worker and the control host."""
-    hosts = configure(name, folder)
-    run_cluster(hosts)
+    folder, hosts = deploy(name)
     cluster = {
         host.name: {
             mask(path)[0]: [
@@ -78,13 +76,13 @@ def list_differences(cluster: Cluster, default: Cluster) -> Iterator[str]:
 
 
 @pytest.fixture(scope="module")
-def default(tmp_path_factory: pytest.TempPathFactory) -> Cluster:
-    return install("default", tmp_path_factory.mktemp("default"))
+def default(deploy: Deploy) -> Cluster:
+    return install("default", deploy)
 
 
 @pytest.mark.parametrize("name", CONFIGURATIONS)
-def test_the_files_are_as_recorded(name: str, default: Cluster, tmp_path: Path) -> None:
-    pair = (default, {}) if name == "default" else (install(name, tmp_path), default)
+def test_the_files_are_as_recorded(name: str, default: Cluster, deploy: Deploy) -> None:
+    pair = (default, {}) if name == "default" else (install(name, deploy), default)
     text, record = "".join(f"{line.rstrip()}\n" for line in list_differences(*pair)), RECORDS / f"{name}.txt"
     if os.environ.get("KFS_UPDATE_RECORDS"):
         record.write_text(text)

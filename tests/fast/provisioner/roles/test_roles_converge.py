@@ -16,7 +16,7 @@ from pyinfra.api.exceptions import PyinfraError
 from k8sfromscratch.machine_tool import releases
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.roles import addons, base, control_plane, etcd, node, pki, runtime
-from tests.fast.provisioner.roles.configurations import CONFIGURATIONS, configure
+from tests.fast.provisioner.roles.configurations import CONFIGURATIONS, Deploy
 from tests.support.deploys.run import cluster_data, run_cluster, run_role
 from tests.support.deploys.simulated_host import SimulatedHost
 from tests.support.fake_machines.artifacts import build_artifacts
@@ -45,9 +45,8 @@ def converges(role: Any, machine: SimulatedHost, *, others: list[SimulatedHost])
 
 
 @pytest.mark.parametrize("name", CONFIGURATIONS)
-def test_the_second_deployment_of_a_cluster_changes_nothing(name: str, tmp_path: Path) -> None:
-    hosts = configure(name, tmp_path)
-    assert run_cluster(hosts).has_changed
+def test_the_second_deployment_of_a_cluster_changes_nothing(name: str, deploy: Deploy) -> None:
+    _, hosts = deploy(name)
     assert not run_cluster(hosts).has_changed
     assert [command for host in hosts for command in host.ran] == []
 
@@ -124,15 +123,11 @@ def test_the_kubeconfig_is_not_written_before_the_administrator_has_rights(maste
     assert not Path(master.data["admin_kubeconfig"]).exists()
 
 
-def test_each_file_of_the_roles_goes_back_in_a_rollback_or_has_a_reason_to_stay(tmp_path: Path) -> None:
+def test_each_file_of_the_roles_goes_back_in_a_rollback_or_has_a_reason_to_stay(deploy: Deploy) -> None:
     """`machine_tool.releases` runs on the machines, and cannot import the names of the roles' files."""
     keys = ("etc/kubernetes/pki/*", "*.kubeconfig", "*admin.conf", "*/keys.json", "*/encryption.yaml")
     staying = (*keys, f"{releases.UNITS}/*", "etc/*.d/*k8sfromscratch*", "etc/kubernetes/backup/*", "*/external-etcd/*")
-    masters = []
-    for name in ("three_masters", "docker", "external_etcd", "upstream_programs"):
-        hosts = configure(name, tmp_path / name)
-        run_cluster(hosts)
-        masters.append(hosts[0])
+    masters = [deploy(name)[1][0] for name in ("three_masters", "docker", "external_etcd", "upstream_programs")]
     written = [path[1:] for master in masters for path in master.files if path.startswith(("/etc", "/usr"))]
     # The name of a directory of registries or of a program is a hash of its content, so the earlier one remains.
     known = (*releases.SETTINGS, *staying, "etc/containerd/registries-*", "etc/docker/certs.d/*", "usr/*/programs/*")

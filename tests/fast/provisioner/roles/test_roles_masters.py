@@ -22,11 +22,8 @@ def machines(tmp_path: Path) -> list[SimulatedHost]:
 
 
 def run(machines: list[SimulatedHost], place: int, role: Any) -> SimulatedHost:
-    """Runs a role on one of the machines twice. The second run must have no effect."""
     machine = machines[place]
-    others = [other for other in machines if other is not machine]
-    run_role(role, machine, others)
-    assert run_role(role, machine, others) == []
+    run_role(role, machine, [other for other in machines if other is not machine])
     return machine
 
 

@@ -1,5 +1,6 @@
 """The last check of a deployment, with the add-ons' manifests in a complete cluster with simulated nodes."""
 
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -8,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from k8sfromscratch import Cluster
+from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.machine_tool import nodes, objects
 from k8sfromscratch.machine_tool.api import Api, read_manifests
 from k8sfromscratch.machine_tool.errors import ToolError
@@ -33,6 +35,21 @@ def failing_as_a_step() -> Iterator[None]:
         raise StepFailed(str(error)) from error
 
 
+class ClusterClock(Clock):
+    """Lets the cluster's time pass instead of the real one."""
+
+    def __init__(self, cluster: BlockingCluster) -> None:
+        self._cluster = cluster
+        self._elapsed_s = 0.0
+
+    def monotonic(self) -> float:
+        return time.monotonic() + self._elapsed_s
+
+    def sleep(self, duration_s: float) -> None:
+        self._cluster.advance(seconds=duration_s)
+        self._elapsed_s += duration_s
+
+
 class Addons(Running):
     def install(self, *names: str, image: str = "addons:1", is_broken: bool = False) -> None:
         texts = (render(f"manifests/{name}.yaml.j2", image=image, disk_gb=1, **VALUES) for name in names)
@@ -52,7 +69,7 @@ class Addons(Running):
             active=[SimpleNamespace(name=name) for name in deployed],
             active_masters=[master],
             settings=SimpleNamespace(cni="flannel"),
-            clock=Clock(),
+            clock=ClusterClock(self.cluster),
             report=Report(),
             is_dry=True,
             broken_addons=(),
@@ -106,15 +123,17 @@ def test_replicas_spread_and_a_dead_node_fails_only_its_own_deployment(addons: A
         addons.settle(*BOTH, timeout_factor=0)
 
 
-@pytest.mark.parametrize("name", ["dns", "ingress", "local-path"])
-def test_a_dead_node_hides_no_broken_addon(addons: Addons, name: str) -> None:
+def test_a_dead_node_hides_no_broken_addon(addons: Addons) -> None:
     addons.settle(*BOTH)
     addons.cluster.disconnect_node("node-2")
     addons.cluster.advance(seconds=60)
-    addons.install(name, is_broken=True)
+    for name in ("dns", "ingress", "local-path"):
+        addons.install(name, is_broken=True)
     addons.cluster.advance(seconds=5)
-    with pytest.raises(StepFailed, match=naming(Code.ADDONS_UNAVAILABLE, "on node-1")):
+    with pytest.raises(StepFailed, match=naming(Code.ADDONS_UNAVAILABLE, "on node-1")) as raised:
         addons.settle("node-1", timeout_factor=0)
+    for workload in ("Deployment/coredns", "Deployment/ingress", "DaemonSet/local-path"):
+        assert workload in str(raised.value)
 
 
 def test_what_no_deployment_can_repair_is_a_notice(addons: Addons) -> None:

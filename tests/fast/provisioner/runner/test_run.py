@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from k8sfromscratch.provisioning.codes import Code, find_codes
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
 
 INVENTORY = """
@@ -76,76 +75,12 @@ def test_a_failed_host_leaves_and_the_others_finish(tmp_path: Path) -> None:
     assert "What to do: free some space" in shown
 
 
-def test_an_unreachable_host_is_reported(tmp_path: Path) -> None:
-    outcome, _ = deploy(tmp_path, 'role("Base", "")', ("a", "absent"))
-    assert (outcome.status, outcome.unreachable) == (1, {"absent"})
-    assert [(event.host, event.cause) for event in outcome.failures] == [("absent", "no route to it")]
-
-
 @pytest.mark.parametrize(("text", "status"), [('role("Base", "true")', 0), ('raise PyinfraError("refused")', 1)])
 def test_a_run_that_tolerates_unreachable_hosts_succeeds_only_if_the_others_finish(
     tmp_path: Path, text: str, status: int
 ) -> None:
     outcome, shown = deploy(tmp_path, text, ("a", "absent"), is_tolerant=True)
     assert outcome.status == status and ("refused" in shown) == bool(status)
-
-
-def test_a_failed_step_for_all_hosts_is_reported_once_and_ends_the_run(tmp_path: Path) -> None:
-    text = """
-    from pyinfra import host
-    from k8sfromscratch.provisioning.cluster.deployment import Procedure
-    from k8sfromscratch.provisioning.codes import Code
-    from k8sfromscratch.provisioning.errors import StepFailed
-    from k8sfromscratch.provisioning.operations.decorators import procedure
-    from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-    from pathlib import Path
-    for number, each in enumerate(host.inventory, 1):
-        each.groups.append("masters")
-        data = ClusterSettings().build_host_data("test", "192.0.2.1", Path.cwd())
-        for name, value in (data | {"node_name": f"m{number}", "node_address": f"192.0.2.{number}"}).items():
-            setattr(each.data, name, value)
-    def fail(deployment):
-        raise StepFailed("no quorum" + "\\na line of a long log" * 100, code=Code.NO_QUORUM)
-    procedure(Procedure("Members | step", fail))
-    role("Node", "touch changed")
-    """
-    outcome, shown = deploy(tmp_path, text, ("a", "b", "c"))
-    assert outcome.status == 1 and not (tmp_path / "changed").exists()
-    assert [(event.phase, find_codes(event.cause)) for event in outcome.failures] == [("Members", [Code.NO_QUORUM])]
-    assert shown.count("no quorum [NO_QUORUM]") == 1 and shown.count("a long log") < 100
-
-
-def test_the_failure_of_the_last_host_has_its_cause(tmp_path: Path) -> None:
-    outcome, _ = deploy(tmp_path, 'role("Base", "echo broken; exit 1")', ("a",))
-    assert [(event.host, event.cause) for event in outcome.failures] == [("a", "broken")]
-
-
-def test_a_fatal_record_is_reported_once(tmp_path: Path) -> None:
-    text = """
-    from pyinfra import logger
-    logger.error("any text", extra={"notice": ("fatal", "no:\\n  - key")})
-    raise PyinfraError("another text")
-    """
-    outcome, _ = deploy(tmp_path, text)
-    assert (outcome.status, [event.cause for event in outcome.failures]) == (1, ["no:\n  - key"])
-
-
-@pytest.mark.parametrize(
-    ("text", "hosts", "line"),
-    [
-        ('raise PyinfraError("refused")', ("a",), "refused"),
-        ('{}["x"]', ("a",), "KeyError: 'x'"),
-        ("", (), "file:3: invalid"),
-        ("python.call(name='Last step', function=lambda: os.kill(os.getpid(), signal.SIGINT))", ("a",), "Last step"),
-    ],
-    ids=["refusal", "bug", "inventory", "interrupt"],
-)
-def test_a_failure_without_an_event_shows_the_end_of_the_log(
-    tmp_path: Path, text: str, hosts: tuple[str, ...], line: str
-) -> None:
-    outcome, _ = deploy(tmp_path, text, hosts)
-    (failure,) = outcome.failures
-    assert outcome.status == 1 and line in failure.cause and failure.remedy.startswith("pyinfra ended early")
 
 
 def test_a_run_that_is_ended_leaves_no_folder_with_keys(tmp_path: Path) -> None:

@@ -1,5 +1,18 @@
-"""The fixtures of the same folder in tests/fast."""
+"""The user of these tests starts a process for each command."""
 
-from tests.fast.provisioner.commands.conftest import user
+import subprocess
+from pathlib import Path
 
-__all__ = ["user"]
+import pytest
+
+from tests.fast.provisioner.commands.conftest import User
+
+
+class ShellUser(User):
+    def kfs(self, *words: str, status: int = 0, **options: object) -> subprocess.CompletedProcess[str]:
+        return self.run("cluster", *words, status=status, **options)
+
+
+@pytest.fixture
+def user(tmp_path: Path) -> User:
+    return ShellUser(tmp_path)

@@ -10,19 +10,26 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
-from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant.hypervisor import check_virtualbox
 from k8sfromscratch.provisioning.providers.vagrant.provider import VagrantProvider
-from k8sfromscratch.provisioning.providers.vagrant.settings import build_settings
+from k8sfromscratch.provisioning.providers.vagrant.settings import build_settings, main
+from tests.support.programs.in_process import run_main
 
 
 def run_settings(**variables: str) -> subprocess.CompletedProcess[str]:
     kept = {name: value for name, value in os.environ.items() if not name.startswith("LAB_")}
-    command = [sys.executable, "-m", "k8sfromscratch.provisioning.providers.vagrant.settings"]
-    return subprocess.run(command, env=kept | variables, capture_output=True, text=True, timeout=120, check=False)
+
+    def run_program() -> None:
+        try:
+            main()
+        except ProvisioningError as error:
+            sys.exit(str(error))
+
+    return run_main(run_program, kept | variables, cwd=Path.cwd())
 
 
 @pytest.fixture(autouse=True)
