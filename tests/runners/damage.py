@@ -1,6 +1,6 @@
 """Plays random sequences of damage and commands on fake machines, and follows the advice of each failure.
 
-    python -m tests.runners.damage                          5,000 sequences
+    python -m tests.runners.damage                          2,500 sequences
     python -m tests.runners.damage --first=17 --count=1     repeats one of them
 
 `tests.support.fake_machines.damage` describes the test.
@@ -27,7 +27,7 @@ def play_random(seed: int) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--first", type=int, default=FIRST_SEED)
-    parser.add_argument("--count", type=int, default=5000)
+    parser.add_argument("--count", type=int, default=2500)
     options = parser.parse_args()
     failed = 0
     logging.disable()

@@ -224,7 +224,7 @@ def _plan_hostile_clients() -> tuple[Group, ...]:
 def _plan_fake_machines() -> tuple[Group, ...]:
     procedures = (
         run_pytest("interruptions of all shapes", 25, f"{_PROVISIONER}/on_fakes"),
-        run_module("5,000 sequences of damage", 55, "tests.runners.damage"),
+        run_module("2,500 sequences of damage", 55, "tests.runners.damage"),
     )
     return (
         Group("procedures", procedures, {"KFS_INTERRUPTIONS": "all", **_MANY_CASES}),

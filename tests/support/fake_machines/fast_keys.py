@@ -6,14 +6,16 @@ indented, which only Python's slow encoder can do. A certificate is parsed and v
 
 import json
 import os
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from datetime import datetime
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
+
+import pytest
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.pki.app import Change, ensure
@@ -25,6 +27,8 @@ from k8sfromscratch.provisioning.cluster import pki as certificates
 from k8sfromscratch.provisioning.keys import directory as keys
 from k8sfromscratch.provisioning.keys import fingerprints, rotation
 
+RSA_BITS = 1024
+"""No token is signed here, and a key of the real size takes longer than a deployment."""
 READ_BYTES = 65536
 """Nearly all files are smaller, so they need no system call for their size."""
 
@@ -55,12 +59,33 @@ def write_tree(directory: Path, wanted: Mapping[str, bytes], present: Mapping[st
         path = f"{directory}/{name}"
         if not os.path.isdir(folder := os.path.dirname(path)):
             os.makedirs(folder)
-        handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        with suppress(FileNotFoundError):
+            os.unlink(path)
+        handle = os.open(path, os.O_WRONLY | os.O_CREAT, 0o600)
         os.write(handle, content)
         os.close(handle)
 
 
 _is_stored = cache(key_sets.is_stored)
+
+
+@contextmanager
+def reading_keys_once() -> Iterator[None]:
+    """Reads a directory of keys again only after a call that renames or deletes a file, as each change of keys does."""
+    read = cache(keys._read)
+
+    def forgetting(change: Callable[..., None]) -> Callable[..., None]:
+        def call(*arguments: object, **options: object) -> None:
+            read.cache_clear()
+            change(*arguments, **options)
+
+        return call
+
+    with pytest.MonkeyPatch.context() as patches:
+        patches.setattr(keys, "_read", read)
+        for name in ("replace", "rename", "unlink"):
+            patches.setattr(os, name, forgetting(getattr(os, name)))
+        yield
 
 
 class FastKeys:
@@ -90,6 +115,7 @@ class FastKeys:
             patch.object(certificates, "json", _INDENTED_ONCE),
             patch.object(certificates.Pki, "_read", _read_certificate_file),
             patch.object(key_sets, "json", fast_json),
+            patch.object(pki, "RSA_BITS", RSA_BITS),
             patch.object(os, "fsync", lambda _handle: None),
         ):
             yield

@@ -32,7 +32,7 @@ from tests.support.fake_machines import invariants
 from tests.support.fake_machines.artifacts import build_release, select_artifacts
 from tests.support.fake_machines.caches import freeze
 from tests.support.fake_machines.executor import Executor
-from tests.support.fake_machines.fast_keys import read_tree, write_tree
+from tests.support.fake_machines.fast_keys import read_tree, reading_keys_once, write_tree
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.machine_calls import MASTERS_FILES
 from tests.support.fake_machines.network import Network
@@ -145,7 +145,8 @@ class Site:
         addons = {store.id: store.addons for store in self.world.stores.values()}
         keys = read_tree(self.directory)
         try:
-            self.executor.run(task)
+            with reading_keys_once():
+                self.executor.run(task)
         finally:
             self.elapsed_s = clock.elapsed_s
             self.release_locks()

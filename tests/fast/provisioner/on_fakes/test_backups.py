@@ -74,7 +74,9 @@ def test_a_final_backup_stops_all_apiservers_before_the_snapshot(three: Site) ->
     refuse(three, naming(Code.MACHINES_MISSING, "master-3"), lambda: back_up(three, final=True, without=["master-3"]))
     back_up(three, final=True)
     stops = [f"{name} disable_service" for name in THREE[:3]]
-    assert three.list_calls("disable_service", "download_snapshot") == [*stops, "master-1 download_snapshot"]
+    select = "master-1 select_store_member"
+    calls = three.list_calls("select_store_member", "disable_service", "download_snapshot")
+    assert calls == [select, *stops, select, "master-1 download_snapshot"]
     assert "apiservers are stopped" in three.notes
     three.apply()
     require_data(three)

@@ -38,6 +38,8 @@ def test_machines_join_and_leave_while_the_first_master_is_off(three: Site) -> N
     assert "master-1 has missed a deployment" in three.notes
     three.apply()
     require_data(three)
+    three.run(tasks.check)
+    assert three.notes == ""
 
 
 def test_a_machine_that_hangs_adds_at_most_15_s(site: Site) -> None:
