@@ -19,8 +19,13 @@ def read(namespaces: Sequence[str]) -> dict[str, Any]:
     drained, moving    the nodes and volumes that an interrupted command has left
     unavailable        the name of an APIService → the reason
     """
-    api, found = connect(), nodes.list_workloads(namespaces)
-    wanted = [each for each in objects.read_installed() if each["kind"] != "Node" and not objects.is_removed(each)]
+    api = connect()
+    found = nodes.list_workloads(namespaces)
+    wanted = [
+        manifest
+        for manifest in objects.read_installed()
+        if manifest["kind"] != "Node" and not objects.is_removed(manifest)
+    ]
     pairs = [(manifest, api.get(manifest)) for manifest in wanted]
     return {
         **found,

@@ -214,12 +214,13 @@ def describe() -> dict[str, Any]:
     journal = read_json(UNDO / "journal.json")
     current = read_code(VENV)
     has_upgrade = (PREVIOUS / "after").exists()
+    earlier_code = UNDO_CODE if journal else PREVIOUS_CODE
     return {
         "current": current,
         "changed_file": find_changed_code() if current else "",
         "has_master_packages": MASTERS_STAMP.exists() and MASTERS_STAMP.with_suffix("").exists(),
         "next": read_code(NEXT),
-        "earlier": read_code(UNDO_CODE if journal else PREVIOUS_CODE) if journal or has_upgrade else None,
+        "earlier": read_code(earlier_code) if journal or has_upgrade else None,
         "units": [Path(name).name for name in list_files(ROOT) if name.startswith(UNITS)],
         "has_checkpoint": GOOD.exists(),
         "is_committed": GOOD.exists() and not any(map(Path.exists, LEFT_OVER)) and not list_differences(ROOT, GOOD),
