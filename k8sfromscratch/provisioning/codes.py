@@ -29,6 +29,10 @@ class Code(Enum):
     MACHINES_MISSING = "The command needs a machine that is down, has failed, or is excluded with --limit."
     OTHER_CLUSTER = "A machine or a directory belongs to another cluster."
 
+    # Resetting a machine. templates/scripts/reset.sh prints these codes.
+    MOUNTS_REMAIN = "A reset cannot remove a directory, because a file system is mounted in it."
+    PODS_REMAIN = "A reset cannot end the processes of pods."
+
     # Requirements for a machine
     UNSUPPORTED_SYSTEM = "A machine has an unsupported release, architecture, init system or mount option."
     PACKAGES_MISSING = "A machine cannot install a package that it needs."

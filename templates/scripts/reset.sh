@@ -74,7 +74,7 @@ remove_pods() {
         find $groups -name cgroup.procs -exec cat {} + 2>/dev/null | sort -u | grep -vx 0 | xargs -r sh -c 'kill -KILL "$@"' kill 2>/dev/null || :
         find $groups -depth -type d -exec rmdir {} + 2>/dev/null || sleep 0.1
     done
-    echo "processes of pods do not end in $groups: restart the machine, then run the command again" >&2
+    echo "processes of pods do not end in $groups: restart the machine, then run the command again [PODS_REMAIN]" >&2
     return 1
 }
 
@@ -126,7 +126,7 @@ unmount() {
 refuse_mounts() {
     mounted=$(list_mounts "$@")
     [ -n "$mounted" ] || return 0
-    echo "$1 cannot be removed, because these are mounted:" $mounted "- unmount them, then run the command again" >&2
+    echo "$1 cannot be removed, because these are mounted:" $mounted "- unmount them, then run the command again [MOUNTS_REMAIN]" >&2
     return 1
 }
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.codes import Code, find_codes
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDERS = ("k8sfromscratch/provisioning", "k8sfromscratch/machine_tool", "roles", "inventories")
@@ -56,4 +56,6 @@ def test_each_error_code_is_used() -> None:
     """The reference page lists all codes of the table."""
     sources = [file.read_text() for file in FILES if file.name != "codes.py"]
     used = set(re.findall(r"\bCode\.([A-Z_]+)", "\n".join(sources)))
+    for script in (ROOT / "templates/scripts").glob("*.sh"):
+        used.update(code.name for code in find_codes(script.read_text()))
     assert Code.__members__.keys() - used == set()

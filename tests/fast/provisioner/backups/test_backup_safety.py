@@ -20,8 +20,10 @@ from k8sfromscratch.core.lifecycle.backups import name_backup
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set
 from k8sfromscratch.provisioning.backups.opening import open_backup, select_cipher
 from k8sfromscratch.provisioning.backups.stored import LATEST, Stored, report_stored
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from tests.fast.provisioner.backups.conftest import Source
+from tests.support.checks.error_codes import naming
 from tests.support.folder_machine.folder import Broken, Folder
 
 DAYS = [datetime(2027, 1, day, tzinfo=UTC) for day in (1, 2, 3)]
@@ -102,7 +104,7 @@ def test_an_incomplete_backup_is_refused_before_a_restore_begins(host: Folder, s
             case "keys":
                 (backup.folder / archive.KEYS).write_text(format_key_set(KeySet("c", files={"ca.crt": ""})))
         archive.write_backup(backup.folder, backup.manifest, host / "/backup", select_cipher(source.flags.recipients))
-    with pytest.raises(ProvisioningError, match=f"(has the|lacks|lacks the) {lack}"):
+    with pytest.raises(ProvisioningError, match=naming(Code.BACKUP_UNUSABLE, lack)):
         open_backup(host / "/backup", str(source.identity)).__enter__()
 
 

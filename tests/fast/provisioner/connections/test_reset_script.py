@@ -3,8 +3,10 @@
 import pytest
 
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.system import RESET
+from tests.support.checks.error_codes import naming
 from tests.support.folder_machine.folder import Broken, Killed
 from tests.support.folder_machine.machine import FolderMachine
 
@@ -142,7 +144,7 @@ def test_a_folder_with_a_mount_is_not_deleted(
         machine.system.mount(layout.VOLUMES)
     machine.system.mount(point, is_busy=True)
     machine.write(f"{point}/rows", "the data of the user")
-    with pytest.raises(StepFailed, match="are mounted") as refusal:
+    with pytest.raises(StepFailed, match=naming(Code.MOUNTS_REMAIN)) as refusal:
         machine.remote.reset(keeps_volumes=keeps_volumes)
     assert point in str(refusal.value).replace(r"\040", " ")
     assert machine.read(f"{point}/rows") == "the data of the user"
@@ -154,7 +156,7 @@ def test_a_mount_is_also_found_behind_a_link(machine: FolderMachine) -> None:
     (machine / layout.STATE).symlink_to(machine.make_directory("/srv/second disk"))
     deploy(machine)
     machine.system.mount("/srv/second disk/volumes/db")
-    with pytest.raises(StepFailed, match="are mounted"):
+    with pytest.raises(StepFailed, match=naming(Code.MOUNTS_REMAIN)):
         machine.remote.reset()
     assert machine.read(VOLUME) == "ours"
 
@@ -262,6 +264,6 @@ def test_nothing_is_deleted_under_pods_that_do_not_end(machine: FolderMachine) -
     deploy(machine, "kubelet")
     machine.write("/sys/fs/cgroup/kubepods/cgroup.procs")
     machine.replace_program("seq", "1\n")
-    with pytest.raises(StepFailed, match="do not end"):
+    with pytest.raises(StepFailed, match=naming(Code.PODS_REMAIN)):
         machine.remote.reset()
     assert machine.read(VOLUME) == "ours"

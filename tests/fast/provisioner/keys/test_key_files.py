@@ -18,10 +18,12 @@ from k8sfromscratch.core.lifecycle.keys import ENCRYPTION_KEY, MACHINES, KeySet,
 from k8sfromscratch.core.lifecycle.renewal import find_certificate
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.report import Report
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.files import File, render
 from k8sfromscratch.provisioning.keys import directory as keys
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, make_private, write_private
+from tests.support.checks.error_codes import naming
 from tests.support.folder_machine.folder import Broken, Folder, Killed
 
 SPEC = json.dumps(
@@ -178,7 +180,7 @@ def test_the_key_of_a_removed_machine_is_archived_before_it_is_deleted(host: Fol
 def test_a_damaged_record_stops_the_run(host: Folder, store: KeyStore, name: str) -> None:
     host.write(f"{PKI}/{name}", "{")
     before = host.read_tree()
-    with pytest.raises(StepFailed, match="damaged"):
+    with pytest.raises(StepFailed, match=naming(Code.KEYS_DAMAGED)):
         store.ensure(SPEC)
     assert host.read_tree() == before
 
@@ -191,7 +193,7 @@ def test_a_failed_write_stops_the_run(host: Folder, store: KeyStore) -> None:
 def test_a_directory_without_a_ca_has_no_keys_to_send(host: Folder, store: KeyStore) -> None:
     (host / PKI / "ca.crt").unlink()
     assert store.read() is None
-    with pytest.raises(ProvisioningError, match="no CA"):
+    with pytest.raises(ProvisioningError, match=naming(Code.KEYS_MISSING)):
         keys.record_changes(store.directory)
 
 

@@ -17,6 +17,7 @@ from k8sfromscratch import __version__
 from k8sfromscratch.cli.main import main as kfs
 from k8sfromscratch.provisioning import commands
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, describe_os_error
 from k8sfromscratch.provisioning.plan import Change, Plan
 from k8sfromscratch.provisioning.providers.libvirt import box
@@ -24,6 +25,7 @@ from k8sfromscratch.provisioning.providers.vagrant import hooks as vagrant_hooks
 from k8sfromscratch.provisioning.runner.events import Event, EventWriter, Timings, find_remedy
 from k8sfromscratch.provisioning.runner.progress import Progress
 from k8sfromscratch.provisioning.runner.run import Outcome
+from tests.support.checks.error_codes import naming
 
 RUN = [
     Event("begin", "master-1", "Machine", at_s=100.0),
@@ -179,7 +181,7 @@ def test_a_second_run_at_the_same_time_is_rejected(tmp_path: Path) -> None:
     state_directory = StateDirectory(tmp_path)
     with (
         state_directory.lock(),
-        pytest.raises(ProvisioningError, match="another command is running"),
+        pytest.raises(ProvisioningError, match=naming(Code.COMMAND_RUNNING)),
         state_directory.lock(),
     ):
         pytest.fail("two at a time")
