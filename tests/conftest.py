@@ -12,21 +12,28 @@ from collections.abc import Callable
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.component_base.memory import YOUNG_MAX
+from tests.support.effort import IS_SEARCH, choose
 
 # Examples have no time limit, because Hypothesis would otherwise fail one that takes 200 ms on a busy machine. The
 # examples are the same in each run, so that only a change of the code can change the result. KFS_FUZZ=all selects new
-# ones.
+# ones, and more of them.
 settings.register_profile(
     "any machine",
+    max_examples=choose(20, search=100),
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
-    derandomize=os.environ.get("KFS_FUZZ") != "all",
+    derandomize=not IS_SEARCH,
     print_blob=True,
 )
 settings.load_profile("any machine")
+if not IS_SEARCH:
+    # Hypothesis parses all imported modules of the package, to use their constants in examples. This takes 9 s in each
+    # process, and makes the examples depend on which other tests run. It has no setting to turn this off.
+    providers.is_local_module_file = lambda path: False
 
 
 def pytest_configure() -> None:

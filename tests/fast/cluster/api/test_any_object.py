@@ -19,6 +19,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.api.validation import validate_create, validate_update
+from tests.support.effort import choose
 
 NOW = datetime(2026, 1, 2, tzinfo=UTC)
 DEPTH_MAX = 7
@@ -90,7 +91,7 @@ def struct(draw: st.DrawFn, node: SchemaNode, depth: int) -> dict[str, Any]:
 
 
 @settings(
-    max_examples=10,
+    max_examples=choose(2, search=10),
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large, HealthCheck.filter_too_much],
 )

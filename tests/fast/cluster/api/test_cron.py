@@ -11,6 +11,7 @@ from hypothesis import given, settings
 
 from k8sfromscratch.api import cron
 from k8sfromscratch.api.cron import find_zone
+from tests.support.effort import choose
 
 START = datetime(2026, 3, 1, 12, 0, tzinfo=UTC)  # a Sunday
 
@@ -106,7 +107,7 @@ fields = st.tuples(
 )
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=choose(20, search=150))
 @given(fields, st.integers(0, 60 * 24 * 40))
 def test_results_equal_those_of_a_simple_search(parts, offset):
     schedule = cron.parse_schedule(" ".join(parts))

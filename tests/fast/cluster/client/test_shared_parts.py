@@ -15,6 +15,7 @@ from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.client import Informers, rest, shared_parts
 from k8sfromscratch.client.shared_parts import SharedParts
 from tests.support.checks.instructions import count_instructions
+from tests.support.effort import choose
 from tests.support.faults.cache_guard import guard_cached_objects
 
 VALUES = st.recursive(
@@ -30,7 +31,7 @@ def decode_pod(number: int, phase: str = "Pending") -> Any:
     return orjson.loads(orjson.dumps({**pod, "status": {"phase": phase}}))
 
 
-@settings(max_examples=50)
+@settings(max_examples=choose(10, search=50))
 @given(st.lists(VALUES, max_size=6))
 @example([[1], [True], [1.0], {"a": 0, "b": 0}, {"b": 0, "a": 0}, "[]", []])
 def test_sharing_never_changes_the_json_of_an_object(values: list[Any]) -> None:

@@ -13,6 +13,7 @@ from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.shared import BODY_READ_S, IDLE_S, STALL_MAX_S, Shared
 from k8sfromscratch.core.protocols.rpc import frames
 from tests.fast.cluster.component_base.http.http2_peer import Http2Peer
+from tests.support.effort import choose
 from tests.support.faults.virtual import run_virtual
 from tests.support.growth.cycles import find_cycles
 
@@ -369,7 +370,7 @@ FRAME = st.tuples(st.sampled_from([0, 0, 1, 2, 3, 4, 8, 9]), st.sampled_from([0,
 REQUEST = st.tuples(st.sampled_from(["GET", "POST"]), st.sampled_from(["/echo", "/watch", "/large"]), st.booleans())
 
 
-@settings(max_examples=150)
+@settings(max_examples=choose(20, search=150))
 @given(st.lists(FRAME | REQUEST | st.sampled_from(["wait", "pause", "resume", "stop"]), max_size=14))
 def test_any_order_of_frames_leaves_nothing_behind(steps):
     async def story(site):

@@ -15,6 +15,7 @@ from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http.connection import PIPELINED_MAX, HttpConnection
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.shared import Shared
+from tests.support.effort import choose
 
 BODY_MAX_BYTES = 1000
 TURNS = 200
@@ -95,7 +96,7 @@ def without_dates(sent: bytes) -> bytes:
     return b"\r\n".join(line for line in sent.split(b"\r\n") if not line.startswith(b"Date: "))
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=choose(10, search=60))
 @given(st.sets(st.integers(min_value=1, max_value=len(SENT) - 1), max_size=12))
 def test_requests_can_be_split_at_any_position(cuts: set[int]) -> None:
     bounds = [0, *sorted(cuts), len(SENT)]
@@ -139,7 +140,7 @@ LINES = st.sampled_from(
 )
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=choose(40, search=300))
 @given(
     st.one_of(st.binary(max_size=200), st.lists(LINES, max_size=12).map(b"\r\n".join)),
     st.integers(min_value=1, max_value=50),

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.effort import choose
 from tests.support.faults.virtual import VirtualLoop, virtual_env
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
@@ -239,7 +240,7 @@ def test_random_requests_cause_no_internal_error(api_server: ServeApi) -> None:
         running = api_server(virtual_env(0))
         api = runner.run(running.__aenter__())
 
-        @settings(max_examples=400, deadline=None)
+        @settings(max_examples=choose(50, search=400))
         @given(REQUEST)
         def sent(request):
             method, path, body, query, content = request

@@ -9,6 +9,7 @@ from k8sfromscratch.core.controllers import garbage_collector
 from k8sfromscratch.core.controllers.garbage_collector import OwnerState
 from k8sfromscratch.core.controllers.garbage_graph import FOREGROUND, ORPHAN, Graph, Node, identity_of
 from k8sfromscratch.core.controllers.plan import Delete, Patch, Together
+from tests.support.effort import choose
 
 
 def node(uid, owners=(), *, finalizers=(), deleting=False, blocking=True, version="1"):
@@ -214,7 +215,7 @@ moves = st.lists(
 )
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=choose(25, search=200))
 @given(shapes, moves, st.randoms(use_true_random=False))
 def test_exactly_the_objects_without_an_owner_are_deleted(shape, script, random):
     server, graph = Server(), Graph()

@@ -13,6 +13,7 @@ from k8sfromscratch.core.dra.allocator import AllocationError, NodeRefused, allo
 from k8sfromscratch.core.dra.effort import Effort
 from k8sfromscratch.core.dra.inventory import Inventory
 from k8sfromscratch.core.dra.results import build_allocation
+from tests.support.effort import choose
 
 CASES = yaml.safe_load((Path(__file__).parent / "allocations.yaml").read_text())
 DRIVER = "gpu.example.com"
@@ -167,7 +168,7 @@ def satisfies(claim: dict[str, Any], values: list[int]) -> bool:
     return len(set(values)) == (len(values) if is_distinct else 1)
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=choose(40, search=300))
 @given(small_cases())
 def test_the_search_finds_a_solution_if_there_is_one(case: dict[str, Any]) -> None:
     found = find(case)

@@ -11,6 +11,7 @@ from k8sfromscratch.core.scheduler import filters
 from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.pod import read_pod
 from k8sfromscratch.core.scheduler.volume_filters import is_reached
+from tests.support.effort import choose
 from tests.support.fakes.pod_machine import make_pod
 
 
@@ -45,7 +46,7 @@ SPECS = records(
 )
 
 
-@settings(max_examples=300)
+@settings(max_examples=choose(40, search=300))
 @given(NODES, CONTAINERS, SPECS, st.lists(CONTAINERS, max_size=2))
 def test_both_accept_the_same_pods(node: Any, container: Any, spec: Any, running: list[Any]) -> None:
     pod, others, cluster = make_pod(container, **spec), [make_pod(each) for each in running], ClusterState()

@@ -12,6 +12,7 @@ from k8sfromscratch.core.scheduler.algorithm import Placed, compare_all_nodes, n
 from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.topology_spread import default_constraints
 from tests.fast.cluster.core.scheduler.conftest import Objects
+from tests.support.effort import choose
 
 ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 DISKS = {"nvme": 50, "ssd": 5}
@@ -89,7 +90,7 @@ events = st.one_of(
 )
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=choose(40, search=300))
 @given(st.lists(node_changes, min_size=1, max_size=10), st.lists(events, max_size=25))
 def test_the_ranking_selects_the_node_that_a_comparison_of_all_selects(objects: Objects, nodes, history):
     specs = pod_specs(objects)

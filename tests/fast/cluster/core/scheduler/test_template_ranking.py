@@ -11,6 +11,7 @@ from k8sfromscratch.core.scheduler.algorithm import Placed, Unschedulable, sched
 from k8sfromscratch.core.scheduler.cluster import ClusterState
 from k8sfromscratch.core.scheduler.topology_spread import default_constraints
 from tests.fast.cluster.core.scheduler.conftest import Objects
+from tests.support.effort import choose
 
 KINDS = ("plain", "large", "selective", "affine", "apart", "spread", "soft", "port", "dearest")
 
@@ -68,7 +69,7 @@ steps = st.lists(
 )
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=choose(20, search=150))
 @given(steps)
 def test_decisions_equal_those_of_a_new_cluster(objects: Objects, history):
     nodes = {f"n{number}": objects.node(f"n{number}", zone=f"z{number % 3}") for number in range(5)}

@@ -12,6 +12,7 @@ from k8sfromscratch.core.scheduler.preemption import preempt
 from k8sfromscratch.core.scheduler.profile import Profile
 from k8sfromscratch.core.scheduler.volume_filters import reserve_volumes
 from tests.fast.cluster.core.scheduler.conftest import Objects
+from tests.support.effort import choose
 
 NODES = ("a", "b", "c")
 
@@ -260,7 +261,7 @@ def test_a_driver_can_keep_pods_from_nodes_without_it(world):
 volumes = st.lists(st.tuples(st.integers(1, 4), st.sets(st.sampled_from(NODES), min_size=1)), max_size=5)
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=choose(25, search=200))
 @given(volumes, st.lists(st.integers(1, 4), min_size=1, max_size=3))
 def test_every_node_gets_the_volumes_that_a_search_on_this_node_finds(objects: Objects, offered, wanted):
     """Compares the search on all nodes at once with a simple search on each node."""

@@ -15,6 +15,7 @@ from k8sfromscratch.core.controllers.jobs import job, job_pods
 from k8sfromscratch.core.controllers.jobs.job_backoff import Streak, update_streak
 from k8sfromscratch.core.controllers.jobs.job_indexes import Indexes
 from k8sfromscratch.core.controllers.plan import Confirm, Create, Delete, Emit, Patch, Together, Update
+from tests.support.effort import choose
 
 
 def a_job(make, *, parallelism=1, completions=1, status=None, **spec):
@@ -306,7 +307,7 @@ def test_pods_of_a_missing_job_lose_their_finalizer(make):
     assert job_pods.job_name(orphan) == job_pods.NO_JOB and job_pods.job_name(make.pod("other")) is None
 
 
-@settings(max_examples=120, deadline=None)
+@settings(max_examples=choose(15, search=120))
 @given(
     parallelism=st.integers(1, 4),
     completions=st.integers(0, 6),

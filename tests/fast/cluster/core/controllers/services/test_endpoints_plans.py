@@ -7,6 +7,7 @@ from hypothesis import given, settings
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Create, Delete, Update
 from k8sfromscratch.core.controllers.services import endpoints, endpointslice
+from tests.support.effort import choose
 
 
 def backend(make, name, ip, *, ready=True, node="n1", containers=None, spec=None, **meta):
@@ -170,7 +171,7 @@ def test_changed_labels_of_a_service_are_copied_to_all_slices(make):
     assert update.object["metadata"]["labels"]["team"] == "b"
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=choose(15, search=100))
 @given(st.lists(st.sets(st.integers(1, 40)), min_size=1, max_size=6), st.integers(1, 7))
 def test_slices_contain_all_endpoints_and_respect_the_limit(make, histories, max_endpoints):
     service = make.service()

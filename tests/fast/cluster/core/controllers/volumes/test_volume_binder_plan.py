@@ -10,6 +10,7 @@ from k8sfromscratch.api import volume_fields
 from k8sfromscratch.core.controllers.plan import Emit, Update
 from k8sfromscratch.core.controllers.volumes import claim_binder, volume_binder
 from k8sfromscratch.core.controllers.volumes.claim_binder import Surroundings
+from tests.support.effort import choose
 
 NOW = "2026-03-01T12:00:00Z"
 SIZES = ("1Gi", "2Gi", "1500Mi")
@@ -348,7 +349,7 @@ objects_of_users = st.tuples(
 )
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=choose(20, search=150))
 @given(st.lists(objects_of_users, max_size=14), st.data())
 def test_any_order_of_events_leads_to_a_correct_binding(make, changes, data):
     """Plans of single objects run between the users' changes, so bindings can be interrupted after each write."""

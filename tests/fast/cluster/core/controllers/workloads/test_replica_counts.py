@@ -10,6 +10,7 @@ from k8sfromscratch.client.store import Store
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.workloads import replica_counts, replicaset
 from tests.support.checks.instructions import count_instructions
+from tests.support.effort import choose
 
 
 def store_of(pods):
@@ -34,7 +35,7 @@ pods_drawn = st.lists(
 )
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=choose(40, search=300))
 @given(pods_drawn, st.integers(0, 6), st.sampled_from([0, 0, 30]), st.booleans())
 def test_plans_from_counts_equal_plans_from_pods(make, drawn, replicas, min_ready_s, is_deleting):
     replica_set, other = make.replica_set(replicas=replicas), make.replica_set("other")

@@ -15,6 +15,7 @@ from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Create, Delete, Plan, Together, Update
 from k8sfromscratch.core.controllers.workloads import deployment, deployment_sizes, replicaset
+from tests.support.effort import choose
 
 
 class World:
@@ -123,7 +124,7 @@ actions = st.lists(
 )
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=choose(25, search=200))
 @given(replicas=st.integers(0, 8), surge=amount, unavailable=amount, script=actions)
 def test_a_rolling_update_keeps_both_limits_and_completes(make, replicas, surge, unavailable, script):
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}
@@ -156,7 +157,7 @@ def test_a_rolling_update_keeps_both_limits_and_completes(make, replicas, surge,
     assert world.deployment["status"].get("availableReplicas", 0) == replicas
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=choose(15, search=100))
 @given(sizes=st.lists(st.integers(0, 12), min_size=2, max_size=6), strategy=st.sampled_from(["rolling", "recreate"]))
 def test_any_sequence_of_scaling_completes(make, sizes, strategy):
     kinds = {

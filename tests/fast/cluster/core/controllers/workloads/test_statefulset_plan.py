@@ -9,6 +9,7 @@ from hypothesis import given, settings
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Create, Delete, Emit, Patch, Together, Update
 from k8sfromscratch.core.controllers.workloads import statefulset
+from tests.support.effort import choose
 
 
 def stateful_set(make, replicas=3, *, image="i:1", **spec):
@@ -291,7 +292,7 @@ def test_the_first_ordinal_can_be_configured(make):
 
 
 @pytest.mark.parametrize("policy", ["OrderedReady", "Parallel"])
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=choose(10, search=60))
 @given(
     script=st.lists(
         st.one_of(st.integers(0, 5), st.sampled_from(["i:1", "i:2", "i:3", "ready", "step", "lose"])), max_size=25

@@ -18,6 +18,7 @@ from k8sfromscratch.core.etcd.mvcc.errors import (
 from k8sfromscratch.core.etcd.mvcc.key_index import KeyHistory, Revision
 from k8sfromscratch.core.etcd.mvcc.store import MvccStore
 from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Event, KeyValue, PutOp, RangeOp, TxnOp, prefix_end
+from tests.support.effort import choose
 
 
 def put(store: MvccStore, key: bytes, value: bytes = b"v", **more: object) -> int:
@@ -80,7 +81,7 @@ deletes = st.builds(DeleteOp, keys, st.sampled_from([b"", b"", b"c", b"\xff\xff"
 transactions = st.lists(st.lists(st.one_of(puts, deletes), min_size=1, max_size=3), max_size=25)
 
 
-@settings(max_examples=300)
+@settings(max_examples=choose(40, search=300))
 @given(transactions, st.integers(0, 30))
 def test_reads_and_events_of_every_revision_match_the_model(
     history: list[list[PutOp | DeleteOp]], compact_at: int

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.core.kubelet.lifecycle.actions import StopContainer
 from k8sfromscratch.core.kubelet.runtime_state import Health
+from tests.support.effort import choose
 from tests.support.fakes.pod_machine import START, PodMachine, make_pod
 
 
@@ -336,7 +337,7 @@ STEPS = st.lists(
 )
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=choose(20, search=150))
 @given(policy=st.sampled_from(["Always", "OnFailure", "Never"]), rules=st.booleans(), steps=STEPS)
 def test_any_sequence_of_events_leads_to_a_stable_state(policy, rules, steps):
     """Invariants: the plans reach a state without actions.

@@ -21,6 +21,7 @@ from k8sfromscratch.core.network.policies.relevance import PolicyObjects
 from k8sfromscratch.core.network.policies.tables import PolicyTables
 from tests.fast.cluster.core.network.policies.nft_interpreter import Packet, is_accepted
 from tests.fast.cluster.core.network.policies.reference import World, may_connect, pod_addresses
+from tests.support.effort import choose
 
 NODES = {"a": "10.244.1.0/24", "b": "10.244.2.0/24"}
 NAMESPACES = {"x": {"team": "red"}, "y": {"team": "blue"}, "z": {}}
@@ -173,14 +174,14 @@ pods = st.lists(
 worlds = st.builds(lambda found, running: World(tuple(found), running, NAMESPACES), policies, pods)
 
 
-@settings(max_examples=150)
+@settings(max_examples=choose(20, search=150))
 @given(worlds)
 def test_the_rules_allow_what_the_policies_allow(world: World) -> None:
     tables = {node: plan(PolicyPlanner(IPV4, "cni0"), world, node) for node in NODES}
     assert list(differences(world, tables)) == []
 
 
-@settings(max_examples=30)
+@settings(max_examples=choose(5, search=30))
 @given(worlds)
 def test_rules_that_are_not_merged_allow_the_same(world: World) -> None:
     with patch.multiple(merging, REPETITIONS_MAX=0, SPARE_PEERS=0):
@@ -188,7 +189,7 @@ def test_rules_that_are_not_merged_allow_the_same(world: World) -> None:
     assert list(differences(world, tables)) == []
 
 
-@settings(max_examples=75)
+@settings(max_examples=choose(10, search=75))
 @given(st.lists(worlds, min_size=2, max_size=4))
 def test_a_planner_that_sees_changes_gets_the_table_of_a_new_one(history: list[World]) -> None:
     planner = PolicyPlanner(IPV4, "cni0")
