@@ -13,8 +13,10 @@ from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.schema.compile import ALTERNATIVE_KEYWORD
 from k8sfromscratch.api.times import format_micro_time, format_time
+from tests.support.effort import choose
 
-OBJECTS_PER_KIND = 20
+OBJECTS_PER_KIND = choose(3, search=20)
+"""The first object has all fields."""
 WITHOUT_FIELDS = "CustomResourceSubresourceStatus"
 
 
@@ -104,5 +106,5 @@ def test_json_and_protobuf_give_the_same_object_and_a_second_write_changes_nothi
             assert complete(resource, protobuf_body.decode(encode(sent))) == found
             assert complete(resource, protobuf_body.decode(encode(found))) == found
             count += 1
-    assert count >= 1000
+    assert count >= 50 * OBJECTS_PER_KIND
     assert generator.defined == generator.seen

@@ -7,8 +7,6 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 import k8sfromscratch.api
 from k8sfromscratch.api import registry
 from k8sfromscratch.api.schema import beta_versions
@@ -67,20 +65,15 @@ def fits(schema: Mapping[str, Any], kind: str) -> bool:
     return kind in _SCALARS.get((schema.get("type", "object"), schema.get("format", "")), ())
 
 
-@pytest.mark.parametrize(
-    "definition",
-    [
-        name
-        for name, schema in schema_data.load_structures().items()
-        if "properties" in schema and not name.startswith(_NOT_IN_PROTOBUF)
-    ],
-)
-def test_every_field_has_a_protobuf_number(definition: str) -> None:
-    properties = schema_data.load_structures()[definition]["properties"]
-    fields = dict(json_fields(message_name(definition)))
-    is_kind = {"apiVersion", "kind"} <= properties.keys() and not {"apiVersion", "kind"} & fields.keys()
-    assert set(fields) == set(properties) - ({"apiVersion", "kind"} if is_kind else set())
-    assert [name for name, kind in fields.items() if not fits(properties[name], kind)] == []
+def test_every_field_has_a_protobuf_number() -> None:
+    for definition, schema in schema_data.load_structures().items():
+        if "properties" not in schema or definition.startswith(_NOT_IN_PROTOBUF):
+            continue
+        properties = schema["properties"]
+        fields = dict(json_fields(message_name(definition)))
+        is_kind = {"apiVersion", "kind"} <= properties.keys() and not {"apiVersion", "kind"} & fields.keys()
+        assert set(fields) == set(properties) - ({"apiVersion", "kind"} if is_kind else set()), definition
+        assert [name for name, kind in fields.items() if not fits(properties[name], kind)] == [], definition
 
 
 def test_numbers_are_unique_and_messages_are_known() -> None:

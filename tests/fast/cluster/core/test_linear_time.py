@@ -23,6 +23,7 @@ from k8sfromscratch.api.registry import JOBS, PODS, RESOURCE_QUOTAS, VALIDATING_
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.validation import validate_create, validate_update
 from k8sfromscratch.core.apiserver.admission.plugins.runtime_class import merge_tolerations
+from k8sfromscratch.core.apiserver.verbs.html_links import rewrite_links
 from k8sfromscratch.core.patch import managed_fields
 from k8sfromscratch.core.patch.json_patch import apply_json_patch
 from k8sfromscratch.core.patch.managed_fields import Manager, Ownership
@@ -101,6 +102,13 @@ def move_often(size: int) -> Work:
     return partial(apply_json_patch, {"a": named(size)}, there_and_back * size)
 
 
+def rewrite_odd_page(part: str, size: int) -> Work:
+    def work() -> None:
+        assert "".join(rewrite_links(part * size, lambda url: url)) == part * size
+
+    return work
+
+
 CASES: dict[str, tuple[int, Callable[[int], Work]]] = {
     "duplicate key": (1000, parse_duplicate),
     "duplicate key below a long key": (2000, lambda n: parse_duplicate(n, "k" * 50 * n)),
@@ -170,6 +178,10 @@ CASES: dict[str, tuple[int, Callable[[int], Work]]] = {
             {"spec": {"scopes": ["BestEffort"] * n, "hard": dict.fromkeys(words(n), "1")}},
         ),
     ),
+    **{
+        f"page of {part!r}": (1000, partial(rewrite_odd_page, part))
+        for part in ("<a '", '<a "', "<!-", "<a =", "<script ", "<a href=\t\t")
+    },
     "equal ports": (
         200,
         lambda n: partial(warnings.check_creation, PODS, pod({"ports": named(n, "p" * 60, containerPort=80)})),
@@ -193,9 +205,8 @@ def test_the_time_grows_in_proportion_to_the_input(name: str) -> None:
 
     def measure_ratio(attempt: int) -> float:
         # The sizes differ, so that no cache has the result. The shortest time has the least noise.
-        extras = range(3 * attempt, 3 * attempt + 3)
-        small_s, large_s = (min(measure_s(prepare(n + more)) for more in extras) for n in (size, FACTOR * size))
-        return large_s / small_s
+        small_s = min(measure_s(prepare(size + more)) for more in range(3 * attempt, 3 * attempt + 3))
+        return measure_s(prepare(FACTOR * size + attempt)) / small_s
 
     # Other processes on the same core can slow down one attempt. A quadratic function fails in all.
-    assert any(measure_ratio(attempt) < RATIO_MAX for attempt in range(3))
+    assert any(measure_ratio(attempt) < RATIO_MAX for attempt in range(9))

@@ -16,6 +16,7 @@ from k8sfromscratch.api.custom_resources.formats import has_format
 from k8sfromscratch.api.custom_resources.jsonpath import PathError, compile_path, parse_field_names
 from k8sfromscratch.api.custom_resources.rules import validate_schema
 from k8sfromscratch.api.custom_resources.structural import StructuralSchema
+from tests.support.characters import CHARACTERS
 
 STRING = {"type": "string"}
 
@@ -428,7 +429,7 @@ def test_cells_have_the_type_of_their_column() -> None:
 
 
 JSON = st.recursive(
-    st.none() | st.booleans() | st.integers(-5, 5) | st.text(max_size=3),
+    st.none() | st.booleans() | st.integers(-5, 5) | st.text(CHARACTERS, max_size=3),
     lambda below: st.lists(below, max_size=3) | st.dictionaries(st.sampled_from("abcs"), below, max_size=3),
     max_leaves=12,
 )

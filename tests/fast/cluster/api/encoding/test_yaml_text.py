@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.api.encoding.yaml_body import parse
 from k8sfromscratch.api.encoding.yaml_text import to_yaml
+from tests.support.characters import CHARACTERS
 
 
 @pytest.mark.parametrize(
@@ -27,8 +28,8 @@ def test_text(value, expected):
 
 
 VALUES = st.recursive(
-    st.text() | st.integers(-(2**63), 2**63 - 1) | st.booleans() | st.none(),
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(), inner, max_size=3),
+    st.text(CHARACTERS) | st.integers(-(2**63), 2**63 - 1) | st.booleans() | st.none(),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(CHARACTERS), inner, max_size=3),
     max_leaves=8,
 )
 

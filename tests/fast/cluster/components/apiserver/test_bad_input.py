@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.characters import CHARACTERS
 from tests.support.effort import choose
 from tests.support.faults.virtual import VirtualLoop, virtual_env
 
@@ -182,7 +183,7 @@ def test_requests_without_identity_or_permission_are_rejected(with_api: RunWithA
 
 
 JSON = st.recursive(
-    st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=5),
+    st.none() | st.booleans() | st.integers() | st.floats() | st.text(CHARACTERS, max_size=5),
     lambda inner: (
         st.lists(inner, max_size=3)
         | st.dictionaries(
@@ -209,7 +210,7 @@ QUERY = st.dictionaries(
             "propagationPolicy",
         ]
     ),
-    st.text(max_size=8),
+    st.text(CHARACTERS, max_size=8),
     max_size=3,
 )
 CONTENT = st.sampled_from(

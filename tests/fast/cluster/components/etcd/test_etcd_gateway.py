@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.core.etcd.rpc.json_gateway import ROUTES, InvalidJson, decode_requests
+from tests.support.characters import CHARACTERS
 from tests.support.programs.etcd_process import WITHIN_S, EtcdProcess
 
 
@@ -37,7 +38,14 @@ def test_each_path_has_a_method(tmp_path) -> None:
 
 
 FIELDS = ("key", "lease", "compare", "success", "request_txn", "request_put", "target", "create_request", "filters")
-SCALARS = st.none() | st.booleans() | st.integers() | st.floats() | st.text() | st.sampled_from(["YQ==", "Y", "\ud800"])
+SCALARS = (
+    st.none()
+    | st.booleans()
+    | st.integers()
+    | st.floats()
+    | st.text(CHARACTERS)
+    | st.sampled_from(["YQ==", "Y", "\ud800"])
+)
 VALUES = st.recursive(
     SCALARS, lambda inner: st.lists(inner) | st.dictionaries(st.sampled_from(FIELDS), inner), max_leaves=6
 )

@@ -6,6 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.core.cel import DYN, INT, CelError, CelEvaluationError, compile_expression
+from tests.support.characters import CHARACTERS
 
 INT64 = st.integers(-(2**63), 2**63 - 1)
 PIECES = st.sampled_from(
@@ -32,7 +33,11 @@ def test_arithmetic_agrees_with_python_within_64_bits(a: int, b: int) -> None:
             assert found == truth[name]
 
 
-@given(st.text(max_size=60) | st.lists(PIECES, max_size=25).map("".join) | st.lists(PIECES, max_size=25).map(" ".join))
+@given(
+    st.text(CHARACTERS, max_size=60)
+    | st.lists(PIECES, max_size=25).map("".join)
+    | st.lists(PIECES, max_size=25).map(" ".join)
+)
 def test_any_text_compiles_or_raises_cel_error(text: str) -> None:
     try:
         program = compile_expression(text, {"x": DYN, "a": DYN})

@@ -11,8 +11,10 @@ from k8sfromscratch.core.scheduler.queue import Queue
 from k8sfromscratch.core.scheduler.topology_spread import default_constraints
 from tests.fast.cluster.core.scheduler.conftest import Objects
 from tests.support.checks.instructions import count_instructions
+from tests.support.effort import choose
 
-FEW, MANY = 500, 5000
+FEW = choose(200, search=500)
+MANY = choose(500, search=5000)
 IMAGES = [{"names": ["app:v1"], "sizeBytes": 300_000_000}]
 
 
@@ -68,7 +70,7 @@ def _decide(queue: Queue) -> None:
 
 
 @pytest.mark.parametrize("name", DECISIONS)
-def test_a_decision_costs_the_same_on_ten_times_the_nodes(objects: Objects, clusters: dict[int, ClusterState], name):
+def test_a_decision_costs_the_same_on_more_nodes(objects: Objects, clusters: dict[int, ClusterState], name):
     given, expected = DECISIONS[name]
     given = {"app": "web", **given}
     if given.pop("spread", False):

@@ -52,9 +52,3 @@ def test_pages(page: str, expected: str) -> None:
 def test_a_page_without_changed_links_stays_as_it_is(parts: list[str]) -> None:
     page = "".join(parts)
     assert "".join(rewrite_links(page, lambda url: url)) == page
-
-
-def test_odd_pages_take_linear_time() -> None:
-    """A scanner that starts again at each `<` would need minutes."""
-    for part in ("<a '", '<a "', "<!-", "<a =", "<script ", "<a href=\t\t"):
-        assert "".join(rewrite_links(part * 200_000, lambda url: url)) == part * 200_000

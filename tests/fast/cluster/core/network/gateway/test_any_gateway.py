@@ -13,6 +13,7 @@ from k8sfromscratch.core.network.gateway.routing import build_gateway_routing
 from k8sfromscratch.core.network.gateway.services import plan_services
 from k8sfromscratch.core.network.gateway.statuses import build_class_status, build_gateway_status, build_route_status
 from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
+from tests.support.effort import choose
 
 Table = dict[str, Any]
 NOW = "2026-01-01T00:00:00Z"
@@ -61,7 +62,7 @@ class Generator:
         return choose(TEXTS.get(name, VALUES))
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", range(choose(10, search=30)))
 def test_any_object_gets_a_status(seed: int) -> None:
     generator = Generator(seed)
     schemas = {item["spec"]["names"]["kind"]: item["spec"]["versions"][0]["schema"] for item in build_definitions()}

@@ -11,6 +11,7 @@ from k8sfromscratch.core.network.load_balancers.announcer import (
     Announcer,
     Heartbeat,
 )
+from tests.support.effort import choose
 
 ADDRESSES = [f"192.0.2.{number}" for number in range(1, 41)]
 AGREED_S = SILENCE_S + DELAY_MAX_S + HEARTBEAT_S
@@ -128,7 +129,7 @@ def test_after_a_divided_network_the_later_holder_keeps_the_address():
     network.assert_agreement()
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(choose(4, search=20)))
 def test_the_nodes_agree_after_any_sequence_of_failures(seed):
     rng = random.Random(seed)
     network = Network(addresses=ADDRESSES[:10])

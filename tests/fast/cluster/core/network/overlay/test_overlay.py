@@ -6,6 +6,7 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.core.network.overlay import entries as overlay
 from k8sfromscratch.core.network.overlay.chained_plugins import merge_plugins
+from tests.support.characters import CHARACTERS
 
 
 def node(name: str, subnet: str | None, mac: str = "aa:bb:cc:00:00:01", ip: str = "192.0.2.1", vni: int = 1) -> dict:
@@ -57,7 +58,7 @@ def test_invalid_annotations_raise_an_error_that_names_the_node(data: str) -> No
         overlay.read_peer(bad, 1)
 
 
-@given(st.text())
+@given(st.text(CHARACTERS))
 def test_any_backend_data_returns_a_peer_or_none_or_raises_a_value_error(data: str) -> None:
     odd = node("a", "10.244.3.0/24")
     odd["metadata"]["annotations"][overlay.IPV4.backend_data] = data

@@ -217,7 +217,7 @@ def test_error_message_may_contain_any_text() -> None:
 
 def test_message_larger_than_window_and_frame_arrives_complete() -> None:
     client, serving = grpc.GrpcClient("a", secure=False), grpc.GrpcServer()
-    big = bytes(range(256)) * 200_000
+    big = bytes(range(256)) * (http2.WINDOW_BYTES // 256 + 1000)
     stream = client.call("/s/M")
     client.send(stream, big, end=True)
     events, _ = exchange(client, serving)
