@@ -73,7 +73,8 @@ def client_context(
     alpn: tuple[str, ...] = (),
 ) -> ssl.SSLContext:
     """Creates a client's context. It trusts the given CA, or the system's CAs if none is given."""
-    context = ssl.create_default_context() if not (ca_file or ca_data) else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    needs_system_cas = not (ca_file or ca_data or insecure)  # loading them takes up to 0.1 s
+    context = ssl.create_default_context() if needs_system_cas else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.verify_flags |= _ANY_ANCHOR
     if ca_file:
