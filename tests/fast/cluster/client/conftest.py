@@ -11,6 +11,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.bare_apiserver import omit_default_objects
 from tests.support.faults.faulty_transport import FaultyTransport
 from tests.support.faults.virtual import run_virtual
 
@@ -30,7 +31,7 @@ class World:
 def virtually() -> Callable[[Callable[[World], Awaitable[None]]], None]:
     def run(story: Callable[[World], Awaitable[None]]) -> None:
         async def main(env: Env) -> None:
-            server = embedded(LocalStorage.memory(env), env, signing_key=KEY)
+            server = omit_default_objects(embedded(LocalStorage.memory(env), env, signing_key=KEY))
             await server.start()
             try:
                 network = FaultyTransport(DirectTransport(server.handle, LOOPBACK))

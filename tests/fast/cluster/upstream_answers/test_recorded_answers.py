@@ -15,6 +15,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.bare_apiserver import omit_default_objects
 from tests.support.faults.virtual import run_virtual
 from tests.support.recorded import corpus, page
 from tests.support.recorded.corpus import HttpRequest, Scenario
@@ -25,6 +26,7 @@ from tests.support.recorded.player import play
 SCENARIOS = {scenario.id: scenario for scenario in corpus.load(page.RECORDED / "requests")}
 REQUESTS_MIN = 1000
 
+_THEMES_WITH_DEFAULT_OBJECTS = ()
 _KEY = pki.make_key()
 _USERS = {
     f"{name}-token": UserInfo(name, (*groups, "system:authenticated"), name) for name, groups in corpus.USERS.items()
@@ -60,6 +62,8 @@ def _replayed(scenario: Scenario) -> dict[str, Facts]:
     async def main(env: Env) -> None:
         storage = LocalStorage.memory(env)
         server = embedded(storage, env, signing_key=_KEY, tokens=_USERS, admission_plugins=corpus.PLUGINS)
+        if scenario.theme not in _THEMES_WITH_DEFAULT_OBJECTS:
+            omit_default_objects(server)
         await server.start()
 
         async def send(request: HttpRequest) -> tuple[int, str, bytes]:

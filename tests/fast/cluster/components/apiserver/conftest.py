@@ -1,12 +1,14 @@
 """Runs an apiserver in the process of the test, with a store in memory and virtual time.
 
-It has the security and admission of `kfs up`.
+It has the security and admission of `kfs up`. The fixtures omit the default roles, flow schemas, APIServices and the
+Service `kubernetes`, unless the test has the mark `default_objects`.
 """
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 import orjson
@@ -21,6 +23,7 @@ from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.interface import Storage
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.bare_apiserver import omit_default_objects
 from tests.support.faults.virtual import run_virtual
 
 _WAIT_MAX_S = 3600  # in virtual time: by then, a watch has sent all of its events
@@ -118,11 +121,18 @@ _KEY = pki.make_key()
 
 
 @asynccontextmanager
-async def serving(env: Env, storage: Storage | None = None, **options: Any) -> AsyncIterator[Api]:
-    """Runs an apiserver. `options` are those of `embedded`. A given storage remains open for another server."""
+async def serving(
+    env: Env, storage: Storage | None = None, *, is_bare: bool = False, **options: Any
+) -> AsyncIterator[Api]:
+    """Runs an apiserver. `options` are those of `embedded`. A given storage remains open for another server.
+
+    A bare server omits most default objects.
+    """
     is_own = storage is None
     storage = LocalStorage.memory(env) if storage is None else storage
     server = embedded(storage, env, signing_key=_KEY, **options)
+    if is_bare:
+        omit_default_objects(server)
     await server.start()
     try:
         yield Api(server, Client(DirectTransport(server.handle, LOOPBACK)), storage)
@@ -133,21 +143,21 @@ async def serving(env: Env, storage: Storage | None = None, **options: Any) -> A
 
 
 @pytest.fixture
-def api_server() -> ServeApi:
+def api_server(request: pytest.FixtureRequest) -> ServeApi:
     """Returns `serving`: `async with api_server(env, storage, **options) as api`.
 
     It is for tests with several apiservers or with their own store.
     """
-    return serving
+    return partial(serving, is_bare=request.node.get_closest_marker("default_objects") is None)
 
 
 @pytest.fixture
-def with_api() -> RunWithApi:
+def with_api(api_server: ServeApi) -> RunWithApi:
     """Runs an async test with a new apiserver that has the service account `default`."""
 
     def run(test: Callable[[Api], Awaitable[None]]) -> None:
         async def main(env: Env) -> None:
-            async with serving(env) as api:
+            async with api_server(env) as api:
                 await api.json(
                     "POST", "/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}}, status=201
                 )

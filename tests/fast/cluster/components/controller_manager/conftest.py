@@ -1,5 +1,7 @@
 """A cluster in one process on virtual time: the apiserver with a store in memory, the scheduler, simulated nodes, and
 the controllers.
+
+The apiserver has only the roles of these components, unless the test has the mark `default_objects`.
 """
 
 import asyncio
@@ -16,15 +18,20 @@ from k8sfromscratch.client import Client, DirectTransport, Transport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response
 from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.components.apiserver.bootstrap.policy import Item
+from k8sfromscratch.components.apiserver.bootstrap.rbac import POLICY
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.nodes.metrics_api import MetricsApi
 from k8sfromscratch.components.controller_manager.app import run_controllers
+from k8sfromscratch.components.controller_manager.identities import account_of
 from k8sfromscratch.components.controller_manager.options import Options
+from k8sfromscratch.components.controller_manager.table import enabled_controllers
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.components.kubelet.simulated.usage import SimulatedUsage
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.bare_apiserver import omit_default_objects
 from tests.support.faults.cache_guard import guard_cached_objects
 from tests.support.faults.virtual import run_virtual
 
@@ -44,12 +51,19 @@ def controller(account: str) -> UserInfo:
     )
 
 
-def select_controllers(*names: str) -> Options:
+def select_roles(options: Options) -> list[Item]:
+    """Returns the default roles and bindings of the scheduler, the controller manager and its enabled controllers."""
+    names = {"system:kube-scheduler", "system:volume-scheduler", "system:kube-controller-manager", "system:discovery"}
+    names |= {f"system:controller:{account_of(name)}" for name in enabled_controllers(options)}
+    return [(resource, obj) for resource, obj in POLICY if obj["metadata"]["name"] in names]
+
+
+def select_controllers(*names: str, **more: Any) -> Options:
     """Returns options with only these controllers, and the one that creates the service account for pods.
 
-    Starting all controllers takes most of the time of a short test.
+    Starting all controllers takes most of the time of a short test. `more` are other options.
     """
-    return Options(controllers=("serviceaccount", *names))
+    return Options(controllers=("serviceaccount", *names), **more)
 
 
 VOLUME_CONTROLLERS = select_controllers(
@@ -150,12 +164,13 @@ Story = Callable[[Cluster], Awaitable[None]]
 
 
 @pytest.fixture
-def play() -> Callable[..., None]:
+def play(request: pytest.FixtureRequest) -> Callable[..., None]:
     """Returns `play(story, nodes=2, options=…, seed=0)`, which runs the cluster until the story ends.
 
     `wrap` changes the transport between the controllers and the apiserver. `extensions` are aggregated servers, by the
     names of their APIServices.
     """
+    is_bare = request.node.get_closest_marker("default_objects") is None
 
     def run(
         story: Story,
@@ -166,6 +181,8 @@ def play() -> Callable[..., None]:
         wrap: Callable[[Transport, Env], Transport] = lambda inner, env: inner,
         extensions: Mapping[str, Handler] | None = None,
     ) -> None:
+        chosen = options or Options()
+
         async def main(env: Env) -> None:
             async def answer_metrics(request: Request) -> Response:
                 return await MetricsApi(server.loopback, SimulatedUsage(server.loopback, env).read).handle(request)
@@ -176,7 +193,12 @@ def play() -> Callable[..., None]:
                 signing_key=pki.make_key(),
                 extensions={"v1beta1.metrics.k8s.io": answer_metrics, **(extensions or {})},
             )
+            if is_bare:
+                omit_default_objects(server)
             await server.start()
+            if is_bare:
+                for resource, obj in select_roles(chosen):
+                    await server.create_default(resource, obj)
             scheduler = Client(DirectTransport(server.handle, SCHEDULER))
             ours = DirectTransport(server.handle, CONTROLLER_MANAGER)
             try:
@@ -189,7 +211,7 @@ def play() -> Callable[..., None]:
                     controllers = run_controllers(
                         Client(wrap(ours, env)),
                         env,
-                        options or Options(),
+                        chosen,
                         registry=cluster.controller_metrics,
                         client_of=client_of,
                     )

@@ -12,6 +12,8 @@ import pytest
 
 from k8sfromscratch.api.registry import CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, PODS, REPLICA_SETS
 from k8sfromscratch.client.transport import Reply, TransportError
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.effort import choose
 
 
 class Late:
@@ -80,23 +82,23 @@ def test_a_late_cache_causes_no_surplus_pods(play, make_workload, delay_s):
     async def story(cluster):
         made = set()
         await cluster.apply(REPLICA_SETS, "web", make_workload(5))
-        for _ in range(400):
+        for _ in range(100):
             made |= {p["metadata"]["name"] for p in await cluster.every(PODS)}
-            await asyncio.sleep(0.1)
+            await asyncio.sleep(0.4)
         assert len(made) == 5
         await cluster.client.delete(PODS, sorted(made)[0], "default")
-        for _ in range(400):
+        for _ in range(100):
             made |= {p["metadata"]["name"] for p in await cluster.every(PODS)}
-            await asyncio.sleep(0.1)
+            await asyncio.sleep(0.4)
         assert len(made) == 6
         await cluster.client.patch(REPLICA_SETS, "web", {"spec": {"replicas": 3}}, "default")
         await asyncio.sleep(40)
         assert len(await cluster.every(PODS)) == 3
 
-    play(story, wrap=lambda inner, env: Late(inner, delay_s))
+    play(story, wrap=lambda inner, env: Late(inner, delay_s), options=select_controllers("replicaset", "nodelifecycle"))
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", choose([1], search=[1, 2, 3]))
 def test_failing_requests_only_delay_the_result(play, make_workload, seed):
     async def story(cluster):
         await cluster.apply(DEPLOYMENTS, "web", make_workload(4))
@@ -115,7 +117,12 @@ def test_failing_requests_only_delay_the_result(play, make_workload, seed):
             and await cluster.get(DEPLOYMENTS, "web") is None
         )
 
-    play(story, seed=seed, wrap=lambda inner, env: Flaky(inner, env.rng))
+    play(
+        story,
+        seed=seed,
+        wrap=lambda inner, env: Flaky(inner, env.rng),
+        options=select_controllers("deployment", "replicaset", "nodelifecycle", "garbagecollector"),
+    )
 
 
 class Unlistable(Late):

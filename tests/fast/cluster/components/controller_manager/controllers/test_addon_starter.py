@@ -22,9 +22,10 @@ from k8sfromscratch.core.network.gateway.references import CONTROLLER, GATEWAY_C
 from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.roles.addons import build_gateway_class
-from tests.fast.cluster.components.controller_manager.conftest import Cluster, controller, ready
+from tests.fast.cluster.components.controller_manager.conftest import Cluster, controller, ready, select_controllers
 from tests.fast.cluster.components.controller_manager.storage.test_local_path_provisioner import apply_pod, claim_spec
 
+CONTROLLERS = select_controllers("addon-starter-controller", "deployment", "replicaset", "daemonset", "nodelifecycle")
 INGRESS, PROVISIONER = "ingress-nginx-controller", "local-path-provisioner"
 BACKEND = {"defaultBackend": {"service": {"name": "web", "port": {"number": 80}}}}
 SETTLED_S = 5
@@ -99,7 +100,7 @@ def test_only_the_needed_addon_starts_and_its_replicas_spread(play, demand: str)
         assert await list_running(cluster, name) == await list_running(cluster) == ["n1-1", "n2-1"]
         assert "StartedOnDemand" in await cluster.reasons(name, "kube-system")
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_the_users_own_definitions_start_the_controller_which_creates_the_class(play) -> None:
@@ -109,7 +110,7 @@ def test_the_users_own_definitions_start_the_controller_which_creates_the_class(
         await define_gateways(cluster)
         assert len(await list_running(cluster, INGRESS)) == 2
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_the_users_replicas_remain_before_and_after_the_start(play) -> None:
@@ -120,7 +121,7 @@ def test_the_users_replicas_remain_before_and_after_the_start(play) -> None:
             await cluster.apply(INGRESSES, f"web-{replicas}", BACKEND)
             assert len(await list_running(cluster)) == replicas
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_the_starter_can_only_start_these_workloads(play) -> None:
@@ -149,4 +150,4 @@ def test_the_starter_can_only_start_these_workloads(play) -> None:
         with pytest.raises(Invalid, match="addon-starter"):
             await starter.patch(DAEMON_SETS, PROVISIONER, start, "kube-system")
 
-    play(story)
+    play(story, options=CONTROLLERS)

@@ -20,9 +20,9 @@ from k8sfromscratch.api.registry import (
     SERVICE_ACCOUNTS,
     SERVICES,
 )
-from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.core.controllers.nodes.node_ipam import Pool
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.effort import choose
 
 PORTS = [{"name": "http", "port": 80, "targetPort": 8080}]
 
@@ -56,7 +56,18 @@ def test_endpoints_of_a_service_are_its_ready_pods(play, make_workload):
         slices = await cluster.every(ENDPOINT_SLICES, labels="kubernetes.io/service-name=web")
         return not slices and await cluster.get(ENDPOINTS, "web") is None
 
-    play(story)
+    play(
+        story,
+        options=select_controllers(
+            "deployment",
+            "replicaset",
+            "endpoint",
+            "endpointslice",
+            "endpointslicemirroring",
+            "nodelifecycle",
+            "garbagecollector",
+        ),
+    )
 
 
 def test_endpoints_of_users_are_mirrored_into_slices(play):
@@ -88,7 +99,7 @@ def test_endpoints_of_users_are_mirrored_into_slices(play):
             "kubernetes.io/service-name": "db",
             "endpointslice.kubernetes.io/managed-by": "endpointslicemirroring-controller.k8s.io",
         }
-        await asyncio.sleep(3600)
+        await asyncio.sleep(choose(120, search=3600))
         again = {one["metadata"]["name"]: one for one in await slices(cluster)}
         assert again == written, "what is settled is written no more"
         await cluster.client.patch(ENDPOINTS, "db", {"subsets": [{**subset, "notReadyAddresses": None}]}, "default")
@@ -139,7 +150,7 @@ def test_two_backends_at_one_address_are_mirrored(play, name):
         slices = await cluster.every(ENDPOINT_SLICES, labels="kubernetes.io/service-name=db")
         return sorted(port["port"] for one in slices for port in one["ports"]) == [8080, 8081]
 
-    play(story)
+    play(story, options=select_controllers("endpoint", "endpointslice", "endpointslicemirroring"))
 
 
 # Nodes.
@@ -203,7 +214,7 @@ def test_pods_of_an_unreachable_node_are_replaced_on_other_nodes(play, make_work
         gone = not [p for p in await cluster.every(PODS) if p["metadata"].get("deletionTimestamp")]
         return gone and not (await cluster.get(NODES, "n1-1"))["spec"].get("taints")
 
-    play(story)
+    play(story, options=select_controllers("deployment", "replicaset", "nodelifecycle", "taint-eviction-controller"))
 
 
 def test_pods_of_a_deleted_node_are_deleted(play, make_workload):
@@ -221,7 +232,7 @@ def test_pods_of_a_deleted_node_are_deleted(play, make_workload):
         pods = await cluster.every(PODS)
         return len(pods) == 2 and {p["spec"].get("nodeName") for p in pods} == {node}
 
-    play(story)
+    play(story, options=select_controllers("deployment", "replicaset", "nodelifecycle", "podgc"))
 
 
 def test_a_cordoned_node_gets_a_taint(play):
@@ -233,7 +244,7 @@ def test_a_cordoned_node_gets_a_taint(play):
     async def cordoned(cluster):
         return taint_keys(await cluster.get(NODES, "n1-1"), "NoSchedule") == {"node.kubernetes.io/unschedulable"}
 
-    play(story)
+    play(story, options=select_controllers("nodelifecycle"))
 
 
 def test_a_node_gets_the_ttl_annotation(play):
@@ -248,7 +259,7 @@ def test_a_node_gets_the_ttl_annotation(play):
             and (node["metadata"].get("annotations") or {}).get("node.alpha.kubernetes.io/ttl") == seconds
         )
 
-    play(story)
+    play(story, options=select_controllers("ttl"))
 
 
 def test_each_node_gets_a_pod_cidr(play):
@@ -261,7 +272,7 @@ def test_each_node_gets_a_pod_cidr(play):
         found = [(await cluster.get(NODES, name))["spec"].get("podCIDR") for name in ("a", "b", "c")]
         return None not in found and len(set(found)) == 3 and all(ip_network(f).prefixlen == 24 for f in found)
 
-    play(story, nodes=0, options=Options(pools=[Pool(ip_network("10.9.0.0/16"), 24)]))
+    play(story, nodes=0, options=select_controllers("nodeipam", pools=[Pool(ip_network("10.9.0.0/16"), 24)]))
 
 
 # Namespaces.
@@ -292,7 +303,12 @@ def test_a_namespace_gets_an_account_and_the_ca_and_is_deleted_with_its_contents
     async def gone(cluster):
         return await cluster.get(NAMESPACES, "team") is None
 
-    play(story, options=Options(root_ca="the bundle"))
+    play(
+        story,
+        options=select_controllers(
+            "namespace", "root-ca-cert-publisher", "deployment", "replicaset", "nodelifecycle", root_ca="the bundle"
+        ),
+    )
 
 
 def test_a_namespace_reports_what_blocks_its_deletion(play):
@@ -316,7 +332,7 @@ def test_a_namespace_reports_what_blocks_its_deletion(play):
     async def gone(cluster):
         return await cluster.get(NAMESPACES, "team") is None
 
-    play(story)
+    play(story, options=select_controllers("namespace"))
 
 
 # Ownership.
@@ -352,7 +368,7 @@ def test_propagation_policies_of_a_deployment(play, make_workload, policy, left)
     async def settled(cluster):
         return len(await cluster.every(PODS)) == left
 
-    play(story)
+    play(story, options=select_controllers("deployment", "replicaset", "nodelifecycle", "garbagecollector"))
 
 
 def config_map_owner(obj):
@@ -370,7 +386,7 @@ def test_objects_of_a_missing_owner_are_deleted(play):
     async def gone(cluster, name):
         return await cluster.get(SECRETS, name) is None
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=select_controllers("garbagecollector"))
 
 
 def test_an_object_is_kept_if_an_owner_exists_or_is_unknown(play):
@@ -394,7 +410,7 @@ def test_an_object_is_kept_if_an_owner_exists_or_is_unknown(play):
     async def owners(cluster, wanted):
         return [o["name"] for o in (await cluster.get(SECRETS, "shared"))["metadata"]["ownerReferences"]] == wanted
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=select_controllers("garbagecollector"))
 
 
 # Roles.
@@ -413,4 +429,4 @@ def test_aggregated_roles_are_updated(play):
     async def rules(cluster, wanted):
         return (await cluster.get(CLUSTER_ROLES, "sum"))["rules"] == wanted
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=select_controllers("clusterrole-aggregation"))

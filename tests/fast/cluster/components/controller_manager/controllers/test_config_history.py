@@ -3,6 +3,7 @@
 import asyncio
 import base64
 from contextlib import asynccontextmanager
+from dataclasses import replace
 
 import pytest
 
@@ -25,7 +26,7 @@ from k8sfromscratch.core.controllers.workloads import config_history
 from k8sfromscratch.core.controllers.workloads.deployment_revisions import normalize_template
 from k8sfromscratch.core.pods.config_copies import CONFIG_HISTORY, COPY_FOR
 from k8sfromscratch.core.pods.references import list_config_references
-from tests.fast.cluster.components.controller_manager.conftest import Cluster, workload
+from tests.fast.cluster.components.controller_manager.conftest import Cluster, select_controllers, workload
 from tests.fast.cluster.components.controller_manager.controllers.test_service_sla import (
     OPTIONS,
     STATUS,
@@ -35,6 +36,9 @@ from tests.fast.cluster.components.controller_manager.controllers.test_service_s
 )
 from tests.fast.cluster.components.controller_manager.controllers.test_start_order import grant, wait_for_event
 
+CONTROLLERS = select_controllers(
+    "config-history-controller", "deployment", "replicaset", "statefulset", "daemonset", "nodelifecycle"
+)
 ENABLED = {"annotations": {CONFIG_HISTORY: "true"}}
 SETTLED_S = 10
 """Virtual time after which every rollout of these tests has ended."""
@@ -117,7 +121,18 @@ def test_a_change_is_rolled_out_and_undone_and_copies_end_with_their_revisions(p
         await change(cluster, resource, {"spec": {"revisionHistoryLimit": 0}})
         assert await read_values(cluster) == {"blue"} and await list_copies(cluster) == []
 
-    play(story)
+    play(
+        story,
+        options=select_controllers(
+            "config-history-controller",
+            "deployment",
+            "replicaset",
+            "statefulset",
+            "daemonset",
+            "nodelifecycle",
+            "garbagecollector",
+        ),
+    )
 
 
 def test_an_update_that_omits_the_annotations_of_the_template_keeps_a_rollback(play):
@@ -130,7 +145,7 @@ def test_an_update_that_omits_the_annotations_of_the_template_keeps_a_rollback(p
         assert await read_values(cluster) == {"red"}
         assert (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["generation"] == generation
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_all_references_lead_to_copies_and_nothing_else_contains_a_secret(play):
@@ -167,7 +182,7 @@ def test_all_references_lead_to_copies_and_nothing_else_contains_a_secret(play):
         await asyncio.sleep(SETTLED_S)
         assert await cluster.every(SECRETS, labels=COPY_FOR) == await list_copies(cluster) == []
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 @TWO_KINDS
@@ -193,7 +208,7 @@ def test_a_new_image_and_new_values_are_one_revision_in_either_order(play, resou
         await change(cluster, resource, {"spec": {"template": {"spec": reading(image="i:4")["template"]["spec"]}}})
         assert await read_values(cluster) == {"3"}
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_rollback_to_a_source_that_has_changed_meanwhile_stays(play):
@@ -207,7 +222,7 @@ def test_a_rollback_to_a_source_that_has_changed_meanwhile_stays(play):
         await change(cluster, CONFIG_MAPS, {"data": {"color": "black"}})
         assert await read_values(cluster) == {"black"}
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 @ALL_KINDS
@@ -231,7 +246,7 @@ def test_the_first_pods_can_create_their_own_secret(play, resource):
         await change(cluster, SECRETS, {"data": {"password": encode("b")}}, "own")
         assert "own" not in await list_references(cluster) and await read_values(cluster) == {"red", encode("b")}
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_missing_sources_and_deleted_copies(play):
@@ -256,7 +271,7 @@ def test_missing_sources_and_deleted_copies(play):
         await wait_for_event(cluster, "ConfigMissing", "ConfigMap web does not exist.")
         assert await cluster.every(PODS) == [pod]
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 @TWO_KINDS
@@ -272,7 +287,12 @@ def test_a_full_quota_delays_the_change_but_not_scaling(play, resource):
         await change(cluster, RESOURCE_QUOTAS, {"spec": {"hard": {"configmaps": "99"}}})
         assert await read_values(cluster) == {"green"}
 
-    play(story)
+    play(
+        story,
+        options=select_controllers(
+            "config-history-controller", "deployment", "replicaset", "statefulset", "nodelifecycle", "resourcequota"
+        ),
+    )
 
 
 def test_a_restarted_controller_keeps_a_rollback_and_finds_a_change(play):
@@ -297,7 +317,7 @@ def test_a_restarted_controller_keeps_a_rollback_and_finds_a_change(play):
             assert await read_values(cluster) == {"red"}
         assert await read_values(cluster) == {"red"}
 
-    play(story, options=Options(controllers=("*", "-config-history-controller")))
+    play(story, options=select_controllers("deployment", "replicaset", "nodelifecycle"))
 
 
 def test_a_service_sla_rolls_a_bad_value_back(play):
@@ -315,7 +335,7 @@ def test_a_service_sla_rolls_a_bad_value_back(play):
         await asyncio.sleep(60)
         assert await read_values(cluster) == {"red"}
 
-    play(story, options=OPTIONS)
+    play(story, options=replace(OPTIONS, controllers=(*OPTIONS.controllers, "config-history-controller")))
 
 
 def test_the_apiserver_rejects_a_wrong_annotation_and_copies_without_the_right_to_read(play):
@@ -338,7 +358,7 @@ def test_the_apiserver_rejects_a_wrong_annotation_and_copies_without_the_right_t
         with pytest.raises(Forbidden, match='user "ann" may not get "web", of which it is a copy'):
             await ann.create(SECRETS, guess)
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_workloads_without_the_annotations_cause_no_work(play):

@@ -5,6 +5,9 @@ import pytest
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.registry import JOBS
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+
+CONTROLLERS = select_controllers("job", "nodelifecycle")
 
 
 def job_spec(restart_policy, behavior, **spec):
@@ -40,4 +43,4 @@ def test_a_job_ends_with_its_reason(play, spec, reason):
         await cluster.apply(JOBS, "work", spec)
         assert await wait_for_end(cluster) == reason
 
-    play(story, nodes=1)
+    play(story, nodes=1, options=CONTROLLERS)

@@ -11,7 +11,6 @@ from k8sfromscratch.client.kubeconfig import Access, transport_for
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
-from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.signer import Signer
 from k8sfromscratch.components.kubelet.node.certificates import (
     Rotation,
@@ -21,6 +20,7 @@ from k8sfromscratch.components.kubelet.node.certificates import (
     with_stored_certificate,
 )
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
 NODE = UserInfo("system:node:n1", ("system:nodes", "system:authenticated"))
 LIFE = timedelta(hours=1)
@@ -35,7 +35,10 @@ def authority(tmp_path):
     )
     pki.write(tmp_path / "ca.crt", pki.certificate_pem(ca), pki.CERT_MODE)
     pki.write(tmp_path / "ca.key", pki.key_pem(key), pki.KEY_MODE)
-    return pki.Authority(ca, key), Options(
+    return pki.Authority(ca, key), select_controllers(
+        "csrapproving",
+        "csrsigning",
+        "csrcleaner",
         controllers=("serviceaccount", "csrapproving", "csrsigning", "csrcleaner"),
         signer=Signer(str(tmp_path / "ca.crt"), str(tmp_path / "ca.key"), duration_s=LIFE.total_seconds()),
     )

@@ -1,7 +1,9 @@
 """Services of type LoadBalancer get addresses from the ConfigMap with the pools. With the controller's permissions."""
 
 from k8sfromscratch.api.registry import CONFIG_MAPS, EVENTS, SERVICES
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
+CONTROLLERS = select_controllers("service-lb-controller")
 BALANCED = {"type": "LoadBalancer", "ports": [{"port": 80}]}
 
 
@@ -41,7 +43,7 @@ def test_services_wait_for_a_free_address(play):
         await cluster.until(lambda: has(cluster, {"b": "192.0.2.10", "c": "192.0.2.20"}))
         assert {"EnsuringLoadBalancer", "EnsuredLoadBalancer"} <= {*await cluster.reasons("c")}
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=CONTROLLERS)
 
 
 def test_a_service_of_another_type_releases_its_address(play):
@@ -54,7 +56,7 @@ def test_a_service_of_another_type_releases_its_address(play):
         await cluster.apply(SERVICES, "b", BALANCED)
         await cluster.until(lambda: has(cluster, {"b": "192.0.2.10"}))
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=CONTROLLERS)
 
 
 async def has(cluster, expected):

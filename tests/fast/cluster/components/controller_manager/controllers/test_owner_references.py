@@ -5,7 +5,9 @@ import asyncio
 import pytest
 
 from k8sfromscratch.api.registry import CONFIG_MAPS, PERSISTENT_VOLUMES, PRIORITY_CLASSES
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
+CONTROLLERS = select_controllers("garbagecollector", "pv-protection")
 SETTLE_S = 10
 VOLUME = {"capacity": {"storage": "1"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/srv/data"}}
 
@@ -35,7 +37,7 @@ def test_a_volume_outlives_its_namespaced_owner(play, policy):
         assert await cluster.get(CONFIG_MAPS, "owner") is None
         assert "OwnerRefInvalidNamespace" in await cluster.reasons("volume")
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=CONTROLLERS)
 
 
 def test_only_dependents_with_a_wrong_reference_are_collected_while_the_owner_exists(play):
@@ -66,7 +68,7 @@ def test_only_dependents_with_a_wrong_reference_are_collected_while_the_owner_ex
         await asyncio.sleep(SETTLE_S)
         assert await list_names() == {"unknown-kind"}
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=CONTROLLERS)
 
 
 def test_a_cluster_scoped_owner_has_dependents_of_both_scopes(play):
@@ -81,4 +83,4 @@ def test_a_cluster_scoped_owner_has_dependents_of_both_scopes(play):
         assert not await cluster.get(PERSISTENT_VOLUMES, "child") and not await cluster.get(CONFIG_MAPS, "child")
         assert await cluster.reasons("child") == []
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=CONTROLLERS)

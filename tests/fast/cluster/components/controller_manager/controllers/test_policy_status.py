@@ -2,7 +2,9 @@
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, VALIDATING_ADMISSION_POLICIES
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
+CONTROLLERS = select_controllers("validatingadmissionpolicy-status-controller")
 NAMES = {"plural": "widgets", "kind": "Widget"}
 SCHEMA = {
     "type": "object",
@@ -54,4 +56,4 @@ def test_wrong_fields_of_built_in_and_custom_resources_are_reported(play):
         )
         assert await checked("unknown") == {}
 
-    play(story)
+    play(story, options=CONTROLLERS)

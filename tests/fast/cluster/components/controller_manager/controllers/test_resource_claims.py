@@ -20,7 +20,9 @@ from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.components.scheduler.loop import SchedulerOptions
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.scheduler.profile import Profile
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
+CONTROLLERS = select_controllers("resourceclaim-controller", "device-taint-eviction-controller", "nodelifecycle")
 CLAIM = {"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu.example.com"}}]}}
 FINALIZER = "resource.kubernetes.io/delete-protection"
 
@@ -73,7 +75,7 @@ def test_a_claim_from_a_template_lives_as_long_as_its_pod(play):
     async def no_claims(cluster):
         return not await cluster.every(RESOURCE_CLAIMS)
 
-    play(story)
+    play(story, options=select_controllers("resourceclaim-controller", "nodelifecycle", "garbagecollector"))
 
 
 def test_pods_get_devices_and_release_them(play):
@@ -112,7 +114,7 @@ def test_pods_get_devices_and_release_them(play):
         pod = await cluster.get(PODS, name)
         return pod if pod["status"]["phase"] == "Running" else None
 
-    play(story, nodes=1)
+    play(story, nodes=1, options=CONTROLLERS)
 
 
 def test_drivers_report_only_about_their_own_devices(play):
@@ -164,7 +166,7 @@ def test_drivers_report_only_about_their_own_devices(play):
             return error.message
         return ""
 
-    play(story, nodes=1)
+    play(story, nodes=1, options=CONTROLLERS)
 
 
 def test_a_claim_follows_its_pod_to_another_node(play):
@@ -203,7 +205,7 @@ def test_a_claim_follows_its_pod_to_another_node(play):
         status = (await cluster.get(RESOURCE_CLAIMS, "shared"))["status"]
         return status.get("reservedFor") and (await cluster.get(PODS, "app"))["status"]["phase"] == "Running"
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_extended_resources_come_from_devices(play):
@@ -250,7 +252,7 @@ def test_extended_resources_come_from_devices(play):
     async def running(cluster, name):
         return (await cluster.get(PODS, name))["status"]["phase"] == "Running"
 
-    play(story, nodes=1)
+    play(story, nodes=1, options=CONTROLLERS)
 
 
 def test_pods_wait_until_their_devices_are_attached(play):
@@ -297,7 +299,7 @@ def test_pods_wait_until_their_devices_are_attached(play):
     async def running(cluster):
         return (await cluster.get(PODS, "app"))["status"]["phase"] == "Running"
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_profile_limits_the_time_in_which_devices_are_attached(play):
@@ -318,7 +320,7 @@ def test_a_profile_limits_the_time_in_which_devices_are_attached(play):
         condition = condition_of(await cluster.get(PODS, "app"), "PodScheduled") or {}
         return "claim shared binding timeout" in condition.get("message", "")
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_pods_leave_tainted_devices(play):
@@ -373,4 +375,4 @@ def test_pods_leave_tainted_devices(play):
         condition = condition_of(await cluster.get(DEVICE_TAINT_RULES, "broken"), "EvictionInProgress")
         return condition if condition and condition["reason"] == reason else None
 
-    play(story, nodes=1)
+    play(story, nodes=1, options=CONTROLLERS)

@@ -6,7 +6,9 @@ import pytest
 
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS, DAEMON_SETS, PODS, STATEFUL_SETS
 from k8sfromscratch.core import objects
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
+CONTROLLERS = select_controllers("statefulset", "daemonset", "nodelifecycle", "garbagecollector")
 SETTLE_S = 30
 
 
@@ -42,4 +44,4 @@ def test_pods_and_revisions_are_adopted(play, make_workload, resource, collision
             assert objects.is_controlled_by(dependent, owner)
         assert not (await cluster.get(resource, "web"))["status"].get("collisionCount")
 
-    play(story)
+    play(story, options=CONTROLLERS)

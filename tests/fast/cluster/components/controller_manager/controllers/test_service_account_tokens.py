@@ -5,7 +5,9 @@ import base64
 import pytest
 
 from k8sfromscratch.api.registry import SECRETS, SERVICE_ACCOUNTS, TOKEN_REVIEWS
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
+CONTROLLERS = select_controllers("serviceaccount-token")
 TYPE = "kubernetes.io/service-account-token"
 
 
@@ -43,7 +45,7 @@ def test_a_token_is_valid_until_its_secret_is_deleted(play):
     async def refused(cluster, token):
         return not (await reviewed(cluster, token)).get("authenticated")
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_secrets_without_an_account_are_deleted(play):
@@ -56,7 +58,7 @@ def test_secrets_without_an_account_are_deleted(play):
         await cluster.client.delete(SERVICE_ACCOUNTS, "robot", "default")
         await cluster.until(lambda: gone(cluster))
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 @pytest.mark.parametrize("kind", ["Opaque", "example.com/other"])
@@ -68,4 +70,4 @@ def test_other_secrets_are_ignored(play, kind):
         await cluster.until(lambda: filled(cluster))
         assert "data" not in await cluster.get(SECRETS, "other")
 
-    play(story)
+    play(story, options=CONTROLLERS)

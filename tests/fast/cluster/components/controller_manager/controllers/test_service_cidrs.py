@@ -4,6 +4,9 @@ import asyncio
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.registry import SERVICE_CIDRS, SERVICES
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+
+CONTROLLERS = select_controllers("service-cidr-controller")
 
 
 def test_a_range_is_ready_after_its_creation_and_kept_while_it_is_used(play):
@@ -29,7 +32,7 @@ def test_a_range_is_ready_after_its_creation_and_kept_while_it_is_used(play):
         default = await cluster.get(SERVICE_CIDRS, "kubernetes")
         assert default["metadata"]["finalizers"] == ["networking.k8s.io/service-cidr-finalizer"]
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_one_of_two_equal_ranges_remains_while_it_is_used(play):
@@ -44,4 +47,4 @@ def test_one_of_two_equal_ranges_remains_while_it_is_used(play):
         remaining = [await cluster.get(SERVICE_CIDRS, name) for name in ("one", "two")]
         assert len([each for each in remaining if each is not None]) == 1
 
-    play(story)
+    play(story, options=CONTROLLERS)

@@ -16,13 +16,16 @@ from k8sfromscratch.api.registry import (
     EVENTS,
     REPLICA_SETS,
 )
-from k8sfromscratch.components.controller_manager.options import Options, SlaSettings
+from k8sfromscratch.components.controller_manager.options import SlaSettings
 from k8sfromscratch.components.kubelet.simulated.http_answers import answer_probe
 from k8sfromscratch.core.controllers.sla.terms import SERVICE_SLAS
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 from tests.fast.cluster.components.controller_manager.controllers.test_autoscaling import LOAD, serve_metrics
 
 MANIFEST = Path(__file__).parents[6] / "templates/manifests/service-sla.yaml"
-OPTIONS = Options(service_sla=SlaSettings(probe=answer_probe))
+OPTIONS = select_controllers(
+    "service-sla-controller", "deployment", "replicaset", "nodelifecycle", service_sla=SlaSettings(probe=answer_probe)
+)
 STATUS, LATENCY = "k8sfromscratch.io/simulated-http-status", "k8sfromscratch.io/simulated-http-latency-s"
 
 

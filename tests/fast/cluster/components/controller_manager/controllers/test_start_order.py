@@ -22,8 +22,18 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.core.pods.needs import NEEDS
-from tests.fast.cluster.components.controller_manager.conftest import Cluster, workload
+from tests.fast.cluster.components.controller_manager.conftest import Cluster, select_controllers, workload
 
+CONTROLLERS = select_controllers(
+    "start-order-controller",
+    "deployment",
+    "replicaset",
+    "job",
+    "endpoint",
+    "endpointslice",
+    "endpointslicemirroring",
+    "nodelifecycle",
+)
 CERTIFICATES = Resource("example.com", "v1", "Certificate", "certificates")
 
 
@@ -103,7 +113,22 @@ def test_pods_of_all_workloads_wait_start_at_once_and_are_never_stopped(play):
         await asyncio.sleep(10)
         assert (len(await cluster.ready_pods()), len(await cluster.every(PODS, labels="app=web"))) == (2, 3)
 
-    play(story)
+    play(
+        story,
+        options=select_controllers(
+            "start-order-controller",
+            "deployment",
+            "replicaset",
+            "statefulset",
+            "daemonset",
+            "job",
+            "cronjob",
+            "endpoint",
+            "endpointslice",
+            "endpointslicemirroring",
+            "nodelifecycle",
+        ),
+    )
 
 
 def test_a_corrected_or_removed_annotation_releases_the_pods_that_wait(play):
@@ -118,7 +143,7 @@ def test_a_corrected_or_removed_annotation_releases_the_pods_that_wait(play):
         await cluster.until(cluster.ready_pods, 2)
         await cluster.until(lambda: cluster.ready_pods("app=queue"), 2)
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_cycles_and_failed_jobs_are_reported_once_and_again_before_the_event_expires(play):
@@ -140,7 +165,7 @@ def test_cycles_and_failed_jobs_are_reported_once_and_again_before_the_event_exp
         await asyncio.sleep(620)
         assert await count() == [2]
 
-    play(story, nodes=1)
+    play(story, nodes=1, options=CONTROLLERS)
 
 
 def test_an_address_that_is_only_published_is_not_ready(play):
@@ -154,7 +179,7 @@ def test_an_address_that_is_only_published_is_not_ready(play):
         assert await list_placed(cluster) == {"db"}
         await cluster.until(cluster.ready_pods)
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_condition_of_a_custom_resource_whose_definition_comes_later(play):
@@ -185,7 +210,7 @@ def test_a_condition_of_a_custom_resource_whose_definition_comes_later(play):
         assert await report(status="True") == {"web"}
         assert "hidden" not in str(await cluster.every(EVENTS))
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_the_apiserver_rejects_wrong_needs_and_those_that_the_user_may_not_get(play):
@@ -224,4 +249,4 @@ def test_the_apiserver_rejects_wrong_needs_and_those_that_the_user_may_not_get(p
             with pytest.raises(Forbidden, match='user "ann" may not get service/private'):
                 await ann.patch(resource, name, patch, "default", subresource=subresource)
 
-    play(story)
+    play(story, options=CONTROLLERS)

@@ -3,7 +3,9 @@
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.registry import CONFIG_MAPS, CUSTOM_RESOURCE_DEFINITIONS, STORAGE_VERSION_MIGRATIONS
 from k8sfromscratch.api.resource import Resource
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
+CONTROLLERS = select_controllers("storage-version-migrator-controller")
 WIDGETS = Resource("example.com", "v1", "Widget", "widgets", True, "widget")
 
 
@@ -58,7 +60,7 @@ def test_custom_resources_move_to_the_new_storage_version(play):
         after = {w["metadata"]["name"]: w["metadata"]["resourceVersion"] for w in await cluster.every(WIDGETS)}
         assert all(after[name] != version for name, version in before.items()), "the objects were rewritten"
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=CONTROLLERS)
 
 
 def test_objects_in_the_present_form_do_not_change(play):
@@ -70,7 +72,7 @@ def test_objects_in_the_present_form_do_not_change(play):
         assert is_condition_true(await migrate(cluster, "first", "configmaps"), "Succeeded")
         assert await cluster.get(CONFIG_MAPS, "c") == before
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=CONTROLLERS)
 
 
 def test_a_migration_of_an_unknown_resource_fails(play):
@@ -78,4 +80,4 @@ def test_a_migration_of_an_unknown_resource_fails(play):
         migration = await migrate(cluster, "none", "gadgets", "example.com")
         assert condition_of(migration, "Failed")["message"] == "resource not found"
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=CONTROLLERS)

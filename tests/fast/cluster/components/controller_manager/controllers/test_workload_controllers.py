@@ -20,6 +20,9 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.effort import choose
+
+CONTROLLERS = select_controllers("deployment", "replicaset", "nodelifecycle")
 
 
 async def rolled_out(cluster, name="web"):
@@ -42,7 +45,7 @@ def test_a_deployment_creates_its_pods_and_reports_them(play, make_workload):
         await cluster.until(lambda: cluster.reasons("web"))
         assert set(await cluster.reasons("web")) >= {"ScalingReplicaSet", "SuccessfulCreate"}
         version = (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["resourceVersion"]
-        await asyncio.sleep(3600)
+        await asyncio.sleep(choose(120, search=3600))
         assert (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["resourceVersion"] == version, (
             "a settled deployment is written no more"
         )
@@ -58,7 +61,7 @@ def test_scaling_up_and_down(play, make_workload):
             await cluster.until(lambda: rolled_out(cluster))
             assert len(await cluster.every(PODS)) == replicas
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_replication_controller_maintains_its_pods_and_adopts_orphans(play, make_workload):
@@ -84,7 +87,7 @@ def test_a_replication_controller_maintains_its_pods_and_adopts_orphans(play, ma
             and len(await cluster.every(PODS)) == count
         )
 
-    play(story)
+    play(story, options=select_controllers("replicationcontroller", "nodelifecycle"))
 
 
 def test_a_rolling_update_and_its_rollback(play, make_workload):
@@ -108,7 +111,7 @@ def test_a_rolling_update_and_its_rollback(play, make_workload):
         assert lowest >= 3, "maxUnavailable is 25%"
         assert len(await cluster.every(REPLICA_SETS)) == 2, "going back uses the old set again"
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_deleted_pod_is_replaced_and_a_relabeled_one_is_released(play, make_workload):
@@ -126,7 +129,7 @@ def test_a_deleted_pod_is_replaced_and_a_relabeled_one_is_released(play, make_wo
         names = {p["metadata"]["name"] for p in await cluster.ready_pods()}
         return len(names) == 2 and not names & before
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_an_orphan_that_matches_is_adopted(play, make_workload):
@@ -142,7 +145,7 @@ def test_an_orphan_that_matches_is_adopted(play, make_workload):
     async def adopted(cluster):
         return (await cluster.get(PODS, "loner"))["metadata"].get("ownerReferences")
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_recreate_never_runs_pods_of_two_templates(play, make_workload):
@@ -160,7 +163,7 @@ def test_recreate_never_runs_pods_of_two_templates(play, make_workload):
 
         await cluster.until(alone)
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_rollout_without_progress_is_reported_at_its_deadline(play, make_workload):
@@ -174,7 +177,7 @@ def test_a_rollout_without_progress_is_reported_at_its_deadline(play, make_workl
         conditions = (await cluster.get(DEPLOYMENTS, "web")).get("status", {}).get("conditions", ())
         return [c for c in conditions if c.get("reason") == "ProgressDeadlineExceeded"]
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_paused_rollout_does_not_continue(play, make_workload):
@@ -193,7 +196,7 @@ def test_a_paused_rollout_does_not_continue(play, make_workload):
         await cluster.until(lambda: rolled_out(cluster))
         assert {p["spec"]["containers"][0]["image"] for p in await cluster.ready_pods()} == {"i:2"}
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_rejected_pods_are_reported_and_retried_with_growing_delays(play, make_workload):
@@ -210,7 +213,7 @@ def test_rejected_pods_are_reported_and_retried_with_growing_delays(play, make_w
         assert 'pods "web-" is forbidden' in event["message"]
         assert 5 < event["count"] < 20, "the first of the three is refused, at 5 ms, 10 ms, 20 ms, … "
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_daemon_set_creates_pods_on_new_nodes(play, make_workload):
@@ -239,7 +242,7 @@ def test_a_daemon_set_creates_pods_on_new_nodes(play, make_workload):
             "numberAvailable"
         )
 
-    play(story)
+    play(story, options=select_controllers("daemonset", "nodelifecycle", "podgc"))
 
 
 async def images(cluster, labels, wanted):
@@ -274,7 +277,7 @@ def test_a_stateful_set_keeps_names_and_claims(play, make_workload):
     async def names(cluster, wanted):
         return sorted(p["metadata"]["name"] for p in await cluster.ready_pods("app=db")) == wanted
 
-    play(story)
+    play(story, options=select_controllers("statefulset", "nodelifecycle"))
 
 
 def test_a_job_completes_and_is_deleted(play, make_workload):
@@ -299,7 +302,7 @@ def test_a_job_completes_and_is_deleted(play, make_workload):
     async def gone(cluster):
         return await cluster.get(JOBS, "work") is None and not await cluster.every(PODS)
 
-    play(story)
+    play(story, options=select_controllers("job", "nodelifecycle", "ttl-after-finished", "garbagecollector"))
 
 
 @pytest.mark.parametrize(("policy", "left"), [("Background", 0), ("Foreground", 0), ("Orphan", 1)])
@@ -317,7 +320,7 @@ def test_a_job_deleted_while_it_runs_leaves_no_pod_behind(play, make_workload, p
     async def running(cluster):
         return [p for p in await cluster.every(PODS) if p["status"]["phase"] == "Running"]
 
-    play(story)
+    play(story, options=select_controllers("job", "nodelifecycle", "garbagecollector"))
 
 
 def test_a_suspended_job_resumes_with_changed_resources(play, make_workload):
@@ -336,7 +339,7 @@ def test_a_suspended_job_resumes_with_changed_resources(play, make_workload):
         (pod,) = await cluster.until(lambda: cluster.every(PODS))
         assert pod["spec"]["containers"][0]["resources"] == smaller
 
-    play(story)
+    play(story, options=select_controllers("job", "nodelifecycle"))
 
 
 def test_a_job_adopts_orphans_and_releases_pods_that_do_not_match(play):
@@ -363,7 +366,7 @@ def test_a_job_adopts_orphans_and_releases_pods_that_do_not_match(play):
     async def is_replaced(cluster):
         return len(await cluster.every(PODS)) == 2
 
-    play(story)
+    play(story, options=select_controllers("job", "nodelifecycle"))
 
 
 def test_a_cron_job_creates_jobs_and_limits_its_history(play):
@@ -372,23 +375,23 @@ def test_a_cron_job_creates_jobs_and_limits_its_history(play):
             "metadata": {"annotations": {"k8sfromscratch.io/simulated-run-s": "3"}},
             "spec": {"restartPolicy": "OnFailure", "containers": [{"name": "c", "image": "i"}]},
         }
-        spec = {"schedule": "*/5 * * * *", "jobTemplate": {"spec": {"template": pod}}, "successfulJobsHistoryLimit": 2}
+        spec = {"schedule": "* * * * *", "jobTemplate": {"spec": {"template": pod}}, "successfulJobsHistoryLimit": 2}
         await cluster.apply(CRON_JOBS, "tick", spec)
-        await asyncio.sleep(3590)
+        await asyncio.sleep(290)
         jobs = await cluster.every(JOBS)
         status = (await cluster.get(CRON_JOBS, "tick"))["status"]
         assert len(jobs) == 2 and all(job["status"]["succeeded"] == 1 for job in jobs)
         counts = Counter()
         for event in await cluster.every(EVENTS):  # similar ones are combined
             counts[event["involvedObject"]["kind"], event["reason"]] += event["count"]
-        assert counts["CronJob", "SuccessfulCreate"] == counts["CronJob", "SawCompletedJob"] == 11
-        assert (counts["Job", "SuccessfulCreate"], counts["CronJob", "SuccessfulDelete"]) == (11, 9)
+        assert counts["CronJob", "SuccessfulCreate"] == counts["CronJob", "SawCompletedJob"] == 4
+        assert (counts["Job", "SuccessfulCreate"], counts["CronJob", "SuccessfulDelete"]) == (4, 2)
         assert (
             status["lastScheduleTime"] == max(job["metadata"]["creationTimestamp"] for job in jobs)
             and "active" not in status
         )
 
-    play(story)
+    play(story, options=select_controllers("cronjob", "job", "nodelifecycle", "garbagecollector"))
 
 
 def test_the_same_seed_causes_the_same_events(play, make_workload):

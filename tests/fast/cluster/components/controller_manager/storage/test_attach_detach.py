@@ -9,8 +9,12 @@ from k8sfromscratch.api.registry import (
     VOLUME_ATTACHMENTS,
 )
 from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 from tests.fast.cluster.components.controller_manager.storage.test_storage_controllers import claim_spec
 
+CONTROLLERS = select_controllers(
+    "persistentvolume-binder", "pvc-protection", "pv-protection", "attachdetach", "nodelifecycle"
+)
 UNIQUE = "kubernetes.io/csi/d.example.com^v1"
 
 
@@ -79,4 +83,4 @@ def test_a_volume_moves_to_another_node_with_its_pod(play):
     async def is_gone(cluster, name):
         return await cluster.get(PODS, name) is None
 
-    play(story)
+    play(story, options=CONTROLLERS)

@@ -4,8 +4,10 @@ from k8sfromscratch.api.registry import CSI_NODES, CSI_STORAGE_CAPACITIES, NODES
 from k8sfromscratch.components.csi_sidecar.app import run_jobs
 from k8sfromscratch.components.csi_sidecar.context import read_features
 from k8sfromscratch.node_interfaces.csi.messages import messages
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 from tests.support.fakes.direct_driver import DirectDriver
 
+CONTROLLERS = select_controllers("nodelifecycle")
 NAME, ZONE = "example.com", "example.com/zone"
 MIB = 1 << 20
 
@@ -59,4 +61,4 @@ def test_the_free_space_of_new_places_is_reported_at_once(play):
         found = await cluster.every(CSI_STORAGE_CAPACITIES, "kube-system")
         return {capacity["storageClassName"]: capacity["capacity"] for capacity in found} == expected
 
-    play(story, nodes=1)
+    play(story, nodes=1, options=CONTROLLERS)

@@ -23,9 +23,11 @@ from k8sfromscratch.components.csi_sidecar.context import read_features
 from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CLASSES, CONTENTS, SNAPSHOTS
 from k8sfromscratch.node_interfaces.csi.messages import messages
 from k8sfromscratch.node_interfaces.csi.server import Locks
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 from tests.support.fakes.direct_driver import DirectDriver
 from tests.support.faults.killer import Killer
 
+CONTROLLERS = select_controllers("persistentvolume-binder", "pvc-protection", "pv-protection")
 EXAMPLE = Path(__file__).resolve().parents[6] / "examples" / "csi_driver"
 NAME = "files.example.com"
 
@@ -124,7 +126,7 @@ def test_a_killed_sidecar_leaves_no_volume(play, storage):
         await delete(cluster, PERSISTENT_VOLUME_CLAIMS, name)
         await cluster.until(lambda: is_empty(cluster, storage), timeout_s=900)
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_killed_sidecar_leaves_no_snapshot(play, storage):
@@ -163,7 +165,7 @@ def test_a_killed_sidecar_leaves_no_snapshot(play, storage):
     async def has_no_snapshot(cluster):
         return not (storage.snapshots() or await cluster.every(SNAPSHOTS) or await cluster.every(CONTENTS, None))
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def claim_spec():

@@ -23,9 +23,12 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
 from k8sfromscratch.components.local_volumes.backend import Directories, SimulatedDirectories
 from k8sfromscratch.components.local_volumes.provisioner import Provisioner
-from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS
+from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS, select_controllers
 from tests.support.faults.killer import Killer
 
+CONTROLLERS = select_controllers(
+    "persistentvolume-binder", "pvc-protection", "pv-protection", "statefulset", "nodelifecycle", "podgc"
+)
 NODE_NAMES = ("n1-1", "n2-1")
 
 
@@ -115,7 +118,7 @@ def test_a_stateful_set_gets_new_volumes_and_finds_them_again(play, make_workloa
         pods = {pod["metadata"]["name"]: pod["spec"]["nodeName"] for pod in await cluster.ready_pods()}
         return (pods or True) if len(pods) == count else None
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 class KilledBackend:
@@ -219,7 +222,7 @@ def test_retained_data_survives_its_volume_object(play, tmp_path):
     async def no_volumes(cluster):
         return not await cluster.every(PERSISTENT_VOLUMES, None)
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_the_volume_of_a_removed_node_can_be_deleted(play, tmp_path):
@@ -239,7 +242,7 @@ def test_the_volume_of_a_removed_node_can_be_deleted(play, tmp_path):
         for task in tasks:
             task.cancel()
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 @pytest.mark.parametrize(

@@ -24,9 +24,9 @@ from k8sfromscratch.api.registry import (
     VOLUME_ATTRIBUTES_CLASSES,
 )
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.signer import Signer
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
 
 def test_a_drain_respects_the_disruption_budget(play, make_workload):
@@ -59,7 +59,7 @@ def test_a_drain_respects_the_disruption_budget(play, make_workload):
         body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": "default"}}
         await cluster.client.create(PODS, body, name=name, subresource="eviction")
 
-    play(story)
+    play(story, options=select_controllers("deployment", "replicaset", "disruption", "nodelifecycle"))
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ def test_a_budget_follows_the_labels_of_pods(play, make_workload, selector, coun
         await cluster.client.patch(PODS, "a", {"metadata": {"labels": {"tier": None}}}, "default")
         await cluster.until(lambda: expects(counts[1]))
 
-    play(story, nodes=0)
+    play(story, nodes=0, options=select_controllers("disruption"))
 
 
 def test_a_deleted_claim_is_kept_until_its_pod_has_ended(play):
@@ -109,7 +109,9 @@ def test_a_deleted_claim_is_kept_until_its_pod_has_ended(play):
         await cluster.client.delete(PODS, "web", "default", grace_period_s=0)
         await cluster.until(lambda: gone(cluster, PERSISTENT_VOLUME_CLAIMS, "data"))
 
-    play(story)
+    play(
+        story, options=select_controllers("persistentvolume-binder", "pvc-protection", "pv-protection", "nodelifecycle")
+    )
 
 
 def test_a_deleted_attributes_class_is_kept_until_no_claim_needs_it(play):
@@ -127,7 +129,12 @@ def test_a_deleted_attributes_class_is_kept_until_no_claim_needs_it(play):
         await cluster.client.delete(PERSISTENT_VOLUME_CLAIMS, "data", "default")
         await cluster.until(lambda: gone(cluster, VOLUME_ATTRIBUTES_CLASSES, "gold"))
 
-    play(story)
+    play(
+        story,
+        options=select_controllers(
+            "persistentvolume-binder", "pvc-protection", "pv-protection", "volumeattributesclass-protection-controller"
+        ),
+    )
 
 
 async def gone(cluster, resource, name):
@@ -171,7 +178,10 @@ def authority(tmp_path):
     certificate = pki.issue(spec, key, None, datetime(2000, 1, 1, tzinfo=UTC))
     pki.write(tmp_path / "ca.crt", pki.certificate_pem(certificate), pki.CERT_MODE)
     pki.write(tmp_path / "ca.key", pki.key_pem(key), pki.KEY_MODE)
-    return Options(
+    return select_controllers(
+        "csrapproving",
+        "csrsigning",
+        "csrcleaner",
         controllers=("serviceaccount", "csrapproving", "csrsigning", "csrcleaner"),
         signer=Signer(str(tmp_path / "ca.crt"), str(tmp_path / "ca.key")),
     ), certificate
@@ -267,7 +277,7 @@ def test_requests_for_the_group_masters_are_rejected(play):
         with pytest.raises(Forbidden, match="signer with system:masters group is not allowed"):
             await cluster.client.create(CERTIFICATE_SIGNING_REQUESTS, body)
 
-    play(story)
+    play(story, options=select_controllers("csrapproving"))
 
 
 # Quotas.
@@ -300,4 +310,4 @@ def test_quotas_count_existing_objects_and_release_deleted_ones(play):
         found = (await cluster.get(RESOURCE_QUOTAS, "q")).get("status", {}).get("used", {})
         return found if wanted.items() <= found.items() else None
 
-    play(story)
+    play(story, options=select_controllers("resourcequota", "nodelifecycle"))

@@ -13,7 +13,9 @@ from k8sfromscratch.api.registry import (
     PODS,
     STORAGE_CLASSES,
 )
+from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
+CONTROLLERS = select_controllers("persistentvolume-binder", "pvc-protection", "pv-protection", "nodelifecycle")
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 PROVISIONER = "example.com/disks"
 
@@ -79,7 +81,7 @@ def test_each_pod_gets_a_local_volume_and_its_node(play):
         pods = [pod for pod in await cluster.every(PODS) if pod["status"]["phase"] == "Running"]
         return pods if len(pods) == 2 else None
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_pod_waits_for_its_new_volume_and_others_do_not(play):
@@ -97,7 +99,7 @@ def test_a_pod_waits_for_its_new_volume_and_others_do_not(play):
         await cluster.apply(PERSISTENT_VOLUMES, "new", volume_on(node, claimRef=reference))
         assert (await cluster.until(lambda: running(cluster, "slow0")))["spec"]["nodeName"] == node
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_another_node_is_selected_after_the_provisioner_has_failed(play):
@@ -116,7 +118,7 @@ def test_another_node_is_selected_after_the_provisioner_has_failed(play):
             'running PreBind plugin "VolumeBinding": binding volumes: provisioning failed for PVC "data"'
         )
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_another_node_is_selected_after_the_first_one_was_removed(play):
@@ -133,7 +135,7 @@ def test_another_node_is_selected_after_the_first_one_was_removed(play):
         claim = await cluster.get(PERSISTENT_VOLUME_CLAIMS, "data")
         return claim["metadata"]["annotations"][SELECTED_NODE] != node
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 def test_a_deleted_pod_no_longer_waits_for_its_volume(play):
@@ -149,7 +151,7 @@ def test_a_deleted_pod_no_longer_waits_for_its_volume(play):
         await cluster.apply(PERSISTENT_VOLUMES, "new", volume_on(node, claimRef=reference))
         await cluster.until(lambda: running(cluster, "second"))
 
-    play(story)
+    play(story, options=CONTROLLERS)
 
 
 async def requested(cluster, name):

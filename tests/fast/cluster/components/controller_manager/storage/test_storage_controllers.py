@@ -8,7 +8,8 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
     STORAGE_CLASSES,
 )
-from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS
+from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS, select_controllers
+from tests.support.effort import choose
 
 DEFAULT = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
 
@@ -42,16 +43,18 @@ def test_a_claim_waits_for_its_volume_and_the_volume_outlives_it(play):
     async def has_event(cluster, name, reason):
         return reason in await cluster.reasons(name)
 
-    play(story)
+    play(story, options=select_controllers("persistentvolume-binder", "pvc-protection", "pv-protection"))
 
 
-def test_a_hundred_claims_get_different_volumes(play):
+def test_many_claims_get_different_volumes(play):
+    count = choose(12, search=100)
+
     async def story(cluster):
-        for number in range(100):
+        for number in range(count):
             await cluster.apply(PERSISTENT_VOLUMES, f"v{number}", volume_spec())
             await cluster.apply(PERSISTENT_VOLUME_CLAIMS, f"c{number}", claim_spec())
         claims = await cluster.until(lambda: all_bound(cluster))
-        assert len({claim["spec"]["volumeName"] for claim in claims}) == 100
+        assert len({claim["spec"]["volumeName"] for claim in claims}) == count
 
     async def all_bound(cluster):
         claims = await cluster.every(PERSISTENT_VOLUME_CLAIMS)
@@ -87,7 +90,17 @@ def test_the_claim_of_an_ephemeral_volume_lives_as_long_as_its_pod(play):
         await cluster.client.delete(PODS, "job", "default", grace_period_s=0)
         await cluster.until(lambda: gone(cluster, PERSISTENT_VOLUME_CLAIMS, "job-scratch"))
 
-    play(story)
+    play(
+        story,
+        options=select_controllers(
+            "persistentvolume-binder",
+            "pvc-protection",
+            "pv-protection",
+            "ephemeral-volume",
+            "nodelifecycle",
+            "garbagecollector",
+        ),
+    )
 
 
 def test_a_claim_of_another_owner_is_not_used_for_an_ephemeral_volume(play):
@@ -107,7 +120,12 @@ def test_a_claim_of_another_owner_is_not_used_for_an_ephemeral_volume(play):
         ]
         return about[0] if about else None
 
-    play(story)
+    play(
+        story,
+        options=select_controllers(
+            "persistentvolume-binder", "pvc-protection", "pv-protection", "ephemeral-volume", "nodelifecycle"
+        ),
+    )
 
 
 def test_scaling_down_deletes_claims_if_the_policy_says_so(play, make_workload):
@@ -128,7 +146,17 @@ def test_scaling_down_deletes_claims_if_the_policy_says_so(play, make_workload):
     async def ready(cluster, count):
         return len(await cluster.ready_pods()) == count
 
-    play(story)
+    play(
+        story,
+        options=select_controllers(
+            "persistentvolume-binder",
+            "pvc-protection",
+            "pv-protection",
+            "statefulset",
+            "nodelifecycle",
+            "garbagecollector",
+        ),
+    )
 
 
 async def gone(cluster, resource, name):
