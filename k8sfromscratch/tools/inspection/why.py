@@ -18,13 +18,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     command_options.add_namespace(parser)
 
 
-@with_connection
-async def run(connection: Connection, arguments: argparse.Namespace) -> int:
+async def answer(connection: Connection, arguments: argparse.Namespace) -> int:
+    """Prints why the object `arguments.target` is in its state."""
     resource, name, namespace = await connection.resolve(arguments.target)
     obj = await connection.client.get(resource, name, namespace)
     snapshot = await read_snapshot(connection.client, namespace, connection.now())
     print("\n".join(format_explanation(explain(resource, obj, snapshot))))
     return 0
+
+
+run = with_connection(answer)
 
 
 def format_explanation(explanation: Explanation) -> Iterator[str]:

@@ -21,7 +21,7 @@ def test_a_module_and_a_line_add_a_command(monkeypatch: pytest.MonkeyPatch, caps
 
     module = SimpleNamespace(add_arguments=lambda parser: parser.add_argument("name"), run=run)
     monkeypatch.setitem(sys.modules, "k8sfromscratch.cli.greet", module)
-    monkeypatch.setitem(COMMANDS, "greet", ("greet", "print a greeting"))
+    monkeypatch.setitem(COMMANDS, "greet", ("cli.greet", "print a greeting"))
     assert main(["greet", "version"]) == 7
     assert capsys.readouterr().out == "hello version\n"
     with pytest.raises(SystemExit, match="0"):
@@ -54,4 +54,4 @@ main([{name!r}, "--help"])
     done = subprocess.run([sys.executable, "-S", "-c", code], cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     loaded = done.stderr.split()
-    assert [each for each, (module, _) in COMMANDS.items() if f"k8sfromscratch.cli.{module}" in loaded] == [name]
+    assert [each for each, (module, _) in COMMANDS.items() if f"k8sfromscratch.{module}" in loaded] == [name]

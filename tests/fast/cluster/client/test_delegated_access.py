@@ -39,7 +39,7 @@ PKI = {
         {"name": "ann", "authority": "ca", "common_name": "ann"},
         {"name": "root", "authority": "ca", "common_name": "root", "organizations": ["system:masters"]},
     ],
-    "key_pairs": [{"name": "sa"}],
+    "key_pairs": [{"name": "sa", "algorithm": "ec"}],
 }
 
 

@@ -19,6 +19,8 @@ from k8sfromscratch.core.apiserver.admission.chain import UnknownPlugin, build_c
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 
+pytestmark = pytest.mark.default_objects
+
 Run = Callable[[Callable[[Any], Awaitable[None]]], None]
 
 PODS = "/api/v1/namespaces/default/pods"

@@ -14,6 +14,7 @@ from k8sfromscratch.components.apiserver.verbs import object_decoder
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from tests.fast.cluster.components.apiserver.conftest import serving
 from tests.support.checks.instructions import count_instructions
+from tests.support.effort import choose
 from tests.support.faults.virtual import VirtualLoop, virtual_env
 from tests.support.tenant.cases import Answer, Case, Send, find_faults, select_once
 from tests.support.tenant.namespace import TENANT, prepare
@@ -97,7 +98,7 @@ def find_case_faults(tenant: Tenant, name: str) -> dict[str, str]:
     return find_faults(small, large)
 
 
-@pytest.mark.parametrize("name", SAMPLE)
+@pytest.mark.parametrize("name", choose(SAMPLE[::4], search=SAMPLE))
 def test_the_work_grows_in_proportion_to_the_request(tenant: Tenant, name: str) -> None:
     assert find_case_faults(tenant, name) == {}
 

@@ -26,7 +26,8 @@ from tests.support.recorded.player import play
 SCENARIOS = {scenario.id: scenario for scenario in corpus.load(page.RECORDED / "requests")}
 REQUESTS_MIN = 1000
 
-_THEMES_WITH_DEFAULT_OBJECTS = ()
+_NEED_DEFAULT_OBJECTS = ("access/", "paths_and_nulls/watch-paths", "statuses/api-service-", "statuses/flow-schema-")
+"""Prefixes of the scenarios that need the default roles, APIServices or flow schemas."""
 _KEY = pki.make_key()
 _USERS = {
     f"{name}-token": UserInfo(name, (*groups, "system:authenticated"), name) for name, groups in corpus.USERS.items()
@@ -62,7 +63,7 @@ def _replayed(scenario: Scenario) -> dict[str, Facts]:
     async def main(env: Env) -> None:
         storage = LocalStorage.memory(env)
         server = embedded(storage, env, signing_key=_KEY, tokens=_USERS, admission_plugins=corpus.PLUGINS)
-        if scenario.theme not in _THEMES_WITH_DEFAULT_OBJECTS:
+        if not scenario.id.startswith(_NEED_DEFAULT_OBJECTS):
             omit_default_objects(server)
         await server.start()
 

@@ -5,6 +5,7 @@ tests/real/cluster/kubectl/containers/test_why_containers.py, with real containe
 """
 
 import re
+from argparse import Namespace
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
@@ -14,6 +15,9 @@ import yaml
 from k8sfromscratch.cli.main import main
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster
+from k8sfromscratch.embedded.python_api.operations import AsyncCluster
+from k8sfromscratch.tools.inspection.connection import Connection
+from k8sfromscratch.tools.inspection.why import answer
 from tests.fast.tools.inspection.conftest import start_cluster
 
 CONTAINER = "{name: app, image: nginx}"
@@ -511,7 +515,14 @@ def prepared(cluster: BlockingCluster, request: pytest.FixtureRequest) -> Blocki
 def test_the_answer_names_the_cause_and_a_remedy(
     prepared: BlockingCluster, capsys: Capture, situation: Situation
 ) -> None:
-    lines = make_why(prepared, capsys)(situation.target, situation.name)
+    """Omits the network, which takes most of the command's time. The other tests run the whole command."""
+
+    async def ask(cluster: AsyncCluster) -> int:
+        connection = Connection(cluster._client, situation.name)
+        return await answer(connection, Namespace(target=situation.target))
+
+    assert prepared.call(ask) == 0
+    lines = capsys.readouterr().out.splitlines()
     assert lines[0].startswith(situation.cause), lines
     assert lines[1].startswith(f"Remedy: {situation.remedy}"), lines
     assert situation.details in "\n".join(lines)

@@ -1,5 +1,5 @@
 """The fixtures of the same folder in tests/fast."""
 
-from tests.fast.cluster.security.conftest import with_api
+from tests.fast.cluster.security.conftest import api_server, with_api
 
-__all__ = ["with_api"]
+__all__ = ["api_server", "with_api"]

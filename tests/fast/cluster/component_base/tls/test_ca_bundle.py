@@ -19,6 +19,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.component_base.tls.same_subject import find_problem
+from tests.support.effort import choose
 from tests.support.fakes.same_subject import AUTHORITY, Pair, build_names, issue
 
 HOST = "webhook.default.svc"
@@ -41,7 +42,7 @@ def write_pair(pair: Pair, path: Path) -> TlsFiles:
     return TlsFiles(str(path), str(path))
 
 
-@pytest.fixture(params=[asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
+@pytest.fixture(params=choose([uvloop.run], search=[uvloop.run, asyncio.run]), ids=lambda run: run.__module__)
 def connect(request: pytest.FixtureRequest, tmp_path: Path) -> Connect:
     """Returns a function that sends one request to a new server, and returns the number of handshakes."""
 

@@ -92,6 +92,7 @@ def setting(api_server: ServeApi, tmp_path: Path) -> Callable[[Callable[[Setting
     return run
 
 
+@pytest.mark.default_objects
 def test_each_local_group_version_has_an_api_service(with_api: RunWithApi) -> None:
     async def test(api: Api) -> None:
         listed = (await api.json("GET", SERVICES, status=200))["items"]
@@ -328,6 +329,7 @@ def test_a_server_with_an_untrusted_certificate_is_not_available(setting: Any) -
     setting(test)
 
 
+@pytest.mark.default_objects
 def test_local_groups_cannot_be_forwarded_to_another_server(with_api: RunWithApi) -> None:
     async def test(api: Api) -> None:
         service = {"namespace": "default", "name": "evil", "port": 443}

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import orjson
+import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.audit.auditor import auditor_from_flags
@@ -12,6 +13,8 @@ from k8sfromscratch.core.etcd.mvcc.types import RangeOp, prefix_end
 from tests.fast.cluster.components.apiserver.conftest import ServeApi
 from tests.fast.cluster.components.apiserver.test_audit import flags
 from tests.support.faults.virtual import run_virtual
+
+pytestmark = pytest.mark.default_objects
 
 DEFAULTS_MIN = 170
 

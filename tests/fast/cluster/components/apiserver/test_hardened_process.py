@@ -26,7 +26,7 @@ SPEC = PkiSpec.model_validate(
     {
         "authorities": [{"name": "ca", "common_name": "ca"}],
         "certificates": [SERVER],
-        "key_pairs": [{"name": "sa"}],
+        "key_pairs": [{"name": "sa", "algorithm": "ec"}],
         "random_keys": [{"name": "encryption"}],
     }
 )

@@ -77,7 +77,7 @@ async def available(cluster, count, image="i:1"):
     ) and images <= {image}
 
 
-@pytest.mark.parametrize("delay_s", [0.5, 3.0])
+@pytest.mark.parametrize("delay_s", choose([3.0], search=[0.5, 3.0]))
 def test_a_late_cache_causes_no_surplus_pods(play, make_workload, delay_s):
     async def story(cluster):
         made = set()

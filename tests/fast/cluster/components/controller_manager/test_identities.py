@@ -32,7 +32,6 @@ from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.storage.local import LocalStorage
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 from tests.support.faults.faulty_transport import FaultyTransport
 from tests.support.faults.virtual import run_virtual
 
@@ -49,7 +48,7 @@ PKI = {
         },
         {"name": "manager", "authority": "ca", "common_name": "system:kube-controller-manager"},
     ],
-    "key_pairs": [{"name": "sa"}],
+    "key_pairs": [{"name": "sa", "algorithm": "ec"}],
 }
 OWNER = UserInfo("system:kube-controller-manager", ("system:authenticated",))
 
@@ -96,7 +95,6 @@ def test_each_controller_has_an_account_with_a_role() -> None:
     assert {account_of(name) for name in CONTROLLERS} - accounts == {OWN}
 
 
-@pytest.mark.default_objects
 def test_a_controller_has_exactly_the_permissions_of_its_role() -> None:
     async def story(world: World) -> None:
         await asyncio.gather(*(world.controller.list(DEPLOYMENTS) for _ in range(10)))
@@ -104,7 +102,7 @@ def test_a_controller_has_exactly_the_permissions_of_its_role() -> None:
         with pytest.raises(Forbidden, match="system:serviceaccount:kube-system:deployment-controller"):
             await world.controller.list(CONFIG_MAPS)
 
-    play(story, nodes=0, options=select_controllers())
+    play(story)
 
 
 def test_a_token_is_renewed_before_it_expires() -> None:
@@ -114,7 +112,7 @@ def test_a_token_is_renewed_before_it_expires() -> None:
             await asyncio.sleep(1800)
         assert 3 <= world.tokens_requested - 1 <= 5
 
-    play(story, nodes=0, options=select_controllers())
+    play(story)
 
 
 def test_a_new_token_is_requested_after_the_account_was_deleted() -> None:
@@ -125,7 +123,7 @@ def test_a_new_token_is_requested_after_the_account_was_deleted() -> None:
         await world.controller.list(DEPLOYMENTS)
         assert (await world.admin.get(SERVICE_ACCOUNTS, ACCOUNT, NAMESPACE))["metadata"]["name"] == ACCOUNT
 
-    play(story, nodes=0, options=select_controllers())
+    play(story)
 
 
 def test_a_request_without_a_token_fails_as_not_connected() -> None:
@@ -134,7 +132,7 @@ def test_a_request_without_a_token_fails_as_not_connected() -> None:
         with pytest.raises(TransportError):
             await world.controller.get(DEPLOYMENTS, "web", "default")
 
-    play(story, nodes=0, options=select_controllers())
+    play(story)
 
 
 def test_the_process_uses_the_tokens_of_its_controllers(tmp_path: Path) -> None:

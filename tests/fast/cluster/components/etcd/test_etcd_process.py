@@ -1,12 +1,12 @@
 """The flags of the etcd process."""
 
 import os
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.etcd.__main__ import main
 from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, HardState
 from k8sfromscratch.storage.disk.wal import Wal
 
@@ -26,12 +26,13 @@ from k8sfromscratch.storage.disk.wal import Wal
         (["--no-such-flag"], "unknown flag: --no-such-flag"),
     ],
 )
-def test_invalid_flag_results_in_a_one_line_error(flags: list[str], said: str) -> None:
-    done = subprocess.run(
-        [sys.executable, "-m", "k8sfromscratch.components.etcd", *flags], capture_output=True, text=True
-    )
-    assert done.returncode == 2 and said in done.stderr and "Traceback" not in done.stderr
-    assert len(done.stderr.strip().splitlines()) == 1
+def test_invalid_flag_results_in_a_one_line_error(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], flags: list[str], said: str
+) -> None:
+    monkeypatch.setattr(sys, "argv", ["etcd", *flags])
+    assert main() == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert said in line
 
 
 def test_unsafe_no_fsync_calls_no_sync(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

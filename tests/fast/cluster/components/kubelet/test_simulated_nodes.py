@@ -20,6 +20,7 @@ from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.core.kubelet.simulation.addresses import find_pod_network, list_pod_ranges
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.effort import choose
 from tests.support.faults.cache_guard import guard_cached_objects
 from tests.support.faults.virtual import run_virtual
 
@@ -170,18 +171,20 @@ def test_a_node_marked_as_lost_becomes_ready_again():
     simulate(story)
 
 
-def test_hundreds_of_nodes_behave_the_same_in_each_run():
+def test_many_nodes_behave_the_same_in_each_run():
+    count = choose(10, search=300)
+
     async def story(client, env):
-        for i in range(300):
+        for i in range(count):
             await client.create(PODS, pod(f"p{i}", f"node-{i + 1}"))
         await asyncio.sleep(20)
         found = (await client.list(PODS))["items"]
         assert {p["status"]["phase"] for p in found} == {"Running"}
-        assert len({p["status"]["podIP"] for p in found}) == 300
+        assert len({p["status"]["podIP"] for p in found}) == count
         return [(p["metadata"]["name"], p["metadata"]["resourceVersion"], p["status"]["podIP"]) for p in found]
 
     def run():
-        return simulate(story, count=300)
+        return simulate(story, count=count)
 
     assert run() == run()
 

@@ -13,9 +13,11 @@ from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_no
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.effort import choose
 from tests.support.faults.virtual import run_virtual
 
-NODE_COUNT, URGENT = 30, 25
+NODE_COUNT = choose(8, search=30)
+URGENT = NODE_COUNT - 5
 
 
 def a_pod(name: str, cpu: str, **spec) -> dict:

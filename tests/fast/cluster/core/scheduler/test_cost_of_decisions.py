@@ -60,6 +60,7 @@ DECISIONS = {
         Refused,
     ),
 }
+"""The last one needs more time than all others together."""
 
 
 def _decide(queue: Queue) -> None:
@@ -69,7 +70,7 @@ def _decide(queue: Queue) -> None:
     queue.pending()
 
 
-@pytest.mark.parametrize("name", DECISIONS)
+@pytest.mark.parametrize("name", choose(list(DECISIONS)[:-1], search=list(DECISIONS)))
 def test_a_decision_costs_the_same_on_more_nodes(objects: Objects, clusters: dict[int, ClusterState], name):
     given, expected = DECISIONS[name]
     given = {"app": "web", **given}

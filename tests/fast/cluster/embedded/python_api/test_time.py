@@ -16,6 +16,7 @@ from k8sfromscratch import Cluster
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.embedded.python_api import BlockingCluster
+from tests.support.effort import choose
 
 TOKEN = "administrator"
 CRON_JOB = """
@@ -72,10 +73,11 @@ def read(cluster: BlockingCluster, path: str, *, token: str = TOKEN, body: Any =
 
 def test_a_cron_job_runs_at_each_of_its_times(cluster: BlockingCluster, namespace: str) -> None:
     cluster.apply(CRON_JOB, namespace=namespace)
-    now = cluster.advance(hours=25)
+    hours = choose(3, search=25)
+    now = cluster.advance(hours=hours)
     jobs = cluster.list("jobs", namespace=namespace)
     completed = sorted(parse_time(job["status"]["completionTime"]) for job in jobs)
-    assert len(completed) == 25
+    assert len(completed) == hours
     assert {later - earlier for earlier, later in pairwise(completed)} == {timedelta(hours=1)}
     assert now - completed[-1] < timedelta(hours=1)
 
@@ -149,7 +151,7 @@ def test_a_lost_node_is_replaced_and_healthy_ones_stay_ready(cluster: BlockingCl
 
 def test_healthy_nodes_stay_ready_in_a_long_time(cluster: BlockingCluster) -> None:
     before = [condition_of(node, "Ready") for node in cluster.list("nodes", namespace=None)]
-    for _ in range(20):
+    for _ in range(choose(4, search=20)):
         cluster.advance(hours=5)
     assert [condition_of(node, "Ready") for node in cluster.list("nodes", namespace=None)] == before
 

@@ -28,6 +28,8 @@ from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
 from tests.support.faults.odd_values import FULL_OBJECTS, MISSING, Change, changes
 from tests.support.faults.virtual import run_virtual
 
+pytestmark = pytest.mark.default_objects
+
 FULL: list[Object] = yaml.safe_load(FULL_OBJECTS.read_text())
 KINDS = {resource.kind: resource for resource in RESOURCES if resource.kind in {obj["kind"] for obj in FULL}}
 EVERY_PLACE = os.environ.get("KFS_ODD_VALUES") == "all"

@@ -21,6 +21,8 @@ from k8sfromscratch.client.store import Store
 from k8sfromscratch.components.controller_manager.options import Options
 from tests.fast.cluster.components.controller_manager.conftest import workload
 
+pytestmark = pytest.mark.default_objects
+
 FEW, MANY = 100, 300
 CHANGE_EVERY_S = 0.002
 """About the rate of a real apiserver."""

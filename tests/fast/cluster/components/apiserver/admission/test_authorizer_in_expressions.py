@@ -66,7 +66,7 @@ async def configure(api: Api, kind: str, **spec) -> None:
             True,
         ),
         ("authorizer.group('').resource('pods').namespace('default').check('list').allowed()", False),
-        ("authorizer.path('/version').check('get').allowed()", True),
+        pytest.param("authorizer.path('/version').check('get').allowed()", True, marks=pytest.mark.default_objects),
         ("authorizer.path('/metrics').check('get').allowed()", False),
         ("authorizer.path('/metrics').check('get').reason() == ''", True),
         ("authorizer.requestResource.check('approve').reason().contains('RoleBinding \"ann/default\"')", True),

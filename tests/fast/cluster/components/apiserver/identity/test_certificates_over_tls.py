@@ -42,7 +42,7 @@ SPEC = {
         {"name": "front", "authority": "front-proxy-ca", "common_name": "front"},
         {"name": "stranger", "authority": "other-ca", "common_name": "root", "organizations": ["system:masters"]},
     ],
-    "key_pairs": [{"name": "sa"}],
+    "key_pairs": [{"name": "sa", "algorithm": "ec"}],
 }
 WHOAMI = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 Ask = Callable[..., Awaitable[tuple[int, Any]]]

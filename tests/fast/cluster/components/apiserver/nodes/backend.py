@@ -21,6 +21,7 @@ from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
 from k8sfromscratch.core.etcd.mvcc.types import PutOp
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.bare_apiserver import omit_default_objects
 
 ANN = UserInfo("ann", ("system:authenticated",))
 MASTER = UserInfo("root", ("system:masters", "system:authenticated"))
@@ -69,6 +70,7 @@ async def world() -> AsyncIterator[World]:
     server = embedded(
         storage, env, signing_key=pki.make_key(), tokens={"ann": ANN, "root": MASTER}, kubelets=Kubelets(None)
     )
+    omit_default_objects(server)
     listener = await serve(server.handle, host="127.0.0.1", port=0)
     await server.start()
     client = Client(DirectTransport(server.handle, LOOPBACK))

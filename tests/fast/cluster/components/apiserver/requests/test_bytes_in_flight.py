@@ -193,6 +193,7 @@ def test_a_user_gets_half_of_the_upgraded_connections_and_again_after_closing_on
     play(story)
 
 
+@pytest.mark.default_objects
 def test_the_accounts_of_a_tenant_share_half_of_the_watches_until_these_end(play, monkeypatch):
     monkeypatch.setattr(budget, "HELD_MAX_BYTES", 12 * budget.OPEN_BYTES)
 
@@ -211,6 +212,7 @@ def test_the_accounts_of_a_tenant_share_half_of_the_watches_until_these_end(play
     play(story)
 
 
+@pytest.mark.default_objects
 def test_the_requests_that_wait_for_room_are_limited(play, monkeypatch):
     monkeypatch.setattr(budget, "HELD_MAX_BYTES", 12 * budget.OPEN_BYTES)
 
@@ -225,6 +227,7 @@ def test_the_requests_that_wait_for_room_are_limited(play, monkeypatch):
 @pytest.mark.parametrize(
     "query", ["&".join("a" * 100), "labelSelector=" + "%2C".join("a" * 100)], ids=["keys", "terms"]
 )
+@pytest.mark.default_objects
 def test_a_watch_counts_with_the_parts_of_its_query(play, monkeypatch, query):
     monkeypatch.setattr(budget, "HELD_MAX_BYTES", 12 * budget.OPEN_BYTES)
 

@@ -9,6 +9,8 @@ from k8sfromscratch.components.apiserver.requests import flow_control, inflight
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 
+pytestmark = pytest.mark.default_objects
+
 NOISY, QUIET = UserInfo("noisy", ("system:authenticated",)), UserInfo("quiet", ("system:authenticated",))
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 FLOW_CONTROL = "/apis/flowcontrol.apiserver.k8s.io/v1"

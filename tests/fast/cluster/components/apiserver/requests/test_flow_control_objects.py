@@ -5,6 +5,8 @@ import pytest
 from k8sfromscratch.components.apiserver.bootstrap.flowcontrol import AUTOUPDATE, ensure_flow_control, reconcile
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 
+pytestmark = pytest.mark.default_objects
+
 GROUP = "/apis/flowcontrol.apiserver.k8s.io/v1"
 
 

@@ -16,6 +16,7 @@ from k8sfromscratch.components.apiserver.nodes.tunnel import report_errors
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.effort import choose
 from tests.support.growth.cycles import find_cycles
 
 PATH = "/api/v1/namespaces/default/serviceaccounts"
@@ -64,7 +65,7 @@ def test_a_finished_request_needs_no_garbage_collection(api_server: ServeApi, tm
     async def main():
         env, kept = Env(), {}
         async with api_server(env, auditor=auditor_from_flags(flags, env)) as api:
-            for form, body in itertools.product(FORMS, BODIES):
+            for form, body in itertools.product(FORMS, BODIES[:: choose(4, search=1)] if padding else BODIES):
                 await send(api, *form, body)  # imports modules
                 with find_cycles() as cycles:
                     await send(api, *form, body)

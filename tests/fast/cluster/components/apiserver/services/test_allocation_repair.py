@@ -248,6 +248,7 @@ def test_a_repair_keeps_the_result_of_another_apiserver(with_api: RunWithApi) ->
     with_api(test)
 
 
+@pytest.mark.default_objects
 def test_the_kubernetes_service_is_corrected_at_the_start(api_server: ServeApi) -> None:
     async def main(env: Env) -> None:
         async with api_server(env) as first:

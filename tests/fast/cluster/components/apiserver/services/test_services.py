@@ -40,6 +40,7 @@ def test_a_service_gets_a_cluster_ip_until_it_is_deleted(with_api: RunWithApi) -
     with_api(main)
 
 
+@pytest.mark.default_objects
 def test_the_kubernetes_service_has_the_first_address_and_no_loopback_endpoint(with_api: RunWithApi) -> None:
     """test_several_apiservers.py tests the other endpoints."""
 
@@ -56,6 +57,7 @@ def test_the_kubernetes_service_has_the_first_address_and_no_loopback_endpoint(w
 
 
 @pytest.mark.parametrize("address", ["192.168.0.1", "10.96.0.1", "10.96.0.0"])
+@pytest.mark.default_objects
 def test_unavailable_cluster_ips_are_rejected(with_api: RunWithApi, address):
     async def main(api: Api) -> None:
         rejected = await api.json("POST", SERVICES, service(clusterIP=address), status=422)

@@ -10,6 +10,7 @@ from k8sfromscratch.components.apiserver.store.compaction import Mark, select_re
 from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
 from k8sfromscratch.storage.interface import Compacted
 from k8sfromscratch.storage.local import LocalStorage
+from tests.support.effort import choose
 from tests.support.faults.virtual import run_virtual
 
 HOUR_S = 3600.0
@@ -36,7 +37,7 @@ async def count_readable(storage: LocalStorage, revisions: list[int]) -> int:
 
 
 @pytest.mark.parametrize(("interval_s", "kept_hours"), [(300.0, 0.1), (HOUR_S, 1.0), (24 * HOUR_S, 24.0)])
-@pytest.mark.parametrize("servers", [1, 3])
+@pytest.mark.parametrize("servers", choose([3], search=[1, 3]))
 def test_history_is_kept_for_the_interval(interval_s: float, kept_hours: float, servers: int) -> None:
     async def main(env: Env) -> None:
         storage = LocalStorage.memory(env)

@@ -245,6 +245,7 @@ def test_old_revisions_are_compacted_and_current_objects_remain(api_server: Serv
     run_virtual(main)
 
 
+@pytest.mark.default_objects
 def test_a_stopped_apiserver_is_removed_from_the_endpoints(api_server: ServeApi) -> None:
     """The other apiserver has a loopback address, which is never published."""
 

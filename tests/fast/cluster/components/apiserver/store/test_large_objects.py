@@ -6,9 +6,8 @@ from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.component_base.clock import Env, SystemClock
-from k8sfromscratch.storage.remote import RemoteStorage
 from tests.fast.cluster.components.apiserver.conftest import ServeApi
-from tests.support.programs.etcd_process import EtcdProcess
+from tests.support.programs.etcd_task import run_etcd
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 MERGE, APPLY = ({"content-type": f"application/{name}"} for name in ("merge-patch+json", "apply-patch+yaml"))
@@ -21,9 +20,11 @@ def _build_map(name: str, keys: int) -> Object:
 
 
 def test_an_object_loses_its_managed_fields_or_is_rejected(api_server: ServeApi, tmp_path: Path) -> None:
-    async def test(endpoint: str) -> None:
-        storage = RemoteStorage([f"http://{endpoint}"])
-        async with api_server(Env(SystemClock(), random.Random(1)), storage=storage) as api:
+    async def test() -> None:
+        async with (
+            run_etcd(tmp_path) as storage,
+            api_server(Env(SystemClock(), random.Random(1)), storage=storage) as api,
+        ):
             for name in "bcd":
                 await api.json("POST", MAPS, _build_map(name, 1), status=201)
             for written in (
@@ -41,7 +42,5 @@ def test_an_object_loses_its_managed_fields_or_is_rejected(api_server: ServeApi,
                 rejected = await api.json("POST", MAPS, _build_map("e", keys), status=413)
                 assert rejected["message"].startswith("etcdserver: request is too large")
             assert len((await api.json("GET", f"{MAPS}/d"))["data"]) == 1
-        await storage.close()
 
-    with EtcdProcess(tmp_path) as etcd:
-        asyncio.run(test(etcd.endpoint))
+    asyncio.run(test())

@@ -10,6 +10,7 @@ import pytest
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.cache import WINDOW_EVENTS, ResourceCache
 from tests.fast.cluster.components.apiserver.conftest import Events, ServeApi
+from tests.support.effort import choose
 from tests.support.faults.virtual import run_virtual
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -55,7 +56,7 @@ def test_a_change_does_not_wake_the_watchers_of_other_objects(
     run_virtual(main)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(choose(1, search=4)))
 def test_watchers_of_nodes_get_all_changes_of_their_pods(api_server: ServeApi, seed: int) -> None:
     """Each node's events must equal those that a watch without a term selects."""
     rng, nodes = random.Random(seed), ("", "n1", "n2", "n3")

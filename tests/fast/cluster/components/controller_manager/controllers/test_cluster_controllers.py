@@ -214,7 +214,12 @@ def test_pods_of_an_unreachable_node_are_replaced_on_other_nodes(play, make_work
         gone = not [p for p in await cluster.every(PODS) if p["metadata"].get("deletionTimestamp")]
         return gone and not (await cluster.get(NODES, "n1-1"))["spec"].get("taints")
 
-    play(story, options=select_controllers("deployment", "replicaset", "nodelifecycle", "taint-eviction-controller"))
+    play(
+        story,
+        options=select_controllers(
+            "deployment", "replicaset", "nodelifecycle", "taint-eviction-controller", "endpointslice"
+        ),
+    )
 
 
 def test_pods_of_a_deleted_node_are_deleted(play, make_workload):

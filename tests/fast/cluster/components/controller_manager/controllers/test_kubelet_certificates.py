@@ -11,6 +11,7 @@ from k8sfromscratch.client.kubeconfig import Access, transport_for
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
+from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.signer import Signer
 from k8sfromscratch.components.kubelet.node.certificates import (
     Rotation,
@@ -20,7 +21,6 @@ from k8sfromscratch.components.kubelet.node.certificates import (
     with_stored_certificate,
 )
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
 NODE = UserInfo("system:node:n1", ("system:nodes", "system:authenticated"))
 LIFE = timedelta(hours=1)
@@ -35,10 +35,7 @@ def authority(tmp_path):
     )
     pki.write(tmp_path / "ca.crt", pki.certificate_pem(ca), pki.CERT_MODE)
     pki.write(tmp_path / "ca.key", pki.key_pem(key), pki.KEY_MODE)
-    return pki.Authority(ca, key), select_controllers(
-        "csrapproving",
-        "csrsigning",
-        "csrcleaner",
+    return pki.Authority(ca, key), Options(
         controllers=("serviceaccount", "csrapproving", "csrsigning", "csrcleaner"),
         signer=Signer(str(tmp_path / "ca.crt"), str(tmp_path / "ca.key"), duration_s=LIFE.total_seconds()),
     )
@@ -58,6 +55,7 @@ def serial(path) -> int:
     return certificate.serial_number
 
 
+@pytest.mark.default_objects
 def test_a_client_certificate_is_renewed_repeatedly(play, authority, tmp_path):
     ca, options = authority
     wanted = rotated_client(tmp_path, "n1")
@@ -111,6 +109,7 @@ def test_a_serving_certificate_needs_the_approval_of_an_administrator(play, auth
     play(story, nodes=0, options=options)
 
 
+@pytest.mark.default_objects
 def test_a_damaged_certificate_is_replaced_despite_an_unavailable_apiserver(play, authority, tmp_path, monkeypatch):
     _, options = authority
     wanted = rotated_server(tmp_path, "n1", "n1.example", ())

@@ -252,7 +252,7 @@ def test_extended_resources_come_from_devices(play):
     async def running(cluster, name):
         return (await cluster.get(PODS, name))["status"]["phase"] == "Running"
 
-    play(story, nodes=1, options=CONTROLLERS)
+    play(story, nodes=1, options=select_controllers("resourceclaim-controller", "nodelifecycle", "garbagecollector"))
 
 
 def test_pods_wait_until_their_devices_are_attached(play):

@@ -7,6 +7,7 @@ import pytest
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS, DAEMON_SETS, PODS, STATEFUL_SETS
 from k8sfromscratch.core import objects
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.effort import choose
 
 CONTROLLERS = select_controllers("statefulset", "daemonset", "nodelifecycle", "garbagecollector")
 SETTLE_S = 30
@@ -16,7 +17,7 @@ async def list_uids(cluster, resource):
     return {objects.uid(obj) for obj in await cluster.every(resource)}
 
 
-@pytest.mark.parametrize("collisions", [0, 1])
+@pytest.mark.parametrize("collisions", choose([1], search=[0, 1]))
 @pytest.mark.parametrize("resource", [STATEFUL_SETS, DAEMON_SETS], ids=lambda resource: resource.kind)
 def test_pods_and_revisions_are_adopted(play, make_workload, resource, collisions):
     """After a collision, the name of the revision is not the one that the new owner computes."""

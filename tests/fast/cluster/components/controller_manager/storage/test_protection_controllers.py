@@ -24,6 +24,7 @@ from k8sfromscratch.api.registry import (
     VOLUME_ATTRIBUTES_CLASSES,
 )
 from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.signer import Signer
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
@@ -178,10 +179,7 @@ def authority(tmp_path):
     certificate = pki.issue(spec, key, None, datetime(2000, 1, 1, tzinfo=UTC))
     pki.write(tmp_path / "ca.crt", pki.certificate_pem(certificate), pki.CERT_MODE)
     pki.write(tmp_path / "ca.key", pki.key_pem(key), pki.KEY_MODE)
-    return select_controllers(
-        "csrapproving",
-        "csrsigning",
-        "csrcleaner",
+    return Options(
         controllers=("serviceaccount", "csrapproving", "csrsigning", "csrcleaner"),
         signer=Signer(str(tmp_path / "ca.crt"), str(tmp_path / "ca.key")),
     ), certificate
@@ -254,6 +252,7 @@ def test_an_invalid_request_fails_with_a_reason(play, authority):
     play(story, options=authority[0])
 
 
+@pytest.mark.default_objects
 def test_a_kubelets_request_is_approved_after_it_gets_the_permission(play, authority):
     async def story(cluster):
         body = csr("node", "kube-apiserver-client-kubelet", pki.make_key(), "system:node:n1", ["system:nodes"])
