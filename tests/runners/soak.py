@@ -154,7 +154,7 @@ def _plan_models() -> tuple[Group, ...]:
     sizes = {"KFS_SEEDS": "10000", "KFS_MUTANTS": "all", "KFS_APPLICATIONS": "15", "KFS_NODES": "1500"}
     faults = run_pytest("3 rounds of 5 seeds", 9, f"{_CLUSTER}/etcd_under_faults")
     leader = run_pytest(
-        "20, 65 and 300 s", 7, "tests/fast/cluster/components/controller_manager/test_paused_leader_process.py"
+        "20, 65 and 300 s", 7, "tests/real/cluster/components/controller_manager/test_paused_leader_process.py"
     )
     churn = (
         run_module("memory in two hours", 6, "tests.runners.churn"),

@@ -1,20 +1,15 @@
 """The limit for the concurrent requests of a client, and the connections that it needs."""
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack
 
 import pytest
 
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Client
-from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.lease_fence import FencedTransport, LeaseFence, NotLeading
 from k8sfromscratch.client.request_slots import HELD_MAX_S, SLOW_MAX, RequestSlots
 from k8sfromscratch.client.transport import Reply
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.component_base.http.server import serve
 from tests.support.faults.virtual import run_virtual
 
 
@@ -100,26 +95,3 @@ def test_a_write_that_waited_for_a_slot_needs_the_lease_afterwards() -> None:
         assert list(server.started_s) == ["a"]
 
     run_virtual(main)
-
-
-def test_requests_are_sent_while_hundreds_of_watches_are_open() -> None:
-    """The garbage collector has a watch for each CustomResourceDefinition, and some operators install hundreds."""
-
-    async def wait_forever() -> AsyncIterator[bytes]:
-        yield b""
-        await asyncio.Event().wait()
-
-    async def handle(request: Request) -> Response:
-        return Response(200, wait_forever() if request.path == "/watch" else b"{}")
-
-    async def main() -> None:
-        server = await serve(handle, host="127.0.0.1", port=0)
-        transport = HttpsTransport(f"http://127.0.0.1:{server.port}")
-        async with asyncio.timeout(30), AsyncExitStack() as watches:
-            watches.push_async_callback(server.close, 0.1)
-            watches.push_async_callback(transport.close)
-            for _ in range(300):
-                await watches.enter_async_context(transport.stream("GET", "/watch"))
-            assert (await transport.request("PUT", "/lease")).status == 200
-
-    asyncio.run(main())

@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch import KUBERNETES_VERSION
-
 PROGRAM = """
 import asyncio, sys
 from k8sfromscratch.component_base.errors import Fatal
@@ -68,48 +66,7 @@ def test_a_signal_ends_the_process_in_order(program: list[str], which: signal.Si
         assert which.name in process.stderr.read()
 
 
-def test_a_second_signal_ends_the_process_immediately(program: list[str]) -> None:
-    with subprocess.Popen(
-        [*program, "--mode=slow"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
-    ) as process:
-        assert process.stdout is not None
-        assert process.stdout.readline() == "up\n"
-        process.terminate()
-        assert process.stdout.readline() == "ending\n"
-        process.terminate()
-        assert process.wait(30) == -signal.SIGTERM
-
-
-@pytest.mark.parametrize(
-    ("argv", "code", "said"),
-    [
-        (["--mode=start-error"], 1, "example: the file x is missing: make it\n"),
-        (["--mode=group"], 1, "example: one line\n"),
-        (["--nonsense=1"], 2, "example: unknown flag: --nonsense\n"),
-    ],
-)
-def test_errors_that_the_user_can_correct_are_one_line(
-    program: list[str], argv: list[str], code: int, said: str
-) -> None:
-    ended = finished(program, *argv)
-    assert (ended.returncode, ended.stderr) == (code, said)
-
-
-def test_an_address_that_is_not_available_is_named(program: list[str]) -> None:
-    ended = finished(program, "--mode=address")
-    assert ended.returncode == 1 and "192.0.2.1" in ended.stderr and "Traceback" not in ended.stderr
-
-
 def test_a_bug_has_a_traceback_with_the_journals_priority_on_each_line(program: list[str]) -> None:
     ended = finished(program, "--mode=fault", JOURNAL_STREAM="1:2")
     assert ended.returncode == 1 and "KeyError: 'ours'" in ended.stderr
     assert all(line.startswith("<3>") for line in ended.stderr.splitlines())
-
-
-def test_an_end_without_a_signal_is_logged(program: list[str]) -> None:
-    ended = finished(program, "--mode=ends")
-    assert ended.returncode == 0 and "ended without a signal" in ended.stderr
-
-
-def test_version(program: list[str]) -> None:
-    assert finished(program, "--version").stdout.startswith(f"example {KUBERNETES_VERSION}")

@@ -8,7 +8,6 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
@@ -57,18 +56,6 @@ def block_loop(process: subprocess.Popen[str]) -> None:
     assert process.stdin is not None and process.stdout is not None
     print(file=process.stdin, flush=True)
     assert "stuck\n" in iter(process.stdout.readline, "")
-
-
-@pytest.mark.parametrize(
-    ("kind", "which"), [("uvloop", signal.SIGTERM), ("asyncio", signal.SIGTERM), ("kfs up", signal.SIGINT)]
-)
-def test_a_signal_ends_a_stuck_process_and_shows_its_stack(kind: str, which: signal.Signals, tmp_path: Path) -> None:
-    with start(kind, TMPDIR=str(tmp_path)) as process:
-        block_loop(process)
-        process.send_signal(which)
-        _, log = process.communicate(timeout=60)
-        assert process.returncode == 1
-        assert "the event loop did not react to the signal" in log and "in spin_forever" in log
 
 
 def test_only_a_running_loop_reports_to_systemd() -> None:

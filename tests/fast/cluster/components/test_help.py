@@ -2,11 +2,7 @@
 
 import importlib
 import re
-import subprocess
-import sys
 from pathlib import Path
-
-import pytest
 
 from k8sfromscratch import components
 from k8sfromscratch.component_base.flag_fields import build_validator
@@ -27,25 +23,6 @@ COMPONENTS = (
     "proxy",
     "scheduler",
 )
-PRINT_HELP = """
-import runpy, sys
-name = sys.argv.pop(1)
-try:
-    runpy.run_module(name, run_name="__main__", alter_sys=True)
-except SystemExit as end:
-    print("exit code", end.code)
-print("imported", f"{name}.app" in sys.modules)
-"""
-
-
-@pytest.mark.parametrize("component", COMPONENTS)
-def test_help_does_not_import_the_component(component: str) -> None:
-    module = f"k8sfromscratch.components.{component}"
-    done = subprocess.run(
-        [sys.executable, "-c", PRINT_HELP, module, "--help"], capture_output=True, text=True, check=True
-    )
-    assert "Flags:" in done.stdout and done.stderr == ""
-    assert done.stdout.endswith("exit code 0\nimported False\n")
 
 
 def test_each_deferred_import_names_the_program_of_its_component() -> None:

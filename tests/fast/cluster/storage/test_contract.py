@@ -4,10 +4,8 @@ The file of the same name in tests/real runs it with upstream's etcd.
 """
 
 import asyncio
-import os
 import signal
 import subprocess
-import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
@@ -27,6 +25,7 @@ from k8sfromscratch.storage.interface import (
 )
 from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.storage.remote import RemoteStorage
+from tests.support.programs.etcd_task import run_etcd
 from tests.support.programs.ports import free_port
 
 Scenario = Callable[[Storage], Awaitable[None]]
@@ -74,10 +73,12 @@ async def opened(backend: str, folder: Path) -> AsyncIterator[Storage]:
                 running.cancel()
                 await asyncio.wait([running])
                 await durable.close()
+        elif backend == "our etcd":
+            yield await stack.enter_async_context(run_etcd(folder))
         else:
-            argv = [sys.executable, "-m", "k8sfromscratch.components.etcd"] if backend == "our etcd" else ["etcd"]
             peer = f"http://127.0.0.1:{free_port()}"
-            argv += [
+            argv = [
+                "etcd",
                 "--data-dir",
                 str(folder),
                 "--listen-client-urls",
@@ -398,42 +399,3 @@ def test_acknowledged_writes_survive_a_restart(backend: str, tmp_path: Path) -> 
                 await storage.range(RangeOp(b"k", revision=10))
 
     asyncio.run(read(asyncio.run(write())))
-
-
-def test_acknowledged_writes_survive_sigkill(tmp_path: Path) -> None:
-    """Kills the process during writes, several times with the same data."""
-
-    async def round_of_writes(number: int, acknowledged: dict[bytes, bytes]) -> None:
-        port = free_port()
-        argv = [
-            sys.executable,
-            "-m",
-            "k8sfromscratch.components.etcd",
-            "--data-dir",
-            str(tmp_path / "data"),
-            "--listen-client-urls",
-            f"http://127.0.0.1:{port}",
-            "--listen-peer-urls",
-            "http://127.0.0.1:0",
-        ]
-        async with served(argv, port) as (storage, pid):
-            held = {kv.key: kv.value for kv in (await storage.range(RangeOp(b"\0", b"\0"))).kvs}
-            assert {key: held.get(key) for key in acknowledged} == acknowledged
-
-            async def writer(name: int) -> None:
-                for step in range(10_000):
-                    key, value = b"%d/%d" % (name, step % 7), b"%d-%d" % (number, step)
-                    try:
-                        await put(storage, key, value)
-                    except Unavailable:
-                        acknowledged.pop(key, None)  # the outcome is unknown
-                        return
-                    acknowledged[key] = value
-                    if step == 40 and name == 0:
-                        os.kill(pid, signal.SIGKILL)
-
-            await asyncio.gather(*(writer(name) for name in range(8)))
-
-    acknowledged: dict[bytes, bytes] = {}
-    for number in range(3):
-        asyncio.run(round_of_writes(number, acknowledged))

@@ -6,8 +6,8 @@ import pytest
 
 from tests.fast.cluster.storage.test_contract import *  # noqa: F403
 
-# These tests choose their own backends.
-del test_acknowledged_writes_survive_a_restart, test_acknowledged_writes_survive_sigkill  # noqa: F821
+# This test chooses its own backends.
+del test_acknowledged_writes_survive_a_restart  # noqa: F821
 
 
 @pytest.fixture  # type: ignore[no-redef]

@@ -4,7 +4,6 @@ import asyncio
 import base64
 import errno
 import gc
-import select
 import socket
 import ssl
 from contextlib import ExitStack, suppress
@@ -18,7 +17,6 @@ from k8sfromscratch.component_base.http import listening
 from k8sfromscratch.component_base.http.listening import bind, open_wildcard
 from k8sfromscratch.component_base.http.messages import Request, Response
 from tests.support.fakes.tls_server import tls_server
-from tests.support.slow_clients.cases import build_client_hello
 
 
 @pytest.mark.parametrize(("kind", "protocol"), [(socket.SOCK_STREAM, "tcp"), (socket.SOCK_DGRAM, "udp")])
@@ -85,26 +83,6 @@ def test_the_address_with_the_most_handshakes_loses_its_oldest(
                     assert (await reader.read()).startswith(b"HTTP/1.1 200")
                     writer.close()
                     await writer.wait_closed()
-
-    run(test())
-
-
-@pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
-def test_a_handshake_does_not_wait_for_all_those_of_another_address(run: Any, tmp_path: Path) -> None:
-    async def test() -> None:
-        async with tls_server(_respond, tmp_path) as server:
-            with ExitStack() as stack:
-                *crowd, other = (
-                    stack.enter_context(socket.create_connection((server.host, server.port), None, (source, 0)))
-                    for source in [*["127.0.0.1"] * 100, "127.0.0.2"]
-                )
-                answered = select.poll()
-                for client in (*crowd, other):
-                    client.sendall(build_client_hello())
-                    answered.register(client, select.POLLIN)
-                other.setblocking(False)
-                assert await asyncio.get_running_loop().sock_recv(other, 1)
-                assert len(answered.poll(0)) < 50
 
     run(test())
 

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from k8sfromscratch.api.errors import ApiError, BadRequest, MethodNotAllowed, TooManyRequests
+from k8sfromscratch.api.errors import ApiError, BadRequest, MethodNotAllowed
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.telemetry.profiling import Profiling
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
@@ -63,18 +63,6 @@ def test_each_tasks_stack_is_listed() -> None:
         said = await ask(profiling, "/debug/pprof/goroutine")
         assert "the-one-that-waits" in said and "waits_for_ever" in said
         waiting.cancel()
-
-    play(test)
-
-
-def test_a_second_profile_at_the_same_time_is_rejected() -> None:
-    async def test(profiling: Profiling) -> None:
-        first = asyncio.create_task(ask(profiling, "/debug/pprof/profile", seconds="1"))
-        await asyncio.sleep(0)
-        with pytest.raises(TooManyRequests):
-            await ask(profiling, "/debug/pprof/profile", seconds="1")
-        await first
-        await ask(profiling, "/debug/pprof/profile", seconds="1")
 
     play(test)
 

@@ -70,20 +70,6 @@ def test_only_refused_records_of_a_batch_are_lost(caplog: pytest.LogCaptureFixtu
     assert caplog.text.count("refuses 2 records: status 400: invalid record") == 1
 
 
-def test_many_refused_records_do_not_affect_the_others() -> None:
-    stored: list[str] = []
-
-    def answer(texts: list[str]) -> Response:
-        if "bad" in texts:
-            return Response(400)
-        stored.extend(texts)
-        return Response(200, b"{}")
-
-    texts = [f"line {number}" if number % 3 else "bad" for number in range(900)]
-    assert send(texts, answer) == (600, 300)
-    assert stored == [text for text in texts if text != "bad"]
-
-
 def test_a_refused_request_is_repeated_if_the_records_are_not_the_cause(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(store, "RETRY_FIRST_S", 0.0)
     answers = [Response(status) for status in (404, 405, 415, 500, 200)]

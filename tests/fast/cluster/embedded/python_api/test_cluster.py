@@ -1,8 +1,6 @@
 """The public Python API."""
 
 import asyncio
-import subprocess
-import sys
 import threading
 from pathlib import Path
 
@@ -107,14 +105,6 @@ def test_a_wait_that_fails_explains_the_object(cluster: BlockingCluster) -> None
 def test_errors_name_their_cause(cluster: BlockingCluster, use, error: type[Exception], text: str) -> None:
     with pytest.raises(error, match=text):
         use(cluster)
-
-
-def test_a_start_prints_no_warnings() -> None:
-    program = (
-        "from k8sfromscratch import Cluster\nwith Cluster() as c: c.wait_for('node/node-1', 'Ready', timeout_s=60)"
-    )
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=False)
-    assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 
 
 def test_an_error_in_an_async_block_arrives_unchanged() -> None:

@@ -69,30 +69,6 @@ def test_a_rejected_write_is_not_executed(cluster: BlockingCluster, api: client.
     assert [obj["metadata"]["name"] for obj in cluster.list("configmaps") if len(obj["metadata"]["name"]) == 1] == ["b"]
 
 
-def test_a_watch_breaks_and_expires(cluster: BlockingCluster, api: client.CoreV1Api) -> None:
-    def watched(version: str | None) -> list[str]:
-        events = watch.Watch().stream(
-            api.list_namespaced_config_map,
-            "default",
-            field_selector="metadata.name=a",
-            resource_version=version,
-            timeout_seconds=2,
-        )
-        return [event["type"] for event in events]
-
-    (stored,) = cluster.apply(config_map("a"))
-    version = str(int(stored["metadata"]["resourceVersion"]) - 1)
-    assert watched(version) == ["ADDED"]
-    with cluster.inject(Faults(**{**NONE, "expired_watches": 1})), pytest.raises(ApiException) as expired:
-        watched(version)
-    assert expired.value.status == 410
-    with (
-        cluster.inject(Faults(**{**NONE, "broken_watches": 1})),
-        pytest.raises(Exception, match=r"Connection broken|ended prematurely"),
-    ):
-        watched(version)
-
-
 def test_a_restart_breaks_watches_and_rejects_requests(cluster: BlockingCluster, api: client.CoreV1Api) -> None:
     def read() -> int:
         return error_of(lambda: api.read_namespaced_config_map("a", "default"))

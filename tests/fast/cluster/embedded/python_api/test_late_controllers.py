@@ -28,8 +28,3 @@ def test_a_pod_waits_for_its_default_service_account(monkeypatch: pytest.MonkeyP
             assert pod["spec"]["serviceAccountName"] == "default"
 
     asyncio.run(main())
-
-
-def test_the_block_begins_when_all_nodes_accept_pods() -> None:
-    with Cluster(nodes=3) as cluster:
-        assert [node["spec"].get("taints") for node in cluster.list("nodes")] == [None] * 3

@@ -25,7 +25,6 @@ from k8sfromscratch.storage.engine.group import (
     NotLeader,
     NotLearner,
     PeerUrlExists,
-    RequestTimedOut,
 )
 from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import Unavailable
@@ -166,24 +165,6 @@ def test_reads_of_one_turn_share_one_request(tmp_path: Path) -> None:
             group.network.drop = watched
             await asyncio.gather(*(follower.read_barrier() for _ in range(100)))
             assert len(asked) == 1
-
-    run(scenario)
-
-
-def test_proposals_and_reads_time_out_without_a_majority(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("k8sfromscratch.storage.engine.group.REQUEST_TIMEOUT_S", 0.1)
-
-    async def scenario() -> None:
-        async with EngineGroup(tmp_path, 3) as group:
-            leader = await group.leader()
-            group.network.cut = {1, 2, 3}
-            with pytest.raises(RequestTimedOut):
-                await put(leader, b"a", b"1")
-            with pytest.raises(Unavailable):
-                await leader.read_barrier()
-            assert leader.leader == 0 and leader.proposals.count == 0
-            group.network.cut = set()
-            await put_somehow(group, b"b", b"1")
 
     run(scenario)
 

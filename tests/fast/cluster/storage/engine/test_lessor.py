@@ -10,7 +10,7 @@ from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.storage.engine import lessor
 from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.state_machine import Kind
-from tests.support.faults.engine_group import EngineGroup, eventually, put
+from tests.support.faults.engine_group import EngineGroup, eventually
 
 TTL_S, LEFT_S = 3600, 100
 
@@ -52,21 +52,6 @@ def test_new_leader_continues_with_the_checkpoint_until_a_renewal(tmp_path: Path
             assert (await new.lessor.renew(7)).expires_at > now + TTL_S - 10
             assert lease.remaining_s == 0  # before the renewal returns
             await eventually(lambda: marks(group) == [0, 0] or None)
-
-    asyncio.run(scenario())
-
-
-def test_without_checkpoints_a_new_leader_restarts_the_time(tmp_path: Path) -> None:
-    async def scenario() -> None:
-        async with EngineGroup(tmp_path, 3) as group:
-            old = await group.leader()
-            await granted(old)
-            await put(old, b"a", b"1")
-            await group.same_applied()
-            await group.stop(old.node.id)
-            new = await group.leader()
-            assert new.store.leases.get(7).expires_at > asyncio.get_running_loop().time() + TTL_S - 10
-            assert marks(group) == [0, 0]
 
     asyncio.run(scenario())
 

@@ -10,6 +10,15 @@ from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from tests.support.programs.etcd_cluster import EtcdCluster, until
 
 
+def test_a_leader_that_stops_hands_over_without_an_election_timeout(tmp_path: Path) -> None:
+    """A new leader exists when the process has ended."""
+    with EtcdCluster(tmp_path, 3) as cluster:
+        leader = cluster.leader()
+        others = [member for member in cluster.members if member is not leader]
+        leader.stop()
+        assert {member.status().leader for member in others} & {member.id for member in others}
+
+
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, needs: Callable[..., None]) -> Iterator[EtcdCluster]:
     needs("etcdctl")

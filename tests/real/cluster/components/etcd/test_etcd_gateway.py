@@ -1,15 +1,41 @@
 """The JSON gateway /v3/, of our etcd and of upstream's."""
 
 import json
+from base64 import b64encode
 from collections.abc import Callable, Iterator
-from http.client import HTTPConnection
+from http.client import HTTPConnection, HTTPResponse
+from typing import Any
 
 import pytest
 from etcd3gw.client import Etcd3Client
 
-from tests.fast.cluster.components.etcd.test_etcd_gateway import encode, post, send
+from k8sfromscratch.core.etcd.rpc.json_gateway import ROUTES
 from tests.support.programs.etcd_cluster import until
 from tests.support.programs.etcd_process import WITHIN_S, EtcdProcess
+
+
+def encode(text: str) -> str:
+    return b64encode(text.encode()).decode()
+
+
+def send(connection: HTTPConnection, path: str, body: Any = "", **headers: str) -> HTTPResponse:
+    connection.request("POST", f"/v3/{path}", body if isinstance(body, str) else json.dumps(body), headers)
+    return connection.getresponse()
+
+
+def post(connection: HTTPConnection, path: str, body: Any = "", **headers: str) -> tuple[int, Any]:
+    """Returns the status, and the body without its header."""
+    response = send(connection, path, body, **headers)
+    return response.status, {key: value for key, value in json.load(response).items() if key != "header"}
+
+
+def test_each_path_has_a_method(tmp_path) -> None:
+    with EtcdProcess(tmp_path / "data") as ours:
+        connection = HTTPConnection(ours.endpoint, timeout=WITHIN_S)
+        for path in (path for path, route in ROUTES.items() if path.startswith("/v3/") and not route.is_stream):
+            body = {"name": encode("own")} if path == "/v3/lock/lock" else {}  # the election would wait for this lock
+            assert "not supported" not in post(connection, path.removeprefix("/v3/"), body)[1].get("error", ""), path
+        connection.close()
 
 
 @pytest.fixture(scope="module", params=["ours", "upstream"])

@@ -3,6 +3,8 @@
 import asyncio
 import json
 import signal
+import sys
+from contextlib import asynccontextmanager
 
 import aiohttp
 
@@ -15,9 +17,49 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.storage.local import LocalStorage
-from tests.fast.cluster.components.kubelet.test_kubelet_process import kubelet
 from tests.support.programs.kubelet_files import TOKENS, write_certificate, write_kubeconfig
 from tests.support.programs.ports import free_port
+
+
+@asynccontextmanager
+async def kubelet(*flags: str):
+    process = await asyncio.create_subprocess_exec(
+        sys.executable,
+        "-m",
+        "k8sfromscratch.components.kubelet",
+        *flags,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT,
+    )
+    try:
+        yield process
+    finally:
+        if process.returncode is None:
+            process.kill()
+            await process.communicate()
+
+
+def test_configuration_errors_are_reported_in_one_line(tmp_path):
+    async def main() -> None:
+        needed = ["--tls-cert-file=c", "--tls-private-key-file=k", "--client-ca-file=ca", f"--root-dir={tmp_path}"]
+        config = write_kubeconfig(tmp_path, write_certificate(tmp_path), 1)
+        for flags, code, words in (
+            ([], 2, b"--kubeconfig is required"),
+            ([*needed, f"--kubeconfig={tmp_path}/none"], 1, b"none"),
+            (
+                [*needed, f"--kubeconfig={config}", "--rotate-certificates"],
+                1,
+                b"--rotate-certificates needs a client certificate in the kubeconfig",
+            ),
+            ([*needed, "--kubeconfig=k", "--cgroup-driver=other"], 2, b"--cgroup-driver"),
+        ):
+            async with asyncio.timeout(120), kubelet(*flags) as process:
+                output, _ = await process.communicate()
+                assert process.returncode == code, output.decode()
+                assert words in output
+                assert b"Traceback" not in output
+
+    asyncio.run(main())
 
 
 async def until(look):

@@ -6,14 +6,41 @@ KFS_UPSTREAM_ASSETS=FOLDER also runs the tests of the suites with upstream's etc
 import base64
 import json
 import os
+import shlex
+import shutil
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
-from tests.fast.cluster.embedded.envtest.test_operator_suites import write_assets
+from tests.fast.cluster.embedded.envtest.test_operator_suites import run_kfs
 from tests.support.programs.operator_suites import RELEASES, ControlPlane, envtest, kube_api_test
+
+
+def write_assets(store: Path, *argv: str) -> Path:
+    """Runs `kfs envtest` and returns the folder that it prints for envtest."""
+    done = run_kfs("--dir", str(store), *argv)
+    assert done.returncode == 0, done.stderr
+    (assignment,) = shlex.split(done.stdout.splitlines()[0].removeprefix("export "))
+    return Path(assignment.removeprefix("KUBEBUILDER_ASSETS="))
+
+
+def test_programs_can_be_copied_and_run_in_any_folder(tmp_path: Path) -> None:
+    """`setup-envtest sideload` copies them. Suites run in folders with files of their own."""
+    assets = write_assets(tmp_path / "store with spaces")
+    (tmp_path / "logging.py").write_text("raise SystemExit('imported the wrong module')")
+    for program in ("etcd", "kube-apiserver"):
+        copied = shutil.copy(assets / program, tmp_path / program)
+        done = subprocess.run([copied, "--version"], cwd=tmp_path, capture_output=True, text=True, check=False)
+        assert done.returncode == 0 and done.stdout.startswith(f"{program} v"), done.stderr
+
+
+def test_default_folders_of_simple_and_complete_clusters_differ(tmp_path: Path) -> None:
+    printed = [run_kfs(*argv, XDG_DATA_HOME=str(tmp_path)).stdout for argv in ([], ["--complete"])]
+    assert f"export KUBE_API_TEST_DIR={tmp_path}/kfs/envtest\n" in printed[0]
+    assert f"export KUBE_API_TEST_DIR={tmp_path}/kfs/envtest-complete\n" in printed[1]
+
 
 UPSTREAM = os.environ.get("KFS_UPSTREAM_ASSETS")
 

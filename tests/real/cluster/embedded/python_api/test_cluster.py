@@ -1,10 +1,20 @@
 """kubectl reaches a cluster of the public Python API."""
 
 import subprocess
+import sys
 from collections.abc import Callable
 
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from tests.fast.cluster.embedded.python_api import test_cluster as fast_tests
+
+
+def test_a_start_prints_no_warnings() -> None:
+    program = (
+        "from k8sfromscratch import Cluster\nwith Cluster() as c: c.wait_for('node/node-1', 'Ready', timeout_s=60)"
+    )
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+
 
 cluster = fast_tests.cluster
 

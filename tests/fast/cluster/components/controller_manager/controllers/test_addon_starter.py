@@ -24,8 +24,11 @@ from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.roles.addons import build_gateway_class
 from tests.fast.cluster.components.controller_manager.conftest import Cluster, controller, ready, select_controllers
 from tests.fast.cluster.components.controller_manager.storage.test_local_path_provisioner import apply_pod, claim_spec
+from tests.support.effort import choose
 
-CONTROLLERS = select_controllers("addon-starter-controller", "deployment", "replicaset", "daemonset", "nodelifecycle")
+CONTROLLERS = select_controllers(
+    "addon-starter-controller", "deployment", "replicaset", "daemonset", "nodelifecycle", "persistentvolume-binder"
+)
 INGRESS, PROVISIONER = "ingress-nginx-controller", "local-path-provisioner"
 BACKEND = {"defaultBackend": {"service": {"name": "web", "port": {"number": 80}}}}
 SETTLED_S = 5
@@ -86,7 +89,7 @@ DEMANDS = {
 }
 
 
-@pytest.mark.parametrize("demand", DEMANDS)
+@pytest.mark.parametrize("demand", choose(["a Gateway", "a claim"], search=list(DEMANDS)))
 def test_only_the_needed_addon_starts_and_its_replicas_spread(play, demand: str) -> None:
     create, name = DEMANDS[demand]
 
@@ -109,17 +112,6 @@ def test_the_users_own_definitions_start_the_controller_which_creates_the_class(
         assert await list_running(cluster) == []
         await define_gateways(cluster)
         assert len(await list_running(cluster, INGRESS)) == 2
-
-    play(story, options=CONTROLLERS)
-
-
-def test_the_users_replicas_remain_before_and_after_the_start(play) -> None:
-    async def story(cluster: Cluster) -> None:
-        await install(cluster)
-        for replicas in (1, 0):
-            await cluster.client.patch(DEPLOYMENTS, INGRESS, {"spec": {"replicas": replicas}}, "kube-system")
-            await cluster.apply(INGRESSES, f"web-{replicas}", BACKEND)
-            assert len(await list_running(cluster)) == replicas
 
     play(story, options=CONTROLLERS)
 

@@ -2,8 +2,6 @@
 
 import asyncio
 import base64
-from contextlib import asynccontextmanager
-from dataclasses import replace
 
 import pytest
 
@@ -16,25 +14,16 @@ from k8sfromscratch.api.registry import (
     EVENTS,
     PODS,
     REPLICA_SETS,
-    RESOURCE_QUOTAS,
     SECRETS,
     STATEFUL_SETS,
 )
-from k8sfromscratch.components.controller_manager.app import run_controllers
-from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.core.controllers.workloads import config_history
 from k8sfromscratch.core.controllers.workloads.deployment_revisions import normalize_template
 from k8sfromscratch.core.pods.config_copies import CONFIG_HISTORY, COPY_FOR
 from k8sfromscratch.core.pods.references import list_config_references
 from tests.fast.cluster.components.controller_manager.conftest import Cluster, select_controllers, workload
-from tests.fast.cluster.components.controller_manager.controllers.test_service_sla import (
-    OPTIONS,
-    STATUS,
-    agree,
-    has_requests,
-    install,
-)
 from tests.fast.cluster.components.controller_manager.controllers.test_start_order import grant, wait_for_event
+from tests.support.effort import choose
 
 CONTROLLERS = select_controllers(
     "config-history-controller", "deployment", "replicaset", "statefulset", "daemonset", "nodelifecycle"
@@ -42,9 +31,8 @@ CONTROLLERS = select_controllers(
 ENABLED = {"annotations": {CONFIG_HISTORY: "true"}}
 SETTLED_S = 10
 """Virtual time after which every rollout of these tests has ended."""
-ALL_KINDS = pytest.mark.parametrize("resource", [DEPLOYMENTS, STATEFUL_SETS, DAEMON_SETS], ids=lambda each: each.kind)
-TWO_KINDS = pytest.mark.parametrize("resource", [DEPLOYMENTS, STATEFUL_SETS], ids=lambda each: each.kind)
-"""DaemonSets have the same kind of revisions as StatefulSets."""
+KINDS = [DEPLOYMENTS, STATEFUL_SETS, DAEMON_SETS]
+ALL_KINDS = pytest.mark.parametrize("resource", KINDS, ids=lambda resource: resource.kind)
 
 
 def encode(text: str) -> str:
@@ -98,7 +86,7 @@ async def list_copies(cluster: Cluster) -> list[str]:
     return sorted(copy["data"]["color"] for copy in await cluster.every(CONFIG_MAPS, labels=COPY_FOR))
 
 
-@ALL_KINDS
+@pytest.mark.parametrize("resource", choose(KINDS[:2], search=KINDS), ids=lambda resource: resource.kind)
 def test_a_change_is_rolled_out_and_undone_and_copies_end_with_their_revisions(play, resource):
     async def story(cluster):
         await start(cluster, resource, reading(revisionHistoryLimit=1))
@@ -135,19 +123,6 @@ def test_a_change_is_rolled_out_and_undone_and_copies_end_with_their_revisions(p
     )
 
 
-def test_an_update_that_omits_the_annotations_of_the_template_keeps_a_rollback(play):
-    async def story(cluster):
-        await start(cluster)
-        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
-        await undo(cluster)
-        generation = (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["generation"]
-        await change(cluster, DEPLOYMENTS, {"spec": {"template": {"metadata": {"annotations": None}}}})
-        assert await read_values(cluster) == {"red"}
-        assert (await cluster.get(DEPLOYMENTS, "web"))["metadata"]["generation"] == generation
-
-    play(story, options=CONTROLLERS)
-
-
 def test_all_references_lead_to_copies_and_nothing_else_contains_a_secret(play):
     async def story(cluster):
         key = {"name": "web", "key": "color"}
@@ -182,71 +157,7 @@ def test_all_references_lead_to_copies_and_nothing_else_contains_a_secret(play):
         await asyncio.sleep(SETTLED_S)
         assert await cluster.every(SECRETS, labels=COPY_FOR) == await list_copies(cluster) == []
 
-    play(story, options=CONTROLLERS)
-
-
-@TWO_KINDS
-def test_a_new_image_and_new_values_are_one_revision_in_either_order(play, resource):
-    async def story(cluster):
-        await start(cluster, resource)
-        for number, step in ((2, 1), (3, -1)):
-            image = reading(image=f"i:{number}")["template"]["spec"]
-            patches = [
-                (CONFIG_MAPS, {"data": {"color": str(number)}}),
-                (resource, {"spec": {"template": {"spec": image}}}),
-            ]
-            for changed, patch in patches[::step]:
-                await cluster.client.patch(changed, "web", patch, "default")
-                await asyncio.sleep(0.5)
-                held = await cluster.get(resource, "web")
-                assert held["status"]["observedGeneration"] < held["metadata"]["generation"]  # clients keep waiting
-            await asyncio.sleep(SETTLED_S)
-            assert len(await list_revisions(cluster, resource)) == number
-            assert await read_values(cluster) == {str(number)}
-        await undo(cluster, resource)
-        assert await read_values(cluster) == {"2"}
-        await change(cluster, resource, {"spec": {"template": {"spec": reading(image="i:4")["template"]["spec"]}}})
-        assert await read_values(cluster) == {"3"}
-
-    play(story, options=CONTROLLERS)
-
-
-def test_a_rollback_to_a_source_that_has_changed_meanwhile_stays(play):
-    async def story(cluster):
-        await start(cluster)
-        await cluster.apply(CONFIG_MAPS, "other", data={"color": "blue"})
-        await change(cluster, DEPLOYMENTS, {"spec": reading({"configMapRef": {"name": "other"}})})
-        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
-        await undo(cluster)
-        assert await read_values(cluster) == {"red"}
-        await change(cluster, CONFIG_MAPS, {"data": {"color": "black"}})
-        assert await read_values(cluster) == {"black"}
-
-    play(story, options=CONTROLLERS)
-
-
-@ALL_KINDS
-def test_the_first_pods_can_create_their_own_secret(play, resource):
-    async def list_references(cluster: Cluster) -> set[str]:
-        specs = [pod["spec"] for pod in await cluster.every(PODS)]
-        return {spec["containers"][0]["envFrom"][1]["secretRef"]["name"] for spec in specs}
-
-    async def story(cluster):
-        await start(cluster, resource, reading({"configMapRef": {"name": "web"}}, {"secretRef": {"name": "own"}}))
-        assert await list_references(cluster) == {"own"} and await list_copies(cluster) == ["red"]
-        await change(cluster, resource, {"spec": {"template": {"metadata": {"labels": {"init": "corrected"}}}}})
-        assert len(await list_revisions(cluster, resource)) == 2
-        await cluster.apply(SECRETS, "own", data={"password": encode("a")})
-        await asyncio.sleep(10 * SETTLED_S)
-        (copy,) = await cluster.every(SECRETS, labels=COPY_FOR)
-        assert await list_references(cluster) == {copy["metadata"]["name"]}
-        await undo(cluster, resource)
-        assert await list_references(cluster) == {"own"}
-        assert "ConfigRolledBack" not in [event["reason"] for event in await cluster.every(EVENTS)]
-        await change(cluster, SECRETS, {"data": {"password": encode("b")}}, "own")
-        assert "own" not in await list_references(cluster) and await read_values(cluster) == {"red", encode("b")}
-
-    play(story, options=CONTROLLERS)
+    play(story, options=select_controllers(*CONTROLLERS.controllers, "garbagecollector"))
 
 
 def test_missing_sources_and_deleted_copies(play):
@@ -272,70 +183,6 @@ def test_missing_sources_and_deleted_copies(play):
         assert await cluster.every(PODS) == [pod]
 
     play(story, options=CONTROLLERS)
-
-
-@TWO_KINDS
-def test_a_full_quota_delays_the_change_but_not_scaling(play, resource):
-    async def story(cluster):
-        await start(cluster, resource)
-        count = str(len(await cluster.every(CONFIG_MAPS)))
-        await cluster.apply(RESOURCE_QUOTAS, "web", {"hard": {"configmaps": count}})
-        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
-        await wait_for_event(cluster, "FailedConfigCopy", "exceeded quota")
-        await change(cluster, resource, {"spec": {"replicas": 2}})
-        assert len(await cluster.ready_pods()) == 2 and await read_values(cluster) == {"red"}
-        await change(cluster, RESOURCE_QUOTAS, {"spec": {"hard": {"configmaps": "99"}}})
-        assert await read_values(cluster) == {"green"}
-
-    play(
-        story,
-        options=select_controllers(
-            "config-history-controller", "deployment", "replicaset", "statefulset", "nodelifecycle", "resourcequota"
-        ),
-    )
-
-
-def test_a_restarted_controller_keeps_a_rollback_and_finds_a_change(play):
-    @asynccontextmanager
-    async def run_controller(cluster):
-        async with asyncio.TaskGroup() as tasks:
-            options = Options(controllers=("config-history-controller",))
-            task = tasks.create_task(run_controllers(cluster.client, cluster.env, options))
-            yield
-            await asyncio.sleep(SETTLED_S)
-            task.cancel()
-
-    async def story(cluster):
-        async with run_controller(cluster):
-            await start(cluster)
-        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
-        async with run_controller(cluster):
-            assert await read_values(cluster) == {"red"}
-        assert await read_values(cluster) == {"green"}
-        await undo(cluster)
-        async with run_controller(cluster):
-            assert await read_values(cluster) == {"red"}
-        assert await read_values(cluster) == {"red"}
-
-    play(story, options=select_controllers("deployment", "replicaset", "nodelifecycle"))
-
-
-def test_a_service_sla_rolls_a_bad_value_back(play):
-    async def story(cluster):
-        await install(cluster)
-        await start(cluster, spec=reading(replicas=3))
-        await agree(cluster)
-        await cluster.until(lambda: has_requests(cluster, 20))
-        good = {pod["metadata"]["labels"]["pod-template-hash"] for pod in await cluster.ready_pods()}
-        await change(cluster, CONFIG_MAPS, {"data": {"color": "bad"}})
-        for pod in await cluster.ready_pods(f"pod-template-hash notin ({good.pop()})"):  # simulated pods read no values
-            patch = {"metadata": {"annotations": {STATUS: "500"}}}
-            await cluster.client.patch(PODS, pod["metadata"]["name"], patch, "default")
-        await wait_for_event(cluster, "RolledBack", "back from revision 2 to revision 1")
-        await asyncio.sleep(60)
-        assert await read_values(cluster) == {"red"}
-
-    play(story, options=replace(OPTIONS, controllers=(*OPTIONS.controllers, "config-history-controller")))
 
 
 def test_the_apiserver_rejects_a_wrong_annotation_and_copies_without_the_right_to_read(play):

@@ -102,33 +102,6 @@ async def is_empty(cluster, storage):
     )
 
 
-def test_a_killed_sidecar_leaves_no_volume(play, storage):
-    """The claim is deleted before the next process starts."""
-
-    async def story(cluster):
-        await apply_kinds(cluster)
-        for steps in range(1, 100):
-            name = f"c{steps}"
-            was_killed = await run_until_killed(cluster, storage, use_claim(cluster, name), steps)
-            await delete(cluster, PERSISTENT_VOLUME_CLAIMS, name)
-            driver = DirectDriver(*build_services(storage))
-            sidecar = cluster._tasks.create_task(run_sidecar(cluster.client, cluster.env, driver))
-            await cluster.until(lambda: is_empty(cluster, storage), timeout_s=900)
-            sidecar.cancel()
-            if not was_killed:
-                assert steps > 12
-                return
-        raise AssertionError("the sidecar never finishes")
-
-    async def use_claim(cluster, name):
-        await cluster.apply(PERSISTENT_VOLUME_CLAIMS, name, claim_spec())
-        await cluster.until(lambda: is_bound(cluster, name), timeout_s=900)
-        await delete(cluster, PERSISTENT_VOLUME_CLAIMS, name)
-        await cluster.until(lambda: is_empty(cluster, storage), timeout_s=900)
-
-    play(story, options=CONTROLLERS)
-
-
 def test_a_killed_sidecar_leaves_no_snapshot(play, storage):
     async def story(cluster):
         await apply_kinds(cluster)

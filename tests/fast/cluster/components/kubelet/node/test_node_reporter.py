@@ -211,30 +211,6 @@ def test_conditions_of_others_are_kept_and_addresses_are_replaced(tmp_path):
     reported(story, tmp_path)
 
 
-def test_extended_resources_of_the_capacity_become_allocatable(tmp_path):
-    async def story(client, runtime, env):
-        resource = "example.com/gpu"
-        await client.patch(NODES, "n1", {"status": {"capacity": {resource: "3"}}}, subresource="status")
-        await asyncio.sleep(12)
-        status = (await client.get(NODES, "n1"))["status"]
-        assert (status["capacity"][resource], status["allocatable"][resource]) == ("3", "3")
-        restarted = asyncio.create_task(
-            NodeReporter(client, env, runtime, replace(SETTINGS, max_pods=50), tmp_path).run()
-        )
-        await asyncio.sleep(400)
-        restarted.cancel()
-        status = (await client.get(NODES, "n1"))["status"]
-        assert (status["capacity"][resource], status["allocatable"][resource]) == ("3", "3"), (
-            "after a restart and regular updates"
-        )
-        await client.patch(NODES, "n1", {"status": {"capacity": {resource: None}}}, subresource="status")
-        await asyncio.sleep(12)
-        status = (await client.get(NODES, "n1"))["status"]
-        assert resource not in {**status["capacity"], **status["allocatable"]}
-
-    reported(story, tmp_path)
-
-
 def test_the_runtime_gets_the_pod_cidr(tmp_path):
     async def story(client, runtime, env):
         await client.patch(NODES, "n1", {"spec": {"podCIDR": "10.244.7.0/24", "podCIDRs": ["10.244.7.0/24"]}})
@@ -311,26 +287,6 @@ def test_a_new_node_becomes_ready_shortly_after_its_network(tmp_path):
         runtime.answer = READY
         await asyncio.sleep(0.25)
         assert ready(await client.get(NODES, "n1"))["status"] == "True"
-
-    reported(story, tmp_path, answer=NO_NETWORK)
-
-
-def test_a_node_that_stays_unready_is_checked_less_often(tmp_path):
-    async def story(client, runtime, env):
-        asked = 0
-
-        async def readiness() -> RuntimeReadiness:
-            nonlocal asked
-            asked += 1
-            return NO_NETWORK
-
-        runtime.readiness = readiness
-        await asyncio.sleep(10)
-        assert asked == 50
-        await asyncio.sleep(60)
-        asked = 0
-        await asyncio.sleep(10)
-        assert asked == 10
 
     reported(story, tmp_path, answer=NO_NETWORK)
 

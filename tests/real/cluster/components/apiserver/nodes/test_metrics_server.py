@@ -3,6 +3,8 @@
 import asyncio
 import itertools
 import socket
+import subprocess
+import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
@@ -25,7 +27,17 @@ from k8sfromscratch.components.apiserver.nodes import node_usage
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.embedded.keys import Keys
 from k8sfromscratch.provisioning.files import render
+from k8sfromscratch.provisioning.paths import ROOT
 from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
+
+
+def test_the_server_imports_no_package_that_the_image_lacks() -> None:
+    missing = [name.rstrip("*") for name in yaml.safe_load((ROOT / "images/addons.yaml").read_text())["without"]]
+    program = f"import sys; sys.modules.update(dict.fromkeys({missing})); import {app.__name__}"
+    subprocess.run([sys.executable, "-c", program], check=True)
+
+
+pytestmark = pytest.mark.default_objects
 
 API = "/apis/metrics.k8s.io/v1beta1"
 SAMPLES = """node_cpu_usage_seconds_total {seconds} {time_ms}

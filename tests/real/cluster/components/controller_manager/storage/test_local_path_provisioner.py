@@ -1,0 +1,103 @@
+"""The provisioner for local volumes with the real apiserver, scheduler and controllers.
+
+Each test runs with real directories and with simulated ones.
+"""
+
+import asyncio
+from contextlib import suppress
+
+import pytest
+
+from k8sfromscratch.api.errors import NotFound
+from k8sfromscratch.api.registry import (
+    PERSISTENT_VOLUME_CLAIMS,
+    PODS,
+)
+from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS
+from tests.fast.cluster.components.controller_manager.storage import test_local_path_provisioner as fast_tests
+from tests.fast.cluster.components.controller_manager.storage.test_local_path_provisioner import (
+    apply_class,
+    apply_pod,
+    claim_spec,
+    is_empty,
+    provisioner,
+    running,
+    start,
+)
+from tests.support.faults.killer import Killer
+
+backends = fast_tests.backends
+
+
+class KilledBackend:
+    def __init__(self, inner, killer):
+        self.inner, self.killer = inner, killer
+        self.nodes, self.exists, self.names = inner.nodes, inner.exists, inner.names
+
+    def __getattr__(self, name):
+        async def run(volume):
+            await self.killer.step()
+            result = await getattr(self.inner, name)(volume)
+            await self.killer.step()
+            return result
+
+        return run
+
+
+@pytest.mark.parametrize("deletes_claim", [False, True])
+def test_a_provisioner_that_is_killed_leaves_no_storage(play, backends, deletes_claim):
+    """Kills the first process after each of its steps.
+
+    With `deletes_claim`, the claim is gone before the next start.
+    """
+
+    async def story(cluster):
+        await apply_class(cluster)
+        for steps in range(1, 100):
+            name, killer, used = f"c{steps}", Killer(steps), backends()
+            await cluster.apply(PERSISTENT_VOLUME_CLAIMS, name, claim_spec())
+            await apply_pod(cluster, name)
+            killed = [
+                cluster._tasks.create_task(
+                    provisioner(cluster, KilledBackend(backend, killer), cluster.client.through(killer.transport)).run()
+                )
+                for backend in used
+            ]
+            life = cluster._tasks.create_task(live(cluster, name))
+            waits = [asyncio.ensure_future(killer.killed.wait()), asyncio.ensure_future(gone(cluster, used))]
+            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+            was_killed = killer.killed.is_set()
+            for task in (*killed, *waits):
+                task.cancel()
+            await asyncio.gather(*killed, return_exceptions=True)
+            if deletes_claim:
+                life.cancel()
+                for resource, grace_s in ((PODS, 0), (PERSISTENT_VOLUME_CLAIMS, None)):
+                    with suppress(NotFound):
+                        await cluster.client.delete(resource, name, "default", grace_period_s=grace_s)
+                await cluster.until(lambda name=name: is_missing(cluster, name))
+            restarted = start(cluster, used)
+            await gone(cluster, used)
+            for task in restarted:
+                task.cancel()
+            if not was_killed:
+                assert steps > 8
+                return
+        raise AssertionError("the provisioner never finishes")
+
+    async def live(cluster, name):
+        await cluster.until(lambda: running(cluster, name), timeout_s=900)
+        await cluster.client.delete(PODS, name, "default")
+        await cluster.client.delete(PERSISTENT_VOLUME_CLAIMS, name, "default")
+
+    async def gone(cluster, used):
+        await cluster.until(lambda: no_claims(cluster), timeout_s=900)
+        await cluster.until(lambda: is_empty(cluster, used), timeout_s=900)
+
+    async def no_claims(cluster):
+        return not await cluster.every(PERSISTENT_VOLUME_CLAIMS)
+
+    async def is_missing(cluster, name):
+        return await cluster.get(PERSISTENT_VOLUME_CLAIMS, name) is None
+
+    play(story, options=VOLUME_CONTROLLERS)
