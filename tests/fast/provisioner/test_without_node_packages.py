@@ -5,10 +5,12 @@ import sys
 
 PROGRAM = """
 import importlib, pkgutil, sys
-sys.modules.update(grpc=None)
-for package in ("k8sfromscratch.roles", "k8sfromscratch.provisioning", "k8sfromscratch.provisioning.commands"):
+sys.modules.update(grpc=None, libvirt=None)
+for package in ("k8sfromscratch.roles", "k8sfromscratch.provisioning"):
     for found in pkgutil.walk_packages(importlib.import_module(package).__path__, package + "."):
-        importlib.import_module(found.name)
+        # pyinfra executes the scripts in `files`, and Docker's library is an extra of its own.
+        if not {"files", "docker"} & {*found.name.split(".")[:-1]}:
+            importlib.import_module(found.name)
 """
 
 
