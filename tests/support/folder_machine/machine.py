@@ -39,6 +39,8 @@ READING = (
 """Real programs that are no steps. The kernel confines the few uses that write, such as `find -delete`."""
 CHANGING = ("rm", "mv", "cp", "mkdir", "rmdir", "touch", "chmod", "chown", "tar")
 """Real programs whose calls are steps."""
+TIMEOUT_FACTOR = 15
+"""The time limits of the machine tool only end a hang, also on a busy host."""
 STAND_IN = Path(__file__).with_name("stand_in.sh")
 ABSOLUTE_PATH = re.compile(
     r"""(?<![\w/.*?})\]])(?<!\w")/(?=(?:bin|boot|etc|home|lib|mnt|opt|proc|root|run|sbin|srv|sys|tmp|usr|var)\b)"""
@@ -57,7 +59,7 @@ class FolderMachine(Folder):
         self.address = address
         self.local_process: int | None = None
         self.system = System(self)
-        self.remote = Remote(Shell("machine", self, 1))
+        self.remote = Remote(Shell("machine", self, TIMEOUT_FACTOR))
         self.commands: list[str] = []
         """What `remote` has sent as arguments, which each user of a machine can read."""
         self.stdin_bytes_max: int | None = None

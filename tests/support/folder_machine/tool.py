@@ -39,6 +39,8 @@ RunProgram = Callable[[list[str], str], Reply]
 
 def call_tool(folder: Folder, address: str, command: str, stdin: str, run_program: RunProgram) -> Reply:
     """`address` is the loopback address at which this machine's member of etcd listens."""
+    if command.startswith("probe."):
+        stdin = stdin.replace(layout.PKI, str(folder / layout.PKI))
     arguments = json.loads(stdin)
     if "file" in arguments:
         arguments["file"] = str(folder / arguments["file"])

@@ -1,9 +1,11 @@
 """At each step, a backup shows no key to other users, has its name only when it is complete, and replaces no good one."""
 
+import gzip
 import io
 import shutil
 import tarfile
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
@@ -13,15 +15,18 @@ from typing import IO
 import pyrage
 import pytest
 
-from k8sfromscratch.components.backup import archive
+from k8sfromscratch.components.backup import archive, etcd_tool
 from k8sfromscratch.components.backup.app import back_up
 from k8sfromscratch.components.backup.archive import BackupError, Cipher
+from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.core.lifecycle.backups import name_backup
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set
 from k8sfromscratch.provisioning.backups.opening import open_backup, select_cipher
+from k8sfromscratch.provisioning.backups.restored_data import build_members
 from k8sfromscratch.provisioning.backups.stored import LATEST, Stored, report_stored
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend
 from tests.fast.provisioner.backups.conftest import Source
 from tests.support.checks.error_codes import naming
 from tests.support.folder_machine.folder import Broken, Folder
@@ -129,3 +134,23 @@ def test_a_fetched_backup_is_private_and_has_its_name_only_when_it_is_complete(h
     with host.revealing_nothing():
         report_stored(found, "shop", LATEST, host / "/fetched")
     assert host.read_tree() == {f"/fetched/{new}": "all"}
+
+
+def test_restored_members_have_no_alarm_of_the_earlier_ones(source: Source, tmp_path: Path) -> None:
+    def change_alarm(action: int) -> None:
+        request = m.AlarmRequest(action=action, memberID=member, alarm=m.AlarmMember.NOSPACE)
+        source.etcd.call("Maintenance/Alarm", request, m.AlarmResponse)
+
+    member = source.etcd.call("Maintenance/Status", m.StatusRequest(), m.StatusResponse).header.member_id
+    access = etcd_tool.Access([f"http://{source.etcd.endpoint}"])
+    change_alarm(m.AlarmRequest.ACTIVATE)
+    try:
+        etcd_tool.save_snapshot(tmp_path / "snapshot", access.endpoints[0], access)
+    finally:
+        change_alarm(m.AlarmRequest.DEACTIVATE)
+    data = build_members(tmp_path / "snapshot", tmp_path, {"new": "http://new:2380"}, bump=1, lost_nodes=[], revoked={})
+    (tmp_path / "db").mkdir()
+    (tmp_path / "db/data.mdb").write_bytes(gzip.decompress(data.files["new"].read_bytes()))
+    with closing(LmdbBackend(tmp_path / "db", 2**30, sync=False)) as backend:
+        _meta, _leases, buckets = backend.load()
+    assert not buckets.get(b"alarm")

@@ -96,3 +96,10 @@ def test_the_preflight_reads_the_system_and_changes_nothing(machine: FolderMachi
     assert facts.ports == {2379: "etcd"} and facts.is_opt_noexec
     assert facts.sysctls == (("/etc/sysctl.d/99-own.conf", "net.ipv4.ip_forward", "0"),)
     assert machine.read_tree() == before
+
+
+def test_a_member_that_is_starting_counts_as_started(machine: FolderMachine) -> None:
+    machine.install_service("etcd")
+    machine.system.outputs["systemctl is-active etcd"] = "activating\n"
+    machine.system.exit_codes["systemctl is-active etcd"] = 3
+    assert machine.remote.read_installation().is_etcd_started

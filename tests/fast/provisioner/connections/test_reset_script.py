@@ -1,5 +1,7 @@
 """The real `remember.sh` and `reset.sh`: a reset removes what a deployment has added, and nothing else."""
 
+import os
+
 import pytest
 
 from k8sfromscratch.machine_tool import layout
@@ -56,6 +58,7 @@ def test_killed_resets_end_with_the_machine_as_its_owner_had_it(machine: FolderM
     system = machine.system
     for path, text in (OWNERS_DATA | REPLACED).items():
         machine.write(path, text)
+    os.utime(machine / CONFIG, (1, 1))
     system.active = {"containerd.service", "shop.service"}
     system.users["etcd"] = "the owner's user"
     deploy(machine, "containerd", "kubelet", "etcd")
@@ -91,6 +94,7 @@ def test_killed_resets_end_with_the_machine_as_its_owner_had_it(machine: FolderM
     files = {path: text for path, text in read_files(machine).items() if not path.startswith(layout.ORIGINAL_STATE)}
     assert files == OWNERS_DATA | OWNERS_LATER_DATA | REPLACED
     assert system.active == {"containerd.service", "shop.service"}
+    assert (machine / CONFIG).stat().st_mtime == 1, "a copy keeps the times, the mode and the owner"
     assert system.users.keys() == {"root", "etcd"}
     assert machine.steps.count("systemctl stop containerd.service") == 2, "the third run keeps the owner's service"
 
@@ -206,9 +210,12 @@ def test_the_containers_packages_and_rules_of_others_remain(machine: FolderMachi
     later_data = {"/var/lib/containerd/layer": "of the namespace shop", "/var/lib/docker/layer": "of a container"}
     for path, text in later_data.items():
         machine.write(path, text)
+    machine.system.mount(POD_MOUNT)
+    machine.make_directory("/sys/fs/cgroup/kubepods")
     packages = ("nftables", "runc", "docker.io", "postgresql")
     outputs |= {
         "ctr namespaces list": "k8s.io\nshop\n",
+        "ctr --namespace k8s.io containers list": "pod\n",
         "ctr --namespace shop images list": "web\n",
         "docker ps --all --quiet --filter": "pod\n",
         "docker ps": "own\n",
@@ -219,6 +226,9 @@ def test_the_containers_packages_and_rules_of_others_remain(machine: FolderMachi
     }
     assert len(machine.remote.reset()) == 3
     assert read_files(machine) == later_data
+    assert machine.system.mounts and (machine / "/sys/fs/cgroup/kubepods").exists(), "they are of another kubelet"
+    deletions = [step for step in list_changes(machine, "ctr") if "delete" in step]
+    assert deletions == ["ctr --namespace k8s.io containers delete pod"]
     assert list_changes(machine, "docker rm", "ip link", "nft delete", "apt-mark", "apt-get -qq") == [
         "docker rm --force --volumes pod",
         "ip link delete flannel.1",
@@ -267,3 +277,14 @@ def test_nothing_is_deleted_under_pods_that_do_not_end(machine: FolderMachine) -
     with pytest.raises(StepFailed, match=naming(Code.PODS_REMAIN)):
         machine.remote.reset()
     assert machine.read(VOLUME) == "ours"
+
+
+@with_short_lists
+def test_the_networks_of_podman_remain(machine: FolderMachine) -> None:
+    machine.replace_program("iptables-save", "*nat\n:CNI-HOSTPORT-DNAT -\n")
+    machine.replace_program("iptables", "-N CNI-HOSTPORT-DNAT\n")
+    machine.replace_program("iptables-restore", "")
+    deploy(machine, "kubelet")
+    machine.system.mount("/run/netns/cni-0123")
+    machine.remote.reset()
+    assert list_changes(machine, "iptables-restore", "umount") == []

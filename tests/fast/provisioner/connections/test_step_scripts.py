@@ -10,6 +10,7 @@ import pytest
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.connections import remote
 from k8sfromscratch.provisioning.connections.shell import TOOL_DIRECTORY
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import PUBLIC, File, archive
@@ -305,3 +306,15 @@ def test_a_kubelet_forgets_only_the_certificates_that_it_has_requested(master: F
     master.write("/var/lib/kubelet/pki/kubelet-client-current.pem")
     master.remote.forget_kubelet_certificates()
     assert master.read_tree() == before
+
+
+def test_large_files_travel_in_several_chunks(
+    master: FolderMachine, database: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(remote, "CHUNK_MIB", 1)
+    content = b"0123456" * 160_000
+    database.write_bytes(gzip.compress(content, compresslevel=0))
+    master.remote.stage_data(database)
+    copy = io.BytesIO()
+    master.remote.download(f"{layout.ETCD_DATA}/restored/db/data.mdb", copy)
+    assert copy.getvalue() == content

@@ -209,3 +209,23 @@ def test_a_kubeconfig_is_renewed_privately_and_only_by_its_own_ca(host: Folder, 
     with host.revealing_nothing():
         keys.renew_kubeconfig(kubeconfig, host / PKI)
     assert (find_certificate(kubeconfig.read_text()) != find_certificate(text)) == is_own
+
+
+def test_each_rotation_creates_other_keys_with_other_names(store: KeyStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    make_key = pki.make_key
+    monkeypatch.setattr(pki, "make_key", lambda *_: make_key())  # a key of RSA is slow to create
+    present = store.read()
+    first = keys.create_successors(present, datetime.now(UTC))
+    second = keys.create_successors(replace(present, step=4), datetime.now(UTC))
+    assert set(first.values()).isdisjoint(second.values())
+
+
+@pytest.mark.parametrize(("name", "is_lost"), [("ca.key", False), ("sa.key", False), ("sa.key", True)])
+def test_a_lost_or_foreign_key_stops_the_run(host: Folder, store: KeyStore, name: str, is_lost: bool) -> None:
+    (host / PKI / name).unlink()
+    if not is_lost:
+        host.write(f"{PKI}/{name}", host.read(f"{PKI}/admin.key"), 0o600)
+    before = host.read_tree()
+    with pytest.raises(StepFailed, match="from a backup"):
+        store.ensure(SPEC)
+    assert host.read_tree() == before

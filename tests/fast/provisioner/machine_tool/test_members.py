@@ -13,12 +13,14 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock, patch
 
+import lmdb
 import pytest
 
 from k8sfromscratch.components.backup.etcd_tool import EtcdError
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.machine_tool import etcd_file, members
+from k8sfromscratch.machine_tool import cluster_state, etcd_file, members
+from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.provisioning.cluster.clock import Clock
 from k8sfromscratch.provisioning.connections.installation import parse_etcd
 from k8sfromscratch.provisioning.files import render
@@ -261,3 +263,23 @@ def test_the_tool_survives_a_library_that_ends_its_process(tmp_path: Path, monke
     (tmp_path / "lmdb.py").write_text("import signal; signal.raise_signal(signal.SIGTERM)")
     monkeypatch.syspath_prepend(tmp_path)
     assert etcd_file.describe(tmp_path / "lmdb.py") == {"is_damaged": True}
+
+
+def test_data_without_an_identity_are_not_blank_and_get_no_lock_file(tmp_path: Path) -> None:
+    """A lock file that root creates would keep etcd from starting."""
+    file = tmp_path / "data.mdb"
+    with lmdb.open(str(file), subdir=False, lock=False, max_dbs=1) as database:
+        values = database.open_db(b"values")
+        with database.begin(db=values, write=True) as transaction:
+            transaction.put(b"key", b"value")
+    assert etcd_file.read(str(file)) == {"is_blank": False}
+    (tmp_path / "encryption").write_text("resources: []")
+    assert list(cluster_state.read_stored_secrets(tmp_path, tmp_path / "encryption")) == []
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["data.mdb", "encryption"]
+
+
+def test_a_wait_for_a_member_ends_with_its_process(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(members, "CERTIFICATES", tmp_path)
+    monkeypatch.setattr(members, "read_log", str)
+    with pytest.raises(ToolError, match="has ended"):
+        members.wait(TIMEOUT_FACTOR, "0")

@@ -223,3 +223,11 @@ def test_a_released_volume_counts_unless_its_files_are_deleted(policy: str, list
     spec = {"persistentVolumeReclaimPolicy": policy, "nodeAffinity": affinity}
     volume = {"metadata": {"name": "db"}, "spec": spec, "status": {"phase": "Released"}}
     assert nodes.list_bound_volumes(SimpleNamespace(list_items=lambda _: [volume]), []) == listed
+
+
+@pytest.mark.parametrize(("is_node_ready", "annotation"), [(False, "any"), (True, "kubernetes.io/config.mirror")])
+def test_a_drain_evicts_no_pod_that_no_kubelet_would_end(is_node_ready: bool, annotation: str) -> None:
+    node = {"metadata": {}, "status": {"conditions": [{"type": "Ready", "status": str(is_node_ready)}]}}
+    pod = {"metadata": {"namespace": "default", "name": "db", "uid": "1", "annotations": {annotation: ""}}}
+    api = SimpleNamespace(request=lambda *_: node, list_items=lambda _: [pod])
+    assert Drain(api, ["node-1"]).advance() == []

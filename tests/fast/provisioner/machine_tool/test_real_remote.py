@@ -1,7 +1,9 @@
 """The real scripts and the real machine tool fulfill the contract of `Remote`, with our etcd and our apiserver."""
 
+import base64
 import io
 import json
+import re
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack, nullcontext
@@ -9,6 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -19,9 +22,12 @@ from k8sfromscratch.components.backup.config import BackupFlags
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.core.lifecycle.keys import ENCRYPTION_KEY, MACHINES, KeySet
 from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
-from k8sfromscratch.machine_tool import layout, members, nodes
+from k8sfromscratch.machine_tool import cluster_state, layout, members, nodes
 from k8sfromscratch.machine_tool.api import Api
+from k8sfromscratch.machine_tool.errors import ToolError
+from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.errors import StepFailed
+from tests.support.fake_machines import contract
 from tests.support.fake_machines.contract import Machines, RemoteContract
 from tests.support.folder_machine.machine import FolderMachine, create_machine
 from tests.support.folder_machine.master import CERTIFICATES, NETWORK, call_member, join_cluster, run_member
@@ -57,6 +63,7 @@ def folders(
         stack.enter_context(socket.create_server((master.address, layout.API_PORT)))
         stack.enter_context(run_member(master, MASTER))
         join_cluster(master, shared_cluster)
+        master.write(layout.KUBELET_KUBECONFIG, master.read(layout.SUPER_ADMINISTRATOR), 0o600)
         worker.install_python()
         authority = (master / CERTIFICATES / "ca.crt").read_text()
         deploy(master, MASTER, authority)
@@ -82,8 +89,11 @@ def machines(folders: tuple[FolderMachine, FolderMachine]) -> Machines:
 
 
 class TestFolders(RemoteContract):
-    # These need the port of a running kubelet, or real pods.
-    test_checks_show_what_is_healthy = None
+    @pytest.fixture(autouse=True)
+    def without_kubelet(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(contract, "WORKING", contract.WORKING._replace(words=f"node {WORKER}"))
+
+    # These need the certificates of a real kubelet, or real pods.
     test_an_examination_shows_the_failed_checks_and_closed_ports = None
     test_pods_reach_each_other = None
 
@@ -120,6 +130,47 @@ def test_another_member_at_the_address_does_not_count_as_healthy(
     listed = {"id": own.id ^ 1, "name": "replaced", "address": member.address, "is_learner": False}
     monkeypatch.setattr(members, "_list_members", lambda *_: [listed])
     assert [found.is_healthy for found in member.remote.read_members().members] == [False]
+
+
+def test_a_member_without_a_leader_does_not_count_as_healthy(
+    member: FolderMachine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    status = call_member(member, "Maintenance/Status", m.StatusRequest(), m.StatusResponse)
+    status.leader = 0
+    monkeypatch.setattr(members, "_find_status", lambda *_: status)
+    assert [found.is_healthy for found in member.remote.read_members().members] == [False]
+
+
+def test_a_node_that_has_not_reported_is_not_healthy(member: FolderMachine) -> None:
+    assert member.remote.test_health([Check("kubelet.service", "node absent")]) == [False]
+
+
+def test_the_tool_sends_nothing_to_a_server_of_another_ca(member: FolderMachine, tmp_path: Path) -> None:
+    other = base64.b64encode((member / CERTIFICATES / "ca.crt").read_bytes()).decode()
+    kubeconfig = member.read(layout.SUPER_ADMINISTRATOR)
+    (tmp_path / "kubeconfig").write_text(re.sub(r"(?<=certificate-authority-data: )\S+", other, kubeconfig))
+    with pytest.raises(OSError, match="CERTIFICATE_VERIFY_FAILED"):
+        Api(tmp_path / "kubeconfig").request("GET", "/version")
+
+
+def test_a_bug_report_learns_if_the_secrets_are_unknown(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("connect", "call_in_child"):
+        monkeypatch.setattr(cluster_state, name, Mock(side_effect=ToolError))
+    assert cluster_state.read()["secrets"] is None
+
+
+@pytest.mark.parametrize(("with_quorum", "best"), [("2", "2"), ("", "3")])
+def test_the_best_source_has_a_quorum_or_else_the_newest_data(
+    monkeypatch: pytest.MonkeyPatch, with_quorum: str, best: str
+) -> None:
+    def call(endpoint: str, method: str, *_: object) -> Any:
+        if method == "KV/Range" and endpoint != with_quorum:
+            raise etcd_tool.EtcdError
+        return m.StatusResponse(header={"revision": int(endpoint)})
+
+    monkeypatch.setattr(etcd_tool, "connect", lambda endpoint, _: nullcontext(endpoint))
+    monkeypatch.setattr(etcd_tool, "call", call)
+    assert etcd_tool.read_status(etcd_tool.Access(["1", "3", "2"]))[0]["endpoint"] == best
 
 
 def test_an_alarm_about_corrupt_data_remains(member: FolderMachine) -> None:

@@ -83,6 +83,7 @@ def test_two_failed_attempts_go_back_to_the_last_healthy_state(tree: FolderMachi
     tree.remote.commit()
     assert_old(tree)
     assert tree.steps.count("systemctl restart a.service b.service") == 1
+    assert tree.system.active == tree.system.enabled == {"a.service", "b.service"}
 
 
 def test_a_finished_upgrade_goes_back_once(tree: FolderMachine) -> None:

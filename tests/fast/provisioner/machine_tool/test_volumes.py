@@ -81,6 +81,7 @@ def test_a_move_that_is_killed_at_any_request_keeps_the_files_and_continues(
     assert before["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
     name = before["metadata"]["name"]
     path = f"{volumes.VOLUMES}/{name}"
+    before["metadata"]["finalizers"].append("example.com/backup")
     master.remote.begin_volume_moves([build_moved(before, "node-2")])
     killed_at = []
 
@@ -104,6 +105,8 @@ def test_a_move_that_is_killed_at_any_request_keeps_the_files_and_continues(
     assert annotations_of(claim)[SELECTED_NODE] == "node-2" and claim["spec"]["volumeName"] == name
     after = api.request("GET", path)
     assert after["spec"] == wanted["spec"] != before["spec"]
+    assert annotations_of(wanted).items() <= annotations_of(after).items()
+    assert set(wanted["metadata"]["finalizers"]) <= set(after["metadata"]["finalizers"])
     master.remote.rebind_volume(wanted, "node-2")
     assert api.request("GET", path)["metadata"]["uid"] == after["metadata"]["uid"]
     master.remote.end_volume_move(name)
