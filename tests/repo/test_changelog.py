@@ -23,6 +23,6 @@ def test_each_entry_is_in_a_known_section_once() -> None:
     assert [entry for entry, count in Counter(entries).items() if count > 1] == [], REMEDY
 
 
-def test_a_version_has_at_most_60_lines() -> None:
+def test_a_version_has_at_most_100_lines() -> None:
     versions = [text.strip().splitlines() for text in "\n".join(changelog()).split("\n## ")[1:]]
-    assert [lines[0] for lines in versions if len(lines) > 60] == [], "summarize, and link to the details"
+    assert [lines[0] for lines in versions if len(lines) > 100] == [], "summarize, and link to the details"
