@@ -23,7 +23,8 @@ CALL_S = 10.0
 """Longer than an election, so that a member without a response has no quorum."""
 SNAPSHOT_S = 1800.0
 PAGE_KEYS = 5000
-OBJECTS, OBJECTS_END = b"/registry/", b"/registry0"
+OBJECTS = b"/registry/"
+OBJECTS_END = b"/registry0"
 AUTHORITY = b"/registry/configmaps/kube-system/kube-root-ca.crt"
 _DIGEST_BYTES = hashlib.sha256().digest_size
 
@@ -100,7 +101,8 @@ def read_status(access: Access) -> list[dict[str, Any]]:
     members = [answer for answer in answers if isinstance(answer, dict)]
     if not members:
         raise EtcdError("no member of etcd responds: " + "; ".join(map(str, answers)))
-    return [each for each in members if each["has_quorum"]] or sorted(members, key=lambda each: -each["revision"])
+    with_quorum = [member for member in members if member["has_quorum"]]
+    return with_quorum or sorted(members, key=lambda member: -member["revision"])
 
 
 def find_healthy_member(access: Access) -> dict[str, Any]:
@@ -113,7 +115,8 @@ def find_healthy_member(access: Access) -> dict[str, Any]:
 
 def save_snapshot(file: Path, endpoint: str, access: Access) -> None:
     """Writes a snapshot that only its owner can read, and compares its checksum. Raises EtcdError, OSError."""
-    digest, tail = hashlib.sha256(), b""
+    digest = hashlib.sha256()
+    tail = b""
     with (
         open(file, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)) as output,
         connect(endpoint, access) as channel,
@@ -135,7 +138,8 @@ def read_content(access: Access) -> dict[str, Any]:
     out, because they expire while no apiserver runs.
     """
     member = find_healthy_member(access)
-    digest, objects = hashlib.sha256(), 0
+    digest = hashlib.sha256()
+    objects = 0
     request = m.RangeRequest(key=OBJECTS, range_end=OBJECTS_END, limit=PAGE_KEYS, keys_only=True)
     with connect(member["endpoint"], access) as channel:
         while True:
@@ -146,7 +150,8 @@ def read_content(access: Access) -> dict[str, Any]:
                     objects += 1
             if not page.more:
                 break
-            request.key, request.revision = page.kvs[-1].key + b"\0", request.revision or page.header.revision
+            request.key = page.kvs[-1].key + b"\0"
+            request.revision = request.revision or page.header.revision
         stored = call(channel, "KV/Range", m.RangeRequest(key=AUTHORITY), m.RangeResponse).kvs
     text = stored[0].value.decode(errors="replace").replace("\\n", "\n") if stored else ""
     authority = "\n".join(re.findall(r"(?s)-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", text))
