@@ -33,7 +33,7 @@ settings.load_profile("any machine")
 if not IS_SEARCH:
     # Hypothesis parses all imported modules of the package, to use their constants in examples. This takes 9 s in each
     # process, and makes the examples depend on which other tests run. It has no setting to turn this off.
-    providers.is_local_module_file = lambda path: False
+    providers.is_local_module_file = lambda path: False  # type: ignore[attr-defined]
 
 
 def pytest_configure() -> None:

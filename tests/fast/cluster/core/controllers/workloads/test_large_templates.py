@@ -11,8 +11,9 @@ from k8sfromscratch.core.controllers.jobs import job
 from k8sfromscratch.core.controllers.jobs.job_backoff import Streak
 from k8sfromscratch.core.controllers.plan import Create, Together
 from k8sfromscratch.core.controllers.workloads import daemonset, replicaset, statefulset
+from tests.support.effort import choose
 
-REPLICAS = 200
+REPLICAS = choose(50, search=200)
 NAMES = [f"name-{number}" for number in range(3000)]
 
 
