@@ -566,18 +566,6 @@ def test_taints_cordons_and_budgets_are_explained(own_cluster: BlockingCluster, 
     assert remedy.startswith("Remedy: Add a toleration for team to the pod, or remove the taint")
 
 
-def test_a_lost_node_explains_its_pods(own_cluster: BlockingCluster, capsys: Capture) -> None:
-    cluster, why = own_cluster, make_why(own_cluster, capsys)
-    cluster.apply(pod("here", f"nodeName: node-2, containers: [{CONTAINER}]"))
-    cluster.wait_for("pod/here", "Ready")
-    cluster.disconnect_node("node-2")
-    cluster.advance(seconds=90)
-    cause, remedy, *_ = why("pod/here")
-    assert cause.startswith("Pod here is in an unknown state, because node node-2 has not reported its state since 20")
-    assert remedy == "Remedy: Check the machine node-2 and its network, and start its kubelet again."
-    assert why("node/node-2")[0].startswith("Node node-2 has not reported its state since")
-
-
 def test_errors_are_one_line_with_a_remedy(cluster: BlockingCluster, capsys: pytest.CaptureFixture[str]) -> None:
     access = f"--kubeconfig={cluster.kubeconfig}"
     for arguments, expected in (

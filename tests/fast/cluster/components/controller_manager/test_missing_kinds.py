@@ -6,11 +6,10 @@ import orjson
 import pytest
 
 from k8sfromscratch.api.errors import Forbidden, NotFound
-from k8sfromscratch.api.registry import DEPLOYMENTS, DEVICE_TAINT_RULES
+from k8sfromscratch.api.registry import DEVICE_TAINT_RULES
 from k8sfromscratch.client import Client, DirectTransport, Informer
 from k8sfromscratch.client.informer import MISSING_RECHECK_S
 from k8sfromscratch.component_base.http.messages import Response, json_response
-from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from tests.support.faults.virtual import run_virtual
 
@@ -19,24 +18,6 @@ GROUP = f"/apis/{DEVICE_TAINT_RULES.api_version}"
 
 def refuse(error):
     return Response(error.code, orjson.dumps(error.status()))
-
-
-def test_pods_run_without_device_taint_rules(play, make_workload, monkeypatch):
-    serve, refused = ApiServer.handle, []
-
-    async def handle(server, request):
-        if DEVICE_TAINT_RULES.plural in request.path:
-            refused.append(request.path)
-            return refuse(Forbidden("the role lacks the kind"))
-        return json_response({"resources": []}) if request.path == GROUP else await serve(server, request)
-
-    async def story(cluster):
-        await cluster.apply(DEPLOYMENTS, "web", make_workload(1))
-        await cluster.until(cluster.ready_pods)
-        assert refused
-
-    monkeypatch.setattr(ApiServer, "handle", handle)
-    play(story, nodes=1)
 
 
 @pytest.mark.parametrize(

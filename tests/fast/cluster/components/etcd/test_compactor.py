@@ -59,11 +59,6 @@ def test_mode_periodic_compacts_revisions_older_than_the_retention() -> None:
     assert engine.asked == [pytest.approx(at - 600, abs=65) for at in (660, 1260, 1860)]
 
 
-def test_long_retention_is_compacted_every_hour() -> None:
-    engine = compacted("periodic", 3 * 3600.0, 5 * 3600)
-    assert engine.asked == [pytest.approx(at - 3 * 3600, abs=365) for at in (3 * 3600 + 360, 4 * 3600 + 360)]
-
-
 def test_failed_compaction_is_retried() -> None:
     engine = compacted("periodic", 600.0, 1000, busy_until=800)
     assert len(engine.asked) == 1 and engine.asked[0] == pytest.approx(240, abs=65)

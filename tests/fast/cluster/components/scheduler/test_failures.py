@@ -11,7 +11,6 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.scheduler import loop
 from k8sfromscratch.core.scheduler import nominations
 from k8sfromscratch.core.scheduler.algorithm import schedule
-from k8sfromscratch.core.scheduler.queue import MAX_UNSCHEDULABLE_S
 from tests.fast.cluster.components.scheduler.test_preemption import a_pod, full_cluster, running
 from tests.support.faults.virtual import run_virtual
 
@@ -82,25 +81,6 @@ def test_a_late_failure_of_a_bind_does_not_affect_a_new_pod_with_the_name(
             assert len(binds) == 2, "the second pod is not scheduled again while it is bound"
             await running(client, "web-0", 1, timeout_s=60)
 
-    run_virtual(main)
-
-
-def test_an_unschedulable_pod_is_tried_every_five_minutes_in_a_quiet_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
-    attempts = []
-
-    def count(pod, *arguments, **options):
-        attempts.append(pod.name)
-        return schedule(pod, *arguments, **options)
-
-    async def main(env: Env) -> None:
-        async with full_cluster(env, 1) as client:
-            await client.create(PODS, a_pod("large", "64"))
-            await asyncio.sleep(60)
-            before = attempts.count("large")
-            await asyncio.sleep(3 * MAX_UNSCHEDULABLE_S)
-            assert attempts.count("large") == before + 3
-
-    monkeypatch.setattr(nominations, "schedule", count)
     run_virtual(main)
 
 

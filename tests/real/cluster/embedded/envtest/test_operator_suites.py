@@ -9,13 +9,36 @@ import os
 import shlex
 import shutil
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
-from tests.fast.cluster.embedded.envtest.test_operator_suites import run_kfs
 from tests.support.programs.operator_suites import RELEASES, ControlPlane, envtest, kube_api_test
+
+
+def run_kfs(*argv: str, **environment: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        [sys.executable, "-m", "k8sfromscratch.cli", "envtest", *argv],
+        env={**os.environ, **environment},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+def test_missing_kubectl_is_reported(tmp_path: Path) -> None:
+    done = run_kfs("--dir", str(tmp_path), PATH=str(tmp_path))
+    assert done.returncode == 0 and "kubectl is not installed" in done.stderr
+    assert sorted(path.name for path in tmp_path.glob("k8s/*/*")) == ["etcd", "kube-apiserver"]
+
+
+def test_folder_that_cannot_be_written_is_an_error(tmp_path: Path) -> None:
+    (tmp_path / "file").write_text("")
+    done = run_kfs("--dir", str(tmp_path / "file"))
+    assert (done.returncode, done.stdout) == (1, "") and "cannot write to" in done.stderr
+    assert done.stderr.count("\n") == 1
 
 
 def write_assets(store: Path, *argv: str) -> Path:

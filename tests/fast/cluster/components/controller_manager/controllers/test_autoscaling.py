@@ -103,23 +103,6 @@ def test_one_request_reads_all_metrics_of_resources() -> None:
     assert len(paths) == 1 and first == last == {"items": []} and isinstance(other, Exception)
 
 
-def test_two_autoscalers_do_not_fight_for_the_same_pods(play: Any, make_workload: Any) -> None:
-    async def story(cluster: Any) -> None:
-        await serve_metrics(cluster)
-        await cluster.apply(DEPLOYMENTS, "web", busy(make_workload), metadata={"annotations": {LOAD: "50m"}})
-        for name in ("web", "other"):
-            await cluster.apply(HORIZONTAL_POD_AUTOSCALERS, name, {"maxReplicas": 5, "scaleTargetRef": WEB})
-        await cluster.until(lambda: has_rivals(cluster, True))
-        await cluster.client.delete(HORIZONTAL_POD_AUTOSCALERS, "other", "default")
-        await cluster.until(lambda: has_rivals(cluster, False))
-
-    async def has_rivals(cluster: Any, expected: bool) -> bool:
-        reason = (await reasons(cluster)).get("ScalingActive", "")
-        return reason == ("AmbiguousSelector" if expected else "ValidMetricFound")
-
-    play(story, options=OPTIONS)
-
-
 def test_custom_and_external_metrics_start_and_stop_a_workload(play: Any, make_workload: Any) -> None:
     """A queue of 30 messages needs 3 pods, and an empty one none. Each pod has 1 connection, and should have 1."""
     queue, asked = ["30"], set()

@@ -160,31 +160,6 @@ def test_all_references_lead_to_copies_and_nothing_else_contains_a_secret(play):
     play(story, options=select_controllers(*CONTROLLERS.controllers, "garbagecollector"))
 
 
-def test_missing_sources_and_deleted_copies(play):
-    async def story(cluster):
-        await cluster.apply(DEPLOYMENTS, "web", workload(), metadata=ENABLED)
-        await cluster.until(cluster.ready_pods)
-        await change(cluster, DEPLOYMENTS, {"spec": reading()})
-        assert any("envFrom" in pod["spec"]["containers"][0] for pod in await cluster.every(PODS)), "it may create it"
-        await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
-        await asyncio.sleep(SETTLED_S)
-        (pod,) = await cluster.ready_pods()
-        (copy,) = await cluster.every(CONFIG_MAPS, labels=COPY_FOR)
-        for name in (copy["metadata"]["name"], "web"):
-            await cluster.client.delete(CONFIG_MAPS, name, "default")
-            await asyncio.sleep(SETTLED_S)
-            assert await read_values(cluster) == {"red"}
-        await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
-        await asyncio.sleep(SETTLED_S)
-        assert await cluster.ready_pods() == [pod]
-        await cluster.client.delete(CONFIG_MAPS, "web", "default")
-        await change(cluster, DEPLOYMENTS, {"spec": reading(image="i:4")})
-        await wait_for_event(cluster, "ConfigMissing", "ConfigMap web does not exist.")
-        assert await cluster.every(PODS) == [pod]
-
-    play(story, options=CONTROLLERS)
-
-
 def test_the_apiserver_rejects_a_wrong_annotation_and_copies_without_the_right_to_read(play):
     async def story(cluster):
         with pytest.raises(Invalid, match='supported values: "true", "false"'):
@@ -206,18 +181,3 @@ def test_the_apiserver_rejects_a_wrong_annotation_and_copies_without_the_right_t
             await ann.create(SECRETS, guess)
 
     play(story, options=CONTROLLERS)
-
-
-def test_workloads_without_the_annotations_cause_no_work(play):
-    async def story(cluster):
-        await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
-        await cluster.apply(DEPLOYMENTS, "web", reading(replicas=3))
-        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
-        assert len(await cluster.ready_pods()) == 3
-
-        def count_keys(name):
-            return cluster.controller_metrics.get_sample_value("workqueue_adds_total", {"name": f"{name}-controller"})
-
-        assert count_keys("deployment") and not count_keys("start-order") and not count_keys("config-history")
-
-    play(story)

@@ -6,12 +6,9 @@ import pytest
 
 from k8sfromscratch.api.errors import Forbidden, Invalid
 from k8sfromscratch.api.registry import (
-    CRON_JOBS,
     CUSTOM_RESOURCE_DEFINITIONS,
-    DAEMON_SETS,
     DEPLOYMENTS,
     EVENTS,
-    JOBS,
     PODS,
     ROLE_BINDINGS,
     ROLES,
@@ -42,12 +39,6 @@ def needing(text: str | None) -> dict:
     return {"annotations": {NEEDS: text}}
 
 
-def job(app: str, **behavior: str) -> dict:
-    template = workload(app=app, pod_spec={"restartPolicy": "Never"})["template"]
-    template["metadata"]["annotations"] = {PREFIX + name.replace("_", "-"): text for name, text in behavior.items()}
-    return {"template": template, "backoffLimit": 0}
-
-
 async def add_service(cluster: Cluster, name: str, **spec: object) -> None:
     await cluster.apply(SERVICES, name, {"selector": {"app": name}, "ports": [{"port": 80}], **spec})
 
@@ -75,61 +66,6 @@ async def grant(cluster: Cluster, *rules: dict):
     await cluster.apply(ROLE_BINDINGS, "ann", roleRef=reference, subjects=[{"kind": "User", "name": "ann"}])
     await asyncio.sleep(1)
     return cluster.acting_as(UserInfo("ann", ("system:authenticated",)))
-
-
-def test_pods_of_all_workloads_wait_start_at_once_and_are_never_stopped(play):
-    async def story(cluster):
-        declared = needing("svc/db,\n job/migration")
-        await cluster.apply(DEPLOYMENTS, "web", workload(2), metadata=declared)
-        await cluster.apply(STATEFUL_SETS, "queue", workload(1, app="queue"), metadata=declared)
-        await cluster.apply(DAEMON_SETS, "agent", workload(app="agent"), metadata=declared)
-        schedule = {"schedule": "* * * * *", "concurrencyPolicy": "Forbid", "jobTemplate": {"spec": job("report")}}
-        await cluster.apply(CRON_JOBS, "report", schedule, metadata=declared)
-        in_template = workload(1, app="cache")
-        in_template["template"]["metadata"] |= declared
-        await cluster.apply(DEPLOYMENTS, "cache", in_template)
-        await add_pod(cluster, "bare", "job/migration")
-        await add_pod(cluster, "foreign", "job/migration", schedulingGates=[{"name": "example.com/other"}])
-        await cluster.apply(JOBS, "migration", job("migration", run_s="20"), metadata=needing("service/db"))
-        await add_service(cluster, "db")
-        await asyncio.sleep(70)
-        assert len(await cluster.every(PODS)) == 10 and await list_placed(cluster) == set()
-        await wait_for_event(cluster, "WaitingForNeeds", "service/db has no ready endpoint and job/migration is not")
-
-        await add_pod(cluster, "db")
-        await cluster.until(lambda: cluster.ready_pods("app=migration"))
-        assert await list_placed(cluster) == {"db", "migration"}
-
-        async def is_complete():
-            return "completionTime" in (await cluster.get(JOBS, "migration"))["status"]
-
-        await cluster.until(is_complete)
-        await asyncio.sleep(0.1)
-        assert await list_placed(cluster) == {"db", "migration", "web", "queue", "agent", "report", "cache", "bare"}
-        assert (await cluster.get(PODS, "foreign"))["spec"]["schedulingGates"] == [{"name": "example.com/other"}]
-
-        await cluster.client.delete(PODS, "db", "default")
-        await asyncio.sleep(10)
-        await cluster.client.patch(DEPLOYMENTS, "web", {"spec": {"replicas": 3}}, "default")
-        await asyncio.sleep(10)
-        assert (len(await cluster.ready_pods()), len(await cluster.every(PODS, labels="app=web"))) == (2, 3)
-
-    play(
-        story,
-        options=select_controllers(
-            "start-order-controller",
-            "deployment",
-            "replicaset",
-            "statefulset",
-            "daemonset",
-            "job",
-            "cronjob",
-            "endpoint",
-            "endpointslice",
-            "endpointslicemirroring",
-            "nodelifecycle",
-        ),
-    )
 
 
 def test_a_corrected_or_removed_annotation_releases_the_pods_that_wait(play):

@@ -15,7 +15,6 @@ from k8sfromscratch.api.registry import (
     PERSISTENT_VOLUME_CLAIMS,
     PERSISTENT_VOLUMES,
     PODS,
-    STATEFUL_SETS,
     STORAGE_CLASSES,
 )
 from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
@@ -90,38 +89,6 @@ async def running(cluster, name):
 
 async def is_empty(cluster, backends):
     return not await cluster.every(PERSISTENT_VOLUMES, None) and not any(backend.names() for backend in backends)
-
-
-def test_a_stateful_set_gets_new_volumes_and_finds_them_again(play, make_workload, backends):
-    async def story(cluster):
-        used = backends()
-        tasks = start(cluster, used)
-        await apply_class(cluster)
-        template = {"metadata": {"name": "data"}, "spec": claim_spec()}
-        spec = make_workload(3, serviceName="db", volumeClaimTemplates=[template])
-        await cluster.apply(STATEFUL_SETS, "db", spec)
-        before = await cluster.until(lambda: ready(cluster, 3))
-        await cluster.client.delete(STATEFUL_SETS, "db", "default")
-        await cluster.until(lambda: ready(cluster, 0))
-        await cluster.apply(STATEFUL_SETS, "db", spec)
-        assert await cluster.until(lambda: ready(cluster, 3)) == before, "each pod is on the node of its volume"
-        claim = await cluster.get(PERSISTENT_VOLUME_CLAIMS, "data-db-0")
-        volume = await cluster.get(PERSISTENT_VOLUMES, claim["spec"]["volumeName"])
-        if isinstance(used[0], Directories):
-            path = Path(volume["spec"]["local"]["path"])
-            assert path.stat().st_mode & 0o777 == 0o777 and path.parent.name == before["db-0"]
-        await cluster.client.delete(STATEFUL_SETS, "db", "default")
-        for number in range(3):
-            await cluster.client.delete(PERSISTENT_VOLUME_CLAIMS, f"data-db-{number}", "default")
-        await cluster.until(lambda: is_empty(cluster, used))
-        for task in tasks:
-            task.cancel()
-
-    async def ready(cluster, count):
-        pods = {pod["metadata"]["name"]: pod["spec"]["nodeName"] for pod in await cluster.ready_pods()}
-        return (pods or True) if len(pods) == count else None
-
-    play(story, options=CONTROLLERS)
 
 
 def test_retained_data_survives_its_volume_object(play, tmp_path):

@@ -3,10 +3,7 @@
 import asyncio
 from typing import Any
 
-from k8sfromscratch.api.registry import (
-    DEPLOYMENTS,
-    HORIZONTAL_POD_AUTOSCALERS,
-)
+from k8sfromscratch.api.registry import DEPLOYMENTS, HORIZONTAL_POD_AUTOSCALERS
 from tests.fast.cluster.components.controller_manager.controllers.test_autoscaling import (
     LOAD,
     OPTIONS,
@@ -15,6 +12,23 @@ from tests.fast.cluster.components.controller_manager.controllers.test_autoscali
     reasons,
     serve_metrics,
 )
+
+
+def test_two_autoscalers_do_not_fight_for_the_same_pods(play: Any, make_workload: Any) -> None:
+    async def story(cluster: Any) -> None:
+        await serve_metrics(cluster)
+        await cluster.apply(DEPLOYMENTS, "web", busy(make_workload), metadata={"annotations": {LOAD: "50m"}})
+        for name in ("web", "other"):
+            await cluster.apply(HORIZONTAL_POD_AUTOSCALERS, name, {"maxReplicas": 5, "scaleTargetRef": WEB})
+        await cluster.until(lambda: has_rivals(cluster, True))
+        await cluster.client.delete(HORIZONTAL_POD_AUTOSCALERS, "other", "default")
+        await cluster.until(lambda: has_rivals(cluster, False))
+
+    async def has_rivals(cluster: Any, expected: bool) -> bool:
+        reason = (await reasons(cluster)).get("ScalingActive", "")
+        return reason == ("AmbiguousSelector" if expected else "ValidMetricFound")
+
+    play(story, options=OPTIONS)
 
 
 def test_without_metrics_the_size_stays_until_there_are_some(play: Any, make_workload: Any) -> None:

@@ -18,10 +18,11 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.components.controller_manager.app import run_controllers
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.core.pods.config_copies import COPY_FOR
-from tests.fast.cluster.components.controller_manager.conftest import Cluster, select_controllers
+from tests.fast.cluster.components.controller_manager.conftest import Cluster, select_controllers, workload
 from tests.fast.cluster.components.controller_manager.controllers.test_config_history import (
     ALL_KINDS,
     CONTROLLERS,
+    ENABLED,
     SETTLED_S,
     change,
     encode,
@@ -40,6 +41,47 @@ from tests.fast.cluster.components.controller_manager.controllers.test_service_s
     install,
 )
 from tests.fast.cluster.components.controller_manager.controllers.test_start_order import wait_for_event
+
+
+def test_missing_sources_and_deleted_copies(play):
+    async def story(cluster):
+        await cluster.apply(DEPLOYMENTS, "web", workload(), metadata=ENABLED)
+        await cluster.until(cluster.ready_pods)
+        await change(cluster, DEPLOYMENTS, {"spec": reading()})
+        assert any("envFrom" in pod["spec"]["containers"][0] for pod in await cluster.every(PODS)), "it may create it"
+        await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
+        await asyncio.sleep(SETTLED_S)
+        (pod,) = await cluster.ready_pods()
+        (copy,) = await cluster.every(CONFIG_MAPS, labels=COPY_FOR)
+        for name in (copy["metadata"]["name"], "web"):
+            await cluster.client.delete(CONFIG_MAPS, name, "default")
+            await asyncio.sleep(SETTLED_S)
+            assert await read_values(cluster) == {"red"}
+        await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
+        await asyncio.sleep(SETTLED_S)
+        assert await cluster.ready_pods() == [pod]
+        await cluster.client.delete(CONFIG_MAPS, "web", "default")
+        await change(cluster, DEPLOYMENTS, {"spec": reading(image="i:4")})
+        await wait_for_event(cluster, "ConfigMissing", "ConfigMap web does not exist.")
+        assert await cluster.every(PODS) == [pod]
+
+    play(story, options=CONTROLLERS)
+
+
+def test_workloads_without_the_annotations_cause_no_work(play):
+    async def story(cluster):
+        await cluster.apply(CONFIG_MAPS, "web", data={"color": "red"})
+        await cluster.apply(DEPLOYMENTS, "web", reading(replicas=3))
+        await change(cluster, CONFIG_MAPS, {"data": {"color": "green"}})
+        assert len(await cluster.ready_pods()) == 3
+
+        def count_keys(name):
+            return cluster.controller_metrics.get_sample_value("workqueue_adds_total", {"name": f"{name}-controller"})
+
+        assert count_keys("deployment") and not count_keys("start-order") and not count_keys("config-history")
+
+    play(story)
+
 
 TWO_KINDS = pytest.mark.parametrize("resource", [DEPLOYMENTS, STATEFUL_SETS], ids=lambda each: each.kind)
 """DaemonSets have the same kind of revisions as StatefulSets."""
