@@ -36,6 +36,14 @@ def test_a_stopped_full_etcd_is_repaired_even_if_its_file_cannot_shrink(site: Si
     require_data(site)
 
 
+def test_an_etcd_that_is_full_of_objects_keeps_its_alarm_and_its_members(site: Site) -> None:
+    site.store.objects_bytes = QUOTA_BYTES
+    fill(site)
+    with pytest.raises(StepFailed, match="--quota-backend-bytes="):
+        site.apply()
+    assert site.list_calls("start_member", "clear_space_alarm") == []
+
+
 def test_an_etcd_with_room_keeps_its_history(site: Site) -> None:
     site.store.history_bytes = 1000
     site.apply()

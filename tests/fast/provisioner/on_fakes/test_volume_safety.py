@@ -7,7 +7,7 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
 from tests.fast.provisioner.on_fakes.conftest import RECIPIENT, build_restore, install, refuse, require_data
 from tests.fast.provisioner.on_fakes.test_volumes import ROWS, back_up
@@ -76,6 +76,20 @@ def test_a_restore_reports_a_missing_volume_in_a_file_unless_it_keeps_all_volume
     build_restore(site, file, keep_volumes=True)()
     build_restore(site, file, problems_file=str(problems))()
     assert "default/bad" in problems.read_text()
+
+
+def test_a_node_that_fails_during_a_transfer_ends_the_backup_and_the_restore(site: Site) -> None:
+    def power_off() -> None:
+        site["worker-1"].is_on = False
+
+    file = back_up(site, volumes=True)
+    with pytest.raises(Unreachable):
+        build_restore(site, file)(after={"worker-1 remember_state": power_off})
+    site["worker-1"].is_on = True
+    require_data(site)
+    task = partial(tasks.backup, str(file.with_name("second")), RECIPIENT, volumes=True)
+    with pytest.raises(Unreachable):
+        site.run(task, after={"worker-1 is_volume_used": power_off})
 
 
 def test_a_backup_waits_for_the_end_of_an_interrupted_move(site: Site) -> None:
