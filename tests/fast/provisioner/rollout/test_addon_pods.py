@@ -20,7 +20,6 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.rollout import addon_pods
-from tests.fast.provisioner.machine_tool.test_nodes import Running
 from tests.support.checks.error_codes import naming
 
 BOTH = ["node-1", "node-2"]
@@ -50,7 +49,13 @@ class ClusterClock(Clock):
         self._elapsed_s += duration_s
 
 
-class Addons(Running):
+class Addons:
+    def __init__(self, cluster: BlockingCluster) -> None:
+        self.cluster = cluster
+        self.api = Api(Path(cluster.kubeconfig))
+        for name in BOTH:
+            cluster.wait_for(f"node/{name}", "Ready")
+
     def install(self, *names: str, image: str = "addons:1", is_broken: bool = False) -> None:
         texts = (render(f"manifests/{name}.yaml.j2", image=image, disk_gb=1, **VALUES) for name in names)
         kinds = ("Namespace", "ServiceAccount", "PersistentVolumeClaim", "Deployment", "DaemonSet")
@@ -97,7 +102,7 @@ class Addons(Running):
 def addons(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Addons]:
     """The replicas run on the node that was ready first."""
     with Cluster(nodes=2, data_dir=tmp_path) as cluster:
-        running = Addons(cluster, tmp_path)
+        running = Addons(cluster)
         monkeypatch.setattr(nodes, "connect", lambda *_: running.api)
         nodes._cordon(running.api, "node-2")
         running.install("dns", "ingress", "local-path")
