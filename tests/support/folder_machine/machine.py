@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from functools import cache, partial
@@ -68,6 +69,8 @@ class FolderMachine(Folder):
         self._directory = directory
         self._listener = socket.create_server(("127.0.0.1", 0))
         self._running: list[subprocess.Popen[bytes]] = []
+        self._one_program = threading.Lock()
+        """The tool has threads, but only one of them may accept the calls of stand-ins."""
         self._services: dict[str, subprocess.Popen[bytes]] = {}
         for path in ("/run", "/tmp", "/usr", "/var/lib", "/sys/class/net", "/sys/fs/cgroup", layout.UNITS):
             self.make_directory(path)
@@ -157,7 +160,10 @@ class FolderMachine(Folder):
     def _start(self, words: list[str], **options: Any) -> subprocess.Popen[bytes]:
         variables = {"KFS_STAND_IN_PORT": str(self._listener.getsockname()[1]), "KFS_PROGRAMS": str(self._programs)}
         variables |= {"PATH": str(self._programs), "TMPDIR": str(self / "/tmp"), "LC_ALL": "C"}
-        start = partial(subprocess.Popen, words, env=variables, umask=0o022, start_new_session=True, **options)
+
+        def start() -> subprocess.Popen[Any]:
+            return subprocess.Popen(words, env=variables, umask=0o022, start_new_session=True, **options)
+
         return confinement.call_confined(self._directory, start)
 
     def _run_process(self, words: list[str], stdin: str = "") -> Reply:
@@ -234,7 +240,7 @@ class FolderMachine(Folder):
 
     def _run_for_tool(self, words: list[str], stdin: str) -> Reply:
         """Needs no process for a stand-in. The changes of the test's own code are no steps."""
-        with self.ignoring_python():
+        with self._one_program, self.ignoring_python():
             if words[0] in (*system.PROGRAMS, "sync"):
                 answer = self._answer(str(self.root), words[0], words[1:], "")
                 assert isinstance(answer, Reply)

@@ -1,9 +1,9 @@
 """The machine tool applies the add-ons to a real apiserver, and deletes nothing that has data or belongs to a user."""
 
+from k8sfromscratch.core.volumes.provisioning import build_node_affinity
 from k8sfromscratch.machine_tool import objects
 from k8sfromscratch.machine_tool.api import Api, Object, read_manifests
 from k8sfromscratch.provisioning.files import render
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import build_node_affinity
 from tests.support.folder_machine.machine import FolderMachine
 from tests.support.programs.etcd_cluster import until
 

@@ -13,6 +13,7 @@ import yaml
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.core.volumes.provisioning import build_node_affinity
 from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 from k8sfromscratch.machine_tool import nodes
 from k8sfromscratch.machine_tool.api import Api
@@ -20,7 +21,6 @@ from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.nodes import Drain, is_ready
 from k8sfromscratch.provisioning.connections.installation import ApiState
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import build_node_affinity
 from tests.support.folder_machine.machine import FolderMachine
 from tests.support.programs.etcd_cluster import until
 
