@@ -26,6 +26,8 @@ export PATH := $(PATH):$(CURDIR)/.cache/bin
 unexport PYTHONDONTWRITEBYTECODE
 # More workers than cores, because many tests wait for other processes.
 PYTEST := $(BIN)/python -m pytest --dist=loadfile --no-loadscope-reorder
+# pytest rewrites the assertions in each package whose plugin it finds by itself. For ours, this takes 9 s.
+PLUGINS := --disable-plugin-autoload -p xdist -p timeout -p hypothesispytest -p k8sfromscratch.embedded.pytest_plugin
 LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --universal --python-version 3.11 \
 	--generate-hashes --no-annotate --quiet --custom-compile-command 'make lock'
 # Each target names the parts of the Python environment that it needs. A file in .venv marks an installed part.
@@ -111,7 +113,7 @@ lab-down: $(FOR_LABS) ## remove the local cluster with its machines, bridge and 
 	@$(BIN)/kfs cluster destroy --file "$(CLUSTER_FILE)" --yes --if-exists
 
 test: $(FOR_TESTS) ## run the tests of all components; needs only Python
-	$(PYTEST) tests/fast --numprocesses=3 $(TEST_FLAGS)
+	$(PYTEST) $(PLUGINS) tests/fast --numprocesses=3 $(TEST_FLAGS)
 
 # The tools of the tests keep their pins.
 test-lowest: LOWEST := .cache/lowest
