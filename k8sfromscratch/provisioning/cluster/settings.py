@@ -5,7 +5,7 @@
     the file in KFS_MACHINES ────► OwnMachines ─┘
 
 To add a setting, add a field to `ClusterSettings` and read it in a role from `machine.settings`. Both files then accept it,
-it has a variable LAB_*, and the reference page lists it.
+it has a variable LAB_*, and the reference page lists it. docs/contributing/add_a_setting.md has all steps.
 """
 
 from collections.abc import Mapping
