@@ -17,8 +17,11 @@ from jinja2 import Environment
 
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.core.lifecycle import renewal
+from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.provisioning import files
 from k8sfromscratch.provisioning.cluster import deployment
+from k8sfromscratch.provisioning.cluster.sections.flags import merge_flags, read_flags
+from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings
 from k8sfromscratch.provisioning.operations import files as file_operations
 from k8sfromscratch.provisioning.operations.units import Service
 from k8sfromscratch.roles import addons
@@ -31,7 +34,7 @@ PLAIN = frozenset({str, bytes, int, float, bool, type(None)})
 def freeze(value: Any) -> Hashable:
     """Returns a hashable copy, which is equal for equal values. An object that is no dataclass stands for itself."""
     if type(value) in PLAIN:
-        return value  # type: ignore[no-any-return]
+        return value
     if isinstance(value, dict):
         return frozenset([(key, item if type(item) in PLAIN else freeze(item)) for key, item in value.items()])
     if isinstance(value, set):
@@ -40,7 +43,7 @@ def freeze(value: Any) -> Hashable:
         return tuple([item if type(item) in PLAIN else freeze(item) for item in value])
     if is_dataclass(value) and not isinstance(value, type):
         return tuple([freeze(getattr(value, name)) for name in _list_compared(type(value))])
-    return value  # type: ignore[no-any-return]
+    return value
 
 
 @cache
@@ -85,7 +88,8 @@ def _cache_by_text(attribute: property) -> property:
     return property(lambda service: read(service.text))
 
 
-_initialize, _build_argv = Flags.__init__, Flags.argv
+_initialize = Flags.__init__
+_build_argv = Flags.argv
 
 
 @_remember
@@ -94,6 +98,10 @@ def _check_flags(model: type[Flags], values: dict[str, Any]) -> dict[str, Any]:
     flags = object.__new__(model)
     _initialize(flags, **values)
     return vars(flags) | {"_argv": cache(partial(_build_argv, flags))}
+
+
+def _set_flags(flags: Flags, **values: Any) -> None:
+    vars(flags).update(_check_flags(type(flags), values))
 
 
 def _get_argv(flags: Flags, always: Sequence[str] = ()) -> list[str]:
@@ -108,14 +116,14 @@ _REPLACEMENTS: list[tuple[object, str, object]] = [
     (Service, "command", _cache_by_text(vars(Service)["command"])),
     (Service, "inputs", _cache_by_text(vars(Service)["inputs"])),
     (renewal, "hash_without_dates", _cached(renewal.hash_without_dates)),
-    (Flags, "__init__", lambda flags, **values: vars(flags).update(_check_flags(type(flags), values))),
+    (Flags, "__init__", _set_flags),
     (Flags, "argv", _get_argv),
     (Flags, "parse", classmethod(_remember(vars(Flags)["parse"].__func__))),
-    (deployment, "NodeSettings", cache(deployment.NodeSettings)),
-    (deployment, "read_flags", _remember(deployment.read_flags)),
-    (deployment, "merge_flags", _remember(deployment.merge_flags)),
+    (deployment, "NodeSettings", cache(NodeSettings)),
+    (deployment, "read_flags", _remember(read_flags)),
+    (deployment, "merge_flags", _remember(merge_flags)),
     (addons, "yaml", SimpleNamespace(**vars(yaml) | {"safe_dump": _remember(yaml.safe_dump)})),
-    (addons, "read_manifests", _cached(addons.read_manifests)),
+    (addons, "read_manifests", _cached(read_manifests)),
     (addons, "build_removal", _cached(addons.build_removal)),
     # Fake machines read the files of a command, and not its archive.
     (file_operations, "archive", lambda _files: ""),

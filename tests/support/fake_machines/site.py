@@ -68,7 +68,7 @@ class _Machine(Machine):
     release: Release
 
     @property
-    def artifacts(self) -> Artifacts:  # type: ignore[override]
+    def artifacts(self) -> Artifacts:
         return select_artifacts(self.release)
 
     @property

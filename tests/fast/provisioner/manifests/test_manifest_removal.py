@@ -40,6 +40,7 @@ class Shop:
         self.kubeconfig = kubeconfig
         self.directory = directory
         self.api = Api(kubeconfig)
+        self.helm = Mock(return_value="v3.0.0")
         self.name = directory.name.replace("_", "-")
         self.namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.name}}
         self.create(self.namespace)
@@ -102,9 +103,9 @@ def kubeconfig() -> Iterator[Path]:
 
 @pytest.fixture
 def shop(kubeconfig: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shop:
-    monkeypatch.setattr(objects, "_render", convert)
-    monkeypatch.setattr(releases, "run_program", Mock(return_value="v3.0.0"))
     shop = Shop(kubeconfig, tmp_path)
+    monkeypatch.setattr(objects, "_render", convert)
+    monkeypatch.setattr(releases, "run_program", shop.helm)
     shop.api.request("DELETE", str(shop.api.locate(RECORD.build_stub())))
     return shop
 
@@ -194,6 +195,6 @@ def test_helm_uninstalls_a_release_without_its_claims_and_shared_objects(shop: S
     claim = shop.create_claim(owner)
     shop.apply(source)
     shop.apply(shop.write(shared), prune=True)
-    assert releases.run_program.call_args.args[:3] == ("helm", "uninstall", "shop")
+    assert shop.helm.call_args.args[:3] == ("helm", "uninstall", "shop")
     assert releases.read_revision(shop.api, releases.refer_to_release(source)).list_objects() == [owner]
     assert shop.is_free(claim)
