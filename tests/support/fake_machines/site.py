@@ -142,7 +142,7 @@ class Site:
             self._build_machine(name, name in without, settings, usual | data) for name in self.listed
         ]
         self.executor = Executor(self.deployment, network)
-        addons = {store.id: store.addons for store in self.world.stores.values()}
+        addons = self._list_running_addons()
         keys = read_tree(self.directory)
         try:
             with reading_keys_once():
@@ -155,6 +155,13 @@ class Site:
             if is_dry and (self.list_calls() or read_tree(self.directory) != keys):
                 network.violations.append("a dry run has changed something")
             assert not network.violations, "\n".join((*network.violations, *map(str, network.calls)))
+
+    def _list_running_addons(self) -> dict[int, str]:
+        """Returns their version in each store. They do not wait for all machines if a master is new or restored."""
+        masters = [self.world.find_host(listed.address) for listed in self.listed.values() if listed.is_master]
+        if any(host and (host.is_restored or KUBELET not in host.units) for host in masters):
+            return {}
+        return {store.id: store.addons for store in self.world.stores.values()}
 
     def _list_settings(self) -> dict[str, Any]:
         settings = dict(self.settings)
