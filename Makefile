@@ -28,6 +28,8 @@ unexport PYTHONDONTWRITEBYTECODE
 PYTEST := $(BIN)/python -m pytest --dist=loadfile --no-loadscope-reorder
 # pytest rewrites the assertions in each package whose plugin it finds by itself. For ours, this takes 9 s.
 PLUGINS := --disable-plugin-autoload -p xdist -p timeout -p hypothesispytest -p k8sfromscratch.embedded.pytest_plugin
+# Tests run `make` themselves, which must not get the options of this run.
+WITHOUT_MAKE := env -u MAKEFLAGS -u MFLAGS
 LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --universal --python-version 3.11 \
 	--generate-hashes --no-annotate --quiet --custom-compile-command 'make lock'
 # Each target names the parts of the Python environment that it needs. A file in .venv marks an installed part.
@@ -43,7 +45,7 @@ BUILD_CONSOLE := $(BIN)/python tools/build_console.py || echo "All commands exce
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test test-lowest e2e check fix box long-test-tools nightly soak apps conformance bench docs version gate release
+.PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test test-lowest e2e-packages e2e-tools e2e e2e-programs e2e-lab check fix box long-test-tools nightly soak apps conformance bench docs version gate release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
@@ -123,15 +125,25 @@ test-lowest: ## run `make test` with the lowest releases that pyproject.toml all
 		--requirement pyproject.toml --extra node --extra provisioner --extra docker
 	@$(MAKE) --no-print-directory VENV=$(LOWEST) test
 
-# The tests of the documentation run `make venv`, which must not change the environment while other tests run.
-e2e: $(VENV)/ready clients console ## run the tests with real programs, a browser and a lab; needs root and Node.js 20
+e2e-packages: # install the programs that `make e2e` needs
 	@[ -n "$(IS_ROOT)" ] || { echo "These tests need root for containers and machines. Run: sudo make e2e" >&2; exit 1; }
 	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES)
+
+# The tests of the documentation run `make venv`, which must not change the environment while other tests run.
+e2e-tools: e2e-packages $(VENV)/ready clients console
 	@$(MAKE) --no-print-directory libvirt-python
+
+# The lab's tests mostly wait for the cluster, so the other tests run meanwhile. Each half prints its output at its end.
+e2e: e2e-tools ## run the tests with real programs, a browser and a lab; needs root and Node.js 20
+	@$(MAKE) --no-print-directory --jobs=2 --keep-going --output-sync=recurse e2e-programs e2e-lab
+
+e2e-programs:
 	@cd console && npm test --silent
-	$(PYTEST) tests/real --ignore=tests/real/provisioner/lab --numprocesses=4 $(TEST_FLAGS)
+	$(WITHOUT_MAKE) $(PYTEST) tests/real --ignore=tests/real/provisioner/lab --numprocesses=4 $(TEST_FLAGS)
+
+e2e-lab:
 	@$(MAKE) --no-print-directory lab
-	$(BIN)/python -m pytest tests/real/provisioner/lab $(TEST_FLAGS)
+	$(WITHOUT_MAKE) $(BIN)/python -m pytest tests/real/provisioner/lab $(TEST_FLAGS)
 
 # mypy reads the types of all packages that the tests import.
 check: $(FOR_TESTS) $(call parts,browser check format) ## check format, lint, types, layers, conventions and wording
