@@ -35,7 +35,7 @@ LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --unive
 # Each target names the parts of the Python environment that it needs. A file in .venv marks an installed part.
 parts = $(addprefix $(VENV)/has-,$(1))
 EXTRAS := node provisioner
-GROUPS := browser check docs format release test
+GROUPS := browser check clients docs format release test
 FOR_LABS := $(call parts,provisioner)
 FOR_TESTS := $(call parts,$(EXTRAS) test)
 INSTALL := $(BIN)/python tools/install_packages.py
@@ -146,7 +146,7 @@ e2e-lab:
 	$(WITHOUT_MAKE) $(BIN)/python -m pytest tests/real/provisioner/lab $(TEST_FLAGS)
 
 # mypy reads the types of all packages that the tests import.
-check: $(FOR_TESTS) $(call parts,browser check format) ## check format, lint, types, layers, conventions and wording
+check: $(FOR_TESTS) $(call parts,browser check clients format) ## check format, lint, types, layers, conventions and wording
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy

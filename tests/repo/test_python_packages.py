@@ -14,7 +14,7 @@ from k8sfromscratch.provisioning.paths import ROOT
 from tools.install_packages import build_variables, parse_settings
 
 FILE = tomllib.loads((ROOT / "pyproject.toml").read_text())
-LARGE = {"mypy", "playwright", "pyinfra", "pytest", "ruff", "sphinx"}
+LARGE = {"kubernetes", "mypy", "playwright", "pyinfra", "pytest", "ruff", "sphinx"}
 
 
 def list_requested(target: str, folder: Path) -> set[str]:
