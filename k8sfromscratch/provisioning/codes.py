@@ -136,7 +136,7 @@ class Code(Enum):
     OTHER_FILE = "The cluster was last applied from another file."
     NAME_TAKEN = "The name belongs to another cluster, lab or context on the control host."
     UNKNOWN_CLUSTER = "The control host has no state of this cluster."
-    NOT_DEPLOYED = "The command needs machines or a kubeconfig that the cluster does not have yet."
+    NOT_DEPLOYED = "The command needs machines, a process or a kubeconfig that the cluster does not have now."
     STATE_DAMAGED = "A record in the cluster's state directory cannot be read."
     KUBECONFIG_UNUSABLE = "The user's kubeconfig is damaged, or is no regular file."
     COMMAND_RUNNING = "Another command or process uses the cluster's state directory."

@@ -30,6 +30,10 @@ KEEPS_STOPPED = "keeps_machines_stopped"
 """Host data with which a lab's machine that does not run counts as unreachable. Otherwise, connecting starts it."""
 LAB_DATA = "lab_record"
 """Host data of a lab's machines: the path of the lab's state directory."""
+_MARKS = {"record.json", "up.lock", f"{FILE_NAME}.original", "admin.kubeconfig"}
+"""Each of these files shows that a directory is a state directory."""
+_FIRST_ENTRIES = {"lock", "logs", "pki", "ssh"}
+"""A run can create these before one of _MARKS."""
 
 
 @dataclass(frozen=True)
@@ -65,6 +69,11 @@ class StateDirectory:
     def is_lab(self) -> bool:
         """Whether it contains the record of machines on this host, without which they cannot be removed."""
         return (self.path / "record.json").exists()
+
+    def list_foreign_entries(self) -> list[str]:
+        """Returns the names of the user's files if this directory is not a state directory. `remove` would delete them."""
+        names = {entry.name for entry in self.path.glob("*")}
+        return [] if names & _MARKS else sorted(names - _FIRST_ENTRIES)
 
     @property
     def logs(self) -> Path:

@@ -4,11 +4,14 @@ deploy ─► the roles report removals ─► ask ─► deploy again with `pru
 """
 
 import argparse
+import os
+import shlex
 from typing import Any
 
-from k8sfromscratch.provisioning.commands import selection
+from k8sfromscratch.provisioning.cluster.state_directory import LAB_VARIABLE
+from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
-from k8sfromscratch.provisioning.plan import Plan
+from k8sfromscratch.provisioning.plan import Plan, hide_secrets
 from k8sfromscratch.provisioning.providers import loader
 
 
@@ -17,6 +20,8 @@ def run(arguments: argparse.Namespace) -> int:
     if not _confirm_file(cluster, arguments):
         if arguments.json:
             selection.print_json({"name": cluster.name, "succeeded": False})
+        else:
+            print(f"Nothing was changed. `{_build_command(arguments, '--yes')}` agrees, also to removals.")
         return selection.NOT_CONFIRMED
     data: dict[str, Any] = {"prune": arguments.prune or (arguments.yes and not arguments.limit)}
     data["discard_volumes"] = arguments.discard_volumes
@@ -39,7 +44,7 @@ def run(arguments: argparse.Namespace) -> int:
             cluster.describe_outcome() | {"succeeded": status == 0, "kubeconfig": str(cluster.kubeconfig)}
         )
     elif status == selection.NOT_CONFIRMED:
-        print(f"The other changes are applied. {_advise_on_pruning(cluster)}")
+        print(f"The other changes are applied. `{_build_command(arguments, '--prune')}` removes the rest.")
     elif status == 0:
         print(cluster.describe_success())
     return status
@@ -55,8 +60,15 @@ def _confirm_file(cluster: ManagedCluster, arguments: argparse.Namespace) -> boo
     )
 
 
-def _advise_on_pruning(cluster: ManagedCluster) -> str:
-    if loader.is_lab_file(cluster.source.path):
-        provider = f" LAB_PROVIDER={cluster.spec.provider}" if "provider" in cluster.source.origins else ""
-        return f"`make lab PRUNE=yes{provider}` removes the rest."
-    return "`kfs cluster apply --prune` removes the rest."
+def _build_command(arguments: argparse.Namespace, option: str) -> str:
+    """Returns a command that repeats this run with an option. Without the variables, it would remove other machines."""
+    names = (*loader.VARIABLES, loader.FILE_VARIABLE, LAB_VARIABLE)
+    variables = "".join(f"{name}={shlex.quote(os.environ[name])} " for name in names if name in os.environ)
+    if option == "--prune" and sources.is_lab_file(arguments.file):
+        command = "make lab PRUNE=yes"
+    elif arguments.name or arguments.file:
+        selector = ("--name", arguments.name) if arguments.name else ("-f", str(arguments.file))
+        command = f"kfs cluster apply {shlex.join(selector)} {option}"
+    else:
+        command = f"kfs cluster apply {option}"
+    return hide_secrets(variables) + command

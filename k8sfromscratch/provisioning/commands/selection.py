@@ -113,6 +113,12 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> "Manag
         source = sources.build_applied(source, state_directory)
     else:
         sources.check_provider(source, state_directory)
+    if source.lists_own_machines and sources.is_lab_file(arguments.file):
+        raise SpecError(
+            f"{arguments.file} is the lab's file, but its cluster runs on your own machines, which `make lab-down` would"
+            " reset without a question: use another file, which KFS_LAB_FILE does not name",
+            code=Code.WRONG_KIND_OF_CLUSTER,
+        )
     if source.lists_own_machines:
         from k8sfromscratch.provisioning.commands.own import OwnCluster
 

@@ -13,7 +13,7 @@ from pydantic import ValidationError
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME, StateDirectory
+from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME, LAB_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.cluster.state_directory import list_names as list_names
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import processes
@@ -51,12 +51,32 @@ def find_by_path(path: Path | None, *, is_existing: bool = False) -> tuple[Clust
     """
     try:
         file = read(path)
-        return file, loader.find_state_directory(file, os.environ)
+        state_directory = loader.find_state_directory(file, os.environ)
     except SpecError:
         state_directory = StateDirectory.of_lab(os.environ)
-        if is_existing and path is not None and loader.is_lab_file(path, os.environ) and state_directory.is_lab:
+        if is_existing and path is not None and is_lab_file(path) and state_directory.is_lab:
             return ClusterFile(path), state_directory
         raise
+    _refuse_redirection(file, state_directory)
+    return file, state_directory
+
+
+def is_lab_file(path: Path | None) -> bool:
+    """Returns whether `-f` names the file of `make lab`."""
+    return path is not None and loader.is_lab_file(path, os.environ)
+
+
+def _refuse_redirection(file: ClusterFile, state_directory: StateDirectory) -> None:
+    """Refuses a file that the variables of another lab lead to that lab. Users export them for `make lab`."""
+    if file.lists_own_machines or is_lab_file(file.path):
+        return
+    variables = " and ".join(name for name in ("LAB_NAME", LAB_VARIABLE) if os.environ.get(name))
+    if variables and (other := loader.find_other_file(file, state_directory, os.environ)):
+        raise SpecError(
+            f"with {variables}, {file.path} selects the cluster that was applied from {other}: unset {variables}, or"
+            " select that cluster with --name",
+            code=Code.OTHER_FILE,
+        )
 
 
 def find_by_name(name: str) -> tuple[ClusterFile, StateDirectory]:
@@ -82,7 +102,7 @@ def refuse_namesake(path: Path | None) -> None:
 
     The lab's file is exempt: it selects its cluster by a path, and not by a name that another project may have.
     """
-    if path is not None and loader.is_lab_file(path, os.environ):
+    if is_lab_file(path):
         return
     file, state_directory = find_by_path(path)
     other = loader.find_other_file(file, state_directory, os.environ)

@@ -83,6 +83,11 @@ def apply_variables(file: ClusterFile, environ: Environment) -> ClusterFile:
     if file.lists_own_machines:
         return file
     _refuse_typos(environ)
+    if environ.get("LAB_PROVIDER") == OWN_PROVIDER:
+        raise SpecError(
+            f"LAB_PROVIDER: a lab cannot have the provider {OWN_PROVIDER}: own machines need their own cluster file",
+            code=Code.WRONG_KIND_OF_CLUSTER,
+        )
     values = {field: environ[variable] for variable, field in VARIABLES.items() if variable in environ}
     if "pools" in values:
         with suppress(ValueError):  # the validation reports it
@@ -162,14 +167,26 @@ def find_state_directory(file: ClusterFile, environ: Environment = os.environ) -
     if file.lists_own_machines:
         return by_name
     uses_vagrant = PROVIDERS[read_provider(file)].uses_vagrants_directory
+    if environ.get(LAB_VARIABLE) and not uses_vagrant:
+        return _require_own_directory(StateDirectory.of_lab(environ))
     if not is_lab_file(file.path, environ):
-        return StateDirectory.of_lab(environ) if environ.get(LAB_VARIABLE) and not uses_vagrant else by_name
+        return by_name
     in_checkout = StateDirectory.of_vagrant(environ) if uses_vagrant else StateDirectory.of_lab(environ)
     if environ.get(LAB_VARIABLE) or in_checkout.path.exists():
         return in_checkout
     # `kfs cluster apply` has created this cluster before its file became the lab's file.
     is_applied = ClusterFile(by_name.applied_file).original.resolve() == file.path.resolve()
     return by_name if is_applied and by_name.is_in_default_place else in_checkout
+
+
+def _require_own_directory(state_directory: StateDirectory) -> StateDirectory:
+    if foreign := state_directory.list_foreign_entries():
+        raise SpecError(
+            f"{LAB_VARIABLE}: {state_directory.path} contains other files, such as {foreign[0]}, and the removal of the"
+            " lab would delete them: name a new or empty directory",
+            code=Code.INVALID_ARGUMENTS,
+        )
+    return state_directory
 
 
 def parse_existing_spec(file: ClusterFile, state_directory: StateDirectory) -> ClusterSpec:

@@ -14,6 +14,7 @@ from k8sfromscratch.provisioning.check.decisions.findings import TOPICS, Diagnos
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.decisions.observations import Observed
 from k8sfromscratch.provisioning.cluster.state_directory import KEEPS_STOPPED
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.commands.processes import find_process
 from k8sfromscratch.provisioning.errors import ProvisioningError
@@ -26,6 +27,11 @@ CHECK = "k8sfromscratch.tasks.check"
 
 def run(arguments: argparse.Namespace) -> int:
     if process := find_process(arguments.name):
+        if not process.is_running():
+            raise ProvisioningError(
+                f"the cluster {process.name} is stopped: run `kfs cluster start --name {process.name}`",
+                code=Code.NOT_DEPLOYED,
+            )
         try:
             _, diagnosis = diagnose_kubeconfig([process.require_kubeconfig()])
         except KubeconfigError as error:

@@ -12,6 +12,7 @@ from k8sfromscratch.cli.main import main
 from k8sfromscratch.client.kubeconfig import load_kubeconfig
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.check.decisions.findings import TOPICS
+from k8sfromscratch.provisioning.commands.processes import ProcessCluster
 
 Capture = pytest.CaptureFixture[str]
 
@@ -36,7 +37,10 @@ def test_status_and_check_have_one_report(tmp_path: Path, monkeypatch: pytest.Mo
         cluster.apply({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
         assert main([*status, "--json", f"--junit={tmp_path / 'report.xml'}"]) == 1
         of_status = json.loads(capsys.readouterr().out)
-        assert main(["cluster", "check", "--name=shop", "--json"]) == 1
+        assert main(["cluster", "check", "--name=shop"]) == 1
+        assert "kfs cluster start --name shop" in capsys.readouterr().err
+        with ProcessCluster("shop").hold("simulated"):
+            assert main(["cluster", "check", "--name=shop", "--json"]) == 1
         of_check = json.loads(capsys.readouterr().out)
     assert of_status == of_check | {"name": load_kubeconfig([kubeconfig]).server}
     assert {(finding["topic"], finding["machine"]) for finding in of_status["findings"]} == {

@@ -122,7 +122,7 @@ def test_the_lab_loses_no_machine_without_an_agreement(host: Host, capsys: pytes
     kfs("apply", FILE)
     assert kfs("apply", FILE, LAB_WORKERS="1") == selection.NOT_CONFIRMED
     assert host.list_machines() == ["master-1", "worker-1", "worker-2"]
-    assert "`make lab PRUNE=yes` removes the rest" in capsys.readouterr().out
+    assert "`LAB_WORKERS=1 make lab PRUNE=yes` removes the rest" in capsys.readouterr().out
     assert kfs("apply", FILE, "--prune", LAB_WORKERS="1") == 0
     assert host.list_machines() == ["master-1", "worker-1"]
 
@@ -136,6 +136,57 @@ def test_no_door_changes_the_lab_of_another_file_without_an_agreement(host: Host
     with pytest.raises(SpecError, match=naming(Code.OTHER_FILE)):
         kfs("destroy", "--file=other.yaml", "--yes", KFS_LAB_DIR=".lab")
     assert len(host.deployed) == 1 and len(host.list_machines()) == 3
+
+
+def test_the_advice_repeats_the_selection_of_the_cluster(capsys: pytest.CaptureFixture[str]) -> None:
+    Path("a b.yaml").write_text("name: one\n")
+    Path("other.yaml").write_text("name: one\n")
+    kfs("apply", "--file=a b.yaml")
+    kfs("apply", "--file=a b.yaml", LAB_WORKERS="1")
+    assert "`LAB_WORKERS=1 kfs cluster apply -f 'a b.yaml' --prune`" in capsys.readouterr().out
+    kfs("apply", "--name=one", LAB_WORKERS="1")
+    assert "`LAB_WORKERS=1 kfs cluster apply --name one --prune`" in capsys.readouterr().out
+    kfs("apply", "--file=other.yaml")
+    assert "`kfs cluster apply -f other.yaml --yes`" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("variables", [{"KFS_LAB_DIR": ".lab"}, {"LAB_NAME": "kfs"}], ids=str)
+@pytest.mark.parametrize("command", ["apply", "plan", "stop"])
+def test_the_variables_of_a_lab_lead_no_other_file_to_it(host: Host, command: str, variables: Any) -> None:
+    kfs("apply", FILE)
+    Path("other.yaml").write_text("name: other\n")
+    with pytest.raises(SpecError, match=naming(Code.OTHER_FILE, *variables)):
+        kfs(command, "--file=other.yaml", **variables)
+    assert len(host.deployed) == 1 and host.stopped == []
+
+
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_make_lab_down_never_resets_own_machines(is_edited: bool) -> None:
+    file = Path("own.yaml")
+    file.write_text("name: mine\nmasters: [{name: m, address: 192.0.2.1}]\n")
+    ClusterFile.read(file).save(StateDirectory.find("mine").applied_file)
+    if is_edited:
+        file.write_text("name: mine\n")
+    with pytest.raises(SpecError, match=naming(Code.WRONG_KIND_OF_CLUSTER)):
+        kfs("destroy", "--file=own.yaml", "--yes", "--if-exists", KFS_LAB_FILE="own.yaml")
+
+
+def test_a_variable_cannot_make_own_machines_of_a_lab() -> None:
+    with pytest.raises(SpecError, match=naming(Code.WRONG_KIND_OF_CLUSTER, "LAB_PROVIDER")):
+        kfs("plan", FILE, LAB_PROVIDER="ssh")
+
+
+@pytest.mark.parametrize("name", ["thesis", ".git", "cluster.yaml"])
+def test_no_door_uses_a_directory_with_the_users_files(name: str) -> None:
+    file = Path("precious", name)
+    file.parent.mkdir()
+    file.touch()
+    for words in (DOWN, ("apply", FILE), ("boot", FILE)):
+        with pytest.raises(SpecError, match=naming(Code.INVALID_ARGUMENTS, name)):
+            kfs(*words, KFS_LAB_DIR="precious")
+    with pytest.raises(SpecError, match=naming(Code.INVALID_ARGUMENTS, name)):
+        open_lab({"KFS_LAB_DIR": "precious"})
+    assert list(file.parent.iterdir()) == [file]
 
 
 def test_a_lab_of_release_0_37_1_is_upgraded_and_removed(host: Host) -> None:
@@ -165,6 +216,7 @@ def test_a_cluster_that_the_labs_file_has_created_under_its_name_is_found(host: 
         {},
         {"LAB_PROVIDER": "libvirt", "LAB_MACHINE_CIDR": "10.99.0.0/24"},
         {"LAB_PROVIDER": "xen"},
+        {"LAB_PROVIDER": "ssh"},
         {"LAB_WORKERS": "many"},
         {"LAB_MONITORNG": "true"},
     ],
