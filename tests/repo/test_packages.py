@@ -96,6 +96,7 @@ def test_make_installs_what_the_tests_need() -> None:
     e2e = installed("e2e") & installed("soak")
     packages = {
         "real/provisioner/lab": e2e & installed("nightly"),
+        "search/provisioner/lab": installed("soak") & installed("nightly"),
         "vm": installed("nightly"),
         "search": installed("soak"),
     }

@@ -17,7 +17,14 @@ from pathlib import Path
 
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.runners.lab_steps import LAB_DOWN, build_lab_variables, build_vagrant_group, run_in_lab, run_pytest
+from tests.runners.lab_steps import (
+    CI_LAB_TESTS,
+    LAB_DOWN,
+    build_lab_variables,
+    build_vagrant_group,
+    run_in_lab,
+    run_pytest,
+)
 from tests.runners.steps import Group, Runner, Step, format_table, has_passed
 from tools.release import clone_commit, find_last_release, locate_gate_result, read_clean_commit
 
@@ -42,7 +49,7 @@ def plan(clone: Path) -> tuple[Group, ...]:
         Group("wheel", (wheel,)),
         Group("upgrade", (upgrade,)),
         Group("applications", run_in_lab(applications), three_masters),
-        build_vagrant_group("qemu", clone),
+        build_vagrant_group("qemu", clone, CI_LAB_TESTS),
     )
 
 

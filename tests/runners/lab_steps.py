@@ -5,8 +5,9 @@ from pathlib import Path
 
 from tests.runners.steps import PYTHON, Group, Step
 
-LAB_TESTS = ("tests/real/provisioner/lab",)
-KILLED = "tests/real/provisioner/lab/test_lab_killed.py"
+CI_LAB_TESTS = ("tests/real/provisioner/lab",)
+LAB_TESTS = (*CI_LAB_TESTS, "tests/search/provisioner/lab")
+KILLED = "tests/search/provisioner/lab/test_lab_killed.py"
 """It creates its own machines."""
 EMULATED = "machine and not workers"
 """Selects the tests whose result depends on the machine's kernel, disk or network, and that need only one worker. An
@@ -14,7 +15,7 @@ emulated machine would need hours for the others, which have the same result on 
 """
 LAB_DOWN = Step("make lab-down", ("make", "lab-down"), 1, "clean up")
 
-_NFS = "tests/real/provisioner/lab/storage/test_lab_nfs.py"
+_NFS = "tests/search/provisioner/lab/storage/test_lab_nfs.py"
 """It installs packages, for which emulated machines need over ten minutes. `make soak` runs it on libvirt."""
 
 
@@ -41,15 +42,19 @@ def run_in_lab(*tests: Step, up_minutes: float = 3) -> tuple[Step, ...]:
     return (Step("make lab", ("make", "lab"), up_minutes, "prepare"), *tests, LAB_DOWN)
 
 
-def run_lab_tests(minutes: float = 25, *, ignored: Sequence[str] = (), options: Sequence[str] = ()) -> Step:
-    return run_pytest("the lab's tests", minutes, *LAB_TESTS, ignored=(KILLED, *ignored), options=options)
+def run_lab_tests(
+    minutes: float = 25, *, paths: Sequence[str] = LAB_TESTS, ignored: Sequence[str] = (), options: Sequence[str] = ()
+) -> Step:
+    return run_pytest("the lab's tests", minutes, *paths, ignored=(KILLED, *ignored), options=options)
 
 
-def run_vm_lab_tests(driver: str, minutes: float, *, ignored_if_emulated: Sequence[str] = ()) -> Step:
+def run_vm_lab_tests(
+    driver: str, minutes: float, *, paths: Sequence[str] = LAB_TESTS, ignored_if_emulated: Sequence[str] = ()
+) -> Step:
     """`driver` is that of libvirt's domains: `kvm` if it works, otherwise `qemu`. `minutes` applies to `qemu`."""
     if driver == "kvm":
-        return run_lab_tests(20)
-    return run_lab_tests(minutes, ignored=ignored_if_emulated, options=("-m", EMULATED))
+        return run_lab_tests(20, paths=paths)
+    return run_lab_tests(minutes, paths=paths, ignored=ignored_if_emulated, options=("-m", EMULATED))
 
 
 def build_vm_variables(driver: str) -> dict[str, str]:
@@ -58,11 +63,11 @@ def build_vm_variables(driver: str) -> dict[str, str]:
     return {"LAB_DRIVER": driver, **sizes}
 
 
-def build_vagrant_group(driver: str, checkout: Path) -> Group:
-    """Returns the group that runs `vagrant up` with our box, and tests its cluster."""
+def build_vagrant_group(driver: str, checkout: Path, paths: Sequence[str] = LAB_TESTS) -> Group:
+    """Returns the group that runs `vagrant up` with our box, and then the tests in `paths` on its cluster."""
     steps = (
         Step("vagrant up", ("vagrant", "up", "--provider=libvirt"), 9, "prepare"),
-        run_vm_lab_tests(driver, 8, ignored_if_emulated=[_NFS]),
+        run_vm_lab_tests(driver, 8, paths=paths, ignored_if_emulated=[_NFS]),
         Step("vagrant provision", ("vagrant", "provision"), 2),
         Step("vagrant destroy", ("vagrant", "destroy", "-f"), 1, "clean up"),
         Step("remove the box", (PYTHON, "-m", "k8sfromscratch.cli", "cluster", "box", "--remove"), 1, "clean up"),

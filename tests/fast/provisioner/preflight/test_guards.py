@@ -1,6 +1,6 @@
 """The guards against deployments that would damage a cluster, with many combinations of what the preflight can read.
 
-`on_fakes` runs them in whole deployments, and `tests/real/provisioner/lab/test_lab_guards.py` on real machines.
+`on_fakes` runs them in whole deployments, and `tests/search/provisioner/lab/test_lab_guards.py` on real machines.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Pods end before the machine stops. tests/real/provisioner/lab/nodes/test_lab_shutdown.py does the same with a machine that really stops."""
+"""Pods end before the machine stops. tests/search/provisioner/lab/nodes/test_lab_shutdown.py does the same with a machine that really stops."""
 
 from dataclasses import replace
 

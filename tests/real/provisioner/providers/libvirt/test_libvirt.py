@@ -233,7 +233,7 @@ def test_an_unreachable_host_does_not_keep_other_machines_running(
         patch("k8sfromscratch.provisioning.providers.libvirt.provider.STOP_TIMEOUT_S", 0),
         pytest.raises(ProvisioningError, match="libvirt does not respond"),
     ):
-        power.stop(Namespace(name=None, nodes=[]))
+        power.stop(Namespace(name=None, nodes=[], power_off=False))
     assert host.virsh("domstate", MASTER).strip() == "shut off"
 
 

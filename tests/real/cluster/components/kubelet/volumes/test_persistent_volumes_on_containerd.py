@@ -131,7 +131,7 @@ def test_a_volume_that_cannot_be_used_is_reported(run_story, spec, message):
 
 @pytest.mark.parametrize("is_claimed", [False, True])
 def test_a_node_that_cannot_mount_nfs_reports_the_reason(run_story, is_claimed):
-    """tests/real/provisioner/lab/storage/test_lab_nfs.py mounts volumes of a real server."""
+    """tests/search/provisioner/lab/storage/test_lab_nfs.py mounts volumes of a real server."""
     if not (reason := explain_missing_client()):
         pytest.skip("this machine can mount NFS volumes")
 
