@@ -134,7 +134,7 @@ e2e-tools: e2e-packages $(VENV)/ready clients console
 	@$(MAKE) --no-print-directory libvirt-python
 
 # The lab's tests mostly wait for the cluster, so the other tests run meanwhile. Each half prints its output at its end.
-e2e: e2e-tools ## run the tests with real programs, a browser and a lab; needs root and Node.js 20
+e2e: e2e-tools ## run the tests with real programs and a lab; needs root and Node.js 20
 	@$(MAKE) --no-print-directory --jobs=2 --keep-going --output-sync=recurse e2e-programs e2e-lab
 
 e2e-programs:
@@ -151,7 +151,7 @@ check: $(FOR_TESTS) $(call parts,browser check clients format) ## check format, 
 	$(BIN)/ruff check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
-	$(BIN)/python -m pytest --quiet --numprocesses=2 tests/repo
+	$(WITHOUT_MAKE) $(BIN)/python -m pytest --quiet --numprocesses=2 tests/repo
 
 fix: $(call parts,format) ## format the code and fix lint errors
 	$(BIN)/ruff check --fix .

@@ -43,9 +43,14 @@ def plan(clone: Path) -> tuple[Group, ...]:
     three_masters = build_lab_variables("nspawn", "kfsap", "10.70.0.0/24", clone) | {"LAB_MASTERS": "3"}
     upgrade = run_pytest("from the last release", 8, "tests/release/upgrade")
     wheel = run_pytest("builds and installations", 6, "tests/release/install")
+    in_parallel = ("--numprocesses=3",)
+    console = run_pytest("in a browser", 2, "tests/release/console", options=(*in_parallel, "--dist=loadfile"))
+    examples = run_pytest("their own tests", 2, "tests/release/examples", options=in_parallel)
     return (
         Group("ci", (Step(".ci/run", (".ci/run",), 25), LAB_DOWN)),
         Group("tools", (Step("make long-test-tools", ("make", "long-test-tools"), 1),)),
+        Group("console", (console,)),
+        Group("examples", (examples,)),
         Group("wheel", (wheel,)),
         Group("upgrade", (upgrade,)),
         Group("applications", run_in_lab(applications), three_masters),

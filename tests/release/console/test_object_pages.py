@@ -8,7 +8,7 @@ from playwright.sync_api import Locator, Page, expect
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.real.tools.console.test_page import deployment, take_screenshot
+from tests.release.console.test_page import deployment, take_screenshot
 from tests.support.programs.console_page import TIMEOUT_S, activate, go
 
 IMAGE = "registry.example.com/shop/storefront"

@@ -2,7 +2,7 @@
 
 The tests share a cluster and run in any order, so each one uses names of its own.
 
-`KFS_SCREENSHOTS=docs/images pytest tests/real/tools/console` writes the screenshots of the documentation.
+`KFS_SCREENSHOTS=docs/images pytest tests/release/console` writes the screenshots of the documentation.
 """
 
 import base64
