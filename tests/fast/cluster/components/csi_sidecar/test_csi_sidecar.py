@@ -1,6 +1,6 @@
 """The sidecar and the example of a driver as processes, with a cluster of simulated nodes."""
 
-import json
+import asyncio
 import os
 import subprocess
 import sys
@@ -12,10 +12,12 @@ import pytest
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.quantity import parse_bytes
+from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS
 from k8sfromscratch.api.volume_fields import SIZE_BEFORE_EXPANSION
+from k8sfromscratch.client import Client
+from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.support.programs import clients
 from tests.support.programs.etcd_cluster import until
 
 EXAMPLE = Path(__file__).resolve().parents[5] / "examples" / "csi_driver"
@@ -79,8 +81,17 @@ def create_claim(
 def finish_expansion(cluster: BlockingCluster, name: str, size: str) -> None:
     """Does what a kubelet does after it has extended the file system."""
     status = {"capacity": {"storage": size}, "allocatedResourceStatuses": None, "conditions": None}
-    patch = ["patch", "pvc", name, "--subresource=status", "--type=merge", "--patch", json.dumps({"status": status})]
-    subprocess.run([clients.ensure(), "--kubeconfig", cluster.kubeconfig, *patch], check=True)
+
+    async def patch() -> None:
+        client = Client(transport_for(load_kubeconfig(cluster.kubeconfig)))
+        try:
+            await client.patch(
+                PERSISTENT_VOLUME_CLAIMS, name, {"status": status}, namespace="default", subresource="status"
+            )
+        finally:
+            await client.close()
+
+    asyncio.run(patch())
 
 
 def read_reasons(cluster: BlockingCluster, name: str) -> set[str]:
