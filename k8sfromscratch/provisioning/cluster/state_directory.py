@@ -30,10 +30,10 @@ KEEPS_STOPPED = "keeps_machines_stopped"
 """Host data with which a lab's machine that does not run counts as unreachable. Otherwise, connecting starts it."""
 LAB_DATA = "lab_record"
 """Host data of a lab's machines: the path of the lab's state directory."""
-_MARKS = {"record.json", "up.lock", f"{FILE_NAME}.original", "admin.kubeconfig"}
-"""Each of these files shows that a directory is a state directory."""
-_FIRST_ENTRIES = {"lock", "logs", "pki", "ssh"}
-"""A run can create these before one of _MARKS."""
+_MARK = "up.lock"
+"""The first file of a lab. It shows that the lab owns the directory."""
+_RECORD_FILES = {"record.json", "lock"}
+"""With release 0.37.1, a lab that only pyinfra has deployed has these files, but no _MARK."""
 
 
 @dataclass(frozen=True)
@@ -71,9 +71,14 @@ class StateDirectory:
         return (self.path / "record.json").exists()
 
     def list_foreign_entries(self) -> list[str]:
-        """Returns the names of the user's files if this directory is not a state directory. `remove` would delete them."""
+        """Returns the names of the files in a directory that no lab has created. `remove` would delete them."""
         names = {entry.name for entry in self.path.glob("*")}
-        return [] if names & _MARKS else sorted(names - _FIRST_ENTRIES)
+        return [] if _MARK in names or names >= _RECORD_FILES else sorted(names)
+
+    def create_for_lab(self) -> None:
+        """Creates the directory if necessary, and marks it as a lab's. Call it before any other file is created."""
+        self.path.mkdir(parents=True, exist_ok=True)
+        (self.path / _MARK).touch()
 
     @property
     def logs(self) -> Path:
@@ -132,8 +137,8 @@ class StateDirectory:
 
         Commands for single machines share the lock with each other.
         """
-        self.path.mkdir(parents=True, exist_ok=True)
-        with (self.path / "up.lock").open("w") as handle:
+        self.create_for_lab()
+        with (self.path / _MARK).open("w") as handle:
             try:
                 fcntl.flock(handle, (fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX) | fcntl.LOCK_NB)
             except BlockingIOError:

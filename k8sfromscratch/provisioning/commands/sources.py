@@ -54,7 +54,8 @@ def find_by_path(path: Path | None, *, is_existing: bool = False) -> tuple[Clust
         state_directory = loader.find_state_directory(file, os.environ)
     except SpecError:
         state_directory = StateDirectory.of_lab(os.environ)
-        if is_existing and path is not None and is_lab_file(path) and state_directory.is_lab:
+        has_lab = state_directory.is_lab and not state_directory.list_foreign_entries()
+        if is_existing and path is not None and is_lab_file(path) and has_lab:
             return ClusterFile(path), state_directory
         raise
     _refuse_redirection(file, state_directory)

@@ -14,6 +14,7 @@ PUBLIC = ("record.json", "shared")
 
 def protect_lab(state_directory: StateDirectory) -> None:
     """Makes the lab's files private. Call it before the first machine or log is created."""
+    state_directory.create_for_lab()
     for name in ("machines", "logs"):
         ensure_private_directory(state_directory.path / name)
     make_private(path for path in state_directory.path.iterdir() if not path.name.startswith(PUBLIC))

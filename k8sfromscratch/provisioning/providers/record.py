@@ -81,7 +81,7 @@ class LabRecord(BaseModel, extra="forbid"):
             ) from None
 
     def save(self, state_directory: StateDirectory) -> None:
-        state_directory.path.mkdir(parents=True, exist_ok=True)
+        state_directory.create_for_lab()
         fresh = state_directory.path / "record.json.new"
         # Release 0.37.1 rejects this field, but can manage a lab that does not use it.
         unused = {"libvirt": set() if self.libvirt and self.libvirt.owner else {"owner"}}
@@ -96,7 +96,7 @@ class LabRecord(BaseModel, extra="forbid"):
         """
         from filelock import lock_descriptor  # reading a record does not need the extra `provisioner`
 
-        state_directory.path.mkdir(parents=True, exist_ok=True)
+        state_directory.create_for_lab()
         with _THREADS, open(state_directory.path / "lock", "w") as handle:
             lock_descriptor(handle.fileno())
             record = cls.load(state_directory)

@@ -21,6 +21,7 @@ from k8sfromscratch.provisioning.providers import fixed_fields, loader
 from k8sfromscratch.provisioning.providers.inventory import open_lab
 from k8sfromscratch.provisioning.providers.nspawn.provider import NspawnProvider
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
+from k8sfromscratch.provisioning.providers.private import protect_lab
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra
@@ -176,7 +177,20 @@ def test_a_variable_cannot_make_own_machines_of_a_lab() -> None:
         kfs("plan", FILE, LAB_PROVIDER="ssh")
 
 
-@pytest.mark.parametrize("name", ["thesis", ".git", "cluster.yaml"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "thesis",
+        ".git",
+        "cluster.yaml",
+        "cluster.yaml.original",
+        "admin.kubeconfig",
+        "record.json",
+        "pki",
+        "ssh",
+        "logs",
+    ],
+)
 def test_no_door_uses_a_directory_with_the_users_files(name: str) -> None:
     file = Path("precious", name)
     file.parent.mkdir()
@@ -187,6 +201,20 @@ def test_no_door_uses_a_directory_with_the_users_files(name: str) -> None:
     with pytest.raises(SpecError, match=naming(Code.INVALID_ARGUMENTS, name)):
         open_lab({"KFS_LAB_DIR": "precious"})
     assert list(file.parent.iterdir()) == [file]
+
+
+def test_a_directory_belongs_to_the_lab_from_its_first_file() -> None:
+    """pyinfra's process creates the SSH keys without the lock of `kfs cluster`, and can be killed afterwards."""
+    protect_lab(StateDirectory(Path("first")))
+    assert kfs(*DOWN, KFS_LAB_DIR="first") == 0
+    assert not Path("first").exists()
+
+
+def test_a_lab_that_pyinfra_has_created_with_release_0_37_1_keeps_its_directory(host: Host) -> None:
+    spec = ClusterSpec(workers=0)
+    create_machine(NspawnProvider(spec, host.lab), spec.machines[0])
+    (host.lab.path / "up.lock").unlink()
+    assert host.lab.list_foreign_entries() == []
 
 
 def test_a_lab_of_release_0_37_1_is_upgraded_and_removed(host: Host) -> None:
