@@ -101,7 +101,8 @@ class _Call(NamedTuple):
 
 
 class _Connection(asyncio.Protocol):
-    def __init__(self, authority: str, *, secure: bool) -> None:
+    def __init__(self, authority: str, *, secure: bool, call_s: float) -> None:
+        self._call_s = call_s
         self.rpc = grpc.GrpcClient(authority, secure=secure)
         self._transport: asyncio.Transport | None = None
         self._unary: dict[int, _Call] = {}
@@ -170,9 +171,9 @@ class _Connection(asyncio.Protocol):
         loop = asyncio.get_running_loop()
         future: asyncio.Future[bytes] = loop.create_future()
         stream = self.rpc.call(method)
-        self._unary[stream] = _Call(future, method, loop.time() + CALL_S)
+        self._unary[stream] = _Call(future, method, loop.time() + self._call_s)
         if self._call_timer is None:
-            self._call_timer = loop.call_later(CALL_S, self._end_overdue)
+            self._call_timer = loop.call_later(self._call_s, self._end_overdue)
         self.rpc.send(stream, message, end=True)
         if len(self._unary) == 1:
             self._flush()  # a single call: waiting for others until the end of this turn would make it 10 % slower
@@ -194,7 +195,8 @@ class _Connection(asyncio.Protocol):
                 return
             self.cancel(stream)
             if not call.answer.done():
-                call.answer.set_exception(Unavailable(f"no response of the store to {call.method} within {CALL_S:g} s"))
+                problem = f"no response of the store to {call.method} within {self._call_s:g} s"
+                call.answer.set_exception(Unavailable(problem))
 
     def open(self, method: str) -> IncomingStream:
         stream = self.rpc.call(method)
@@ -295,7 +297,10 @@ class Channel:
     `endpoints` are URLs in order of preference. https needs a TLS context, and `unix:///PATH` is a local socket.
     """
 
-    def __init__(self, endpoints: Sequence[str], tls: ssl.SSLContext | None = None) -> None:
+    def __init__(self, endpoints: Sequence[str], tls: ssl.SSLContext | None = None, *, call_s: float = CALL_S) -> None:
+        self.connections = 0
+        """Counts the successful connections."""
+        self._call_s = call_s
         self._endpoints = [urlsplit(url if "//" in url else f"http://{url}") for url in endpoints]
         self._tls = tls
         self._connection: _Connection | None = None
@@ -389,6 +394,7 @@ class Channel:
                 continue
             self._attempts, self._place, self._first = 0, place, 0
             self._connection = connection
+            self.connections += 1
             self._open = [each for each in self._open if not each.lost.is_set()] + [connection]
             return connection
         raise Unavailable("; ".join(map(str, problems))) from problems[0]
@@ -401,11 +407,11 @@ class Channel:
             async with asyncio.timeout(CONNECT_S):
                 if endpoint.scheme == "unix":
                     _, connection = await loop.create_unix_connection(
-                        lambda: _Connection("localhost", secure=False), endpoint.path
+                        lambda: _Connection("localhost", secure=False, call_s=self._call_s), endpoint.path
                     )
                 else:
                     _, connection = await loop.create_connection(
-                        lambda: _Connection(endpoint.netloc, secure=secure),
+                        lambda: _Connection(endpoint.netloc, secure=secure, call_s=self._call_s),
                         endpoint.hostname or "",
                         endpoint.port or 2379,
                         ssl=self._tls if secure else None,

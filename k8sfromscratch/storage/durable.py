@@ -10,6 +10,7 @@ from k8sfromscratch.core.etcd.mvcc import errors
 from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
 from k8sfromscratch.core.etcd.rpc import convert
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.etcd.space import MemberSize, StoreSize
 from k8sfromscratch.storage.engine.engine import Engine
 from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import NoSpace, Unavailable
@@ -24,6 +25,7 @@ class DurableStorage:
         self._engine, self._env = engine, env
         self._watchers = WatcherGroup()
         self._closed = False
+        self.maintenance = _FileMaintenance(self, engine)
         engine.subscribe(self._watchers.publish)
 
     @classmethod
@@ -98,3 +100,29 @@ class DurableStorage:
             return await self._engine.propose_and_wait(kind, message.SerializeToString(), op)
         except errors.MvccError as error:
             raise translate_error(error) from error
+
+
+class _FileMaintenance:
+    """Implements `storage.interface.Maintenance`. The store is the only member, and its alarm ends with its cause."""
+
+    def __init__(self, storage: DurableStorage, engine: Engine) -> None:
+        self._storage = storage
+        self._engine = engine
+
+    async def measure(self) -> StoreSize:
+        database = self._engine.database
+        member = MemberSize(0, *database.size_bytes(), database.quota_bytes)
+        return StoreSize([member], self._engine.store.revision, has_space_alarm=database.over_quota)
+
+    async def discard_history(self, revision: int) -> None:
+        await self._storage.compact(revision)
+        await self._engine.database.flush()
+
+    async def wait_for_members(self) -> None:
+        return
+
+    async def defragment(self, member_id: int) -> None:
+        await self._engine.database.defragment()
+
+    async def clear_space_alarm(self) -> None:
+        return

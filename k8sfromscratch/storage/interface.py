@@ -18,6 +18,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Protocol
 
 from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnResult, WatchBatch
+from k8sfromscratch.core.etcd.space import StoreSize
 
 
 class StorageError(Exception):
@@ -63,7 +64,30 @@ class DiskFailed(Unavailable):
     """The disk is full or faulty."""
 
 
+class Maintenance(Protocol):
+    """The operations that keep a store below its quota. One task calls them, and begins with `measure`."""
+
+    async def measure(self) -> StoreSize: ...
+
+    async def discard_history(self, revision: int) -> None:
+        """Compacts a revision, and waits until its pages are free. Raises Compacted."""
+        ...
+
+    async def wait_for_members(self) -> None:
+        """Waits until each measured member answers a read. Upstream's etcd does not during a defragmentation."""
+        ...
+
+    async def defragment(self, member_id: int) -> None: ...
+
+    async def clear_space_alarm(self) -> None:
+        """Leaves the alarm CORRUPT as it is."""
+        ...
+
+
 class Storage(Protocol):
+    @property
+    def maintenance(self) -> Maintenance: ...
+
     async def range(self, op: RangeOp) -> RangeResult: ...
 
     async def txn(self, compare: Sequence[Compare], success: Sequence[Op], failure: Sequence[Op] = ()) -> TxnResult:

@@ -7,24 +7,37 @@ from collections.abc import AsyncIterator, Sequence
 
 from k8sfromscratch.component_base.clock import Env, Timer
 from k8sfromscratch.core.etcd.mvcc import errors
-from k8sfromscratch.core.etcd.mvcc.store import MvccStore
+from k8sfromscratch.core.etcd.mvcc.store import MemoryBackend, MvccStore
 from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
-from k8sfromscratch.storage.interface import Compacted, FutureRevision, LeaseNotFound, StorageError, Unavailable
+from k8sfromscratch.core.etcd.space import MemberSize, StoreSize
+from k8sfromscratch.storage.interface import (
+    Compacted,
+    FutureRevision,
+    LeaseNotFound,
+    NoSpace,
+    StorageError,
+    Unavailable,
+)
 from k8sfromscratch.storage.watchers import Watcher, WatcherGroup
+
+QUOTA_BYTES = 2 * 1024**3
+"""The default of etcd. Without a quota, the history of one busy client could fill the machine's memory."""
 
 
 class LocalStorage:
     """Implements `storage.interface.Storage` over an MvccStore."""
 
-    def __init__(self, store: MvccStore, env: Env) -> None:
-        self._store, self._env = store, env
+    def __init__(self, env: Env, quota_bytes: int = QUOTA_BYTES) -> None:
+        backend = MemoryBackend()
+        self._store, self._env = MvccStore(backend), env
+        self.maintenance = _MemoryMaintenance(self._store, backend, quota_bytes)
         self._watchers = WatcherGroup()
         self._timer: Timer | None = None
         self._closed = False
 
     @classmethod
-    def memory(cls, env: Env) -> "LocalStorage":
-        return cls(MvccStore(), env)
+    def memory(cls, env: Env, quota_bytes: int = QUOTA_BYTES) -> "LocalStorage":
+        return cls(env, quota_bytes)
 
     async def range(self, op: RangeOp) -> RangeResult:
         self._check_open()
@@ -35,8 +48,11 @@ class LocalStorage:
 
     async def txn(self, compare: Sequence[Compare], success: Sequence[Op], failure: Sequence[Op] = ()) -> TxnResult:
         self._check_open()
+        op = TxnOp(compare, success, failure)
+        if self.maintenance.is_full and op.puts:
+            raise NoSpace("mvcc: database space exceeded")
         try:
-            result, events = self._store.txn(TxnOp(compare, success, failure))
+            result, events = self._store.txn(op)
         except errors.MvccError as error:
             raise translate_error(error) from error
         if events:
@@ -109,6 +125,38 @@ class LocalStorage:
             if events:
                 self._watchers.publish(self._store.revision, events)
         self._set_timer()
+
+
+class _MemoryMaintenance:
+    """Implements `storage.interface.Maintenance`. Memory has no free pages, and the alarm ends with its cause."""
+
+    def __init__(self, store: MvccStore, backend: MemoryBackend, quota_bytes: int) -> None:
+        self._store = store
+        self._backend = backend
+        self._quota_bytes = quota_bytes
+
+    @property
+    def is_full(self) -> bool:
+        return self._backend.size_bytes > self._quota_bytes
+
+    async def measure(self) -> StoreSize:
+        member = MemberSize(0, self._backend.size_bytes, self._backend.size_bytes, self._quota_bytes)
+        return StoreSize([member], self._store.revision, has_space_alarm=self.is_full)
+
+    async def discard_history(self, revision: int) -> None:
+        try:
+            self._store.compact(revision)
+        except errors.MvccError as error:
+            raise translate_error(error) from error
+
+    async def wait_for_members(self) -> None:
+        return
+
+    async def defragment(self, member_id: int) -> None:
+        return
+
+    async def clear_space_alarm(self) -> None:
+        return
 
 
 async def watch_store(

@@ -4,31 +4,34 @@ Each watch has its own stream on the shared connection. Failed writes are never 
 connection it is unknown whether they were applied. Callers may repeat reads.
 """
 
+import asyncio
 import ssl
 from collections.abc import AsyncIterator, Sequence
-from typing import Any, NoReturn
+from typing import Any
 
 from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
 from k8sfromscratch.core.etcd.rpc import convert
 from k8sfromscratch.core.etcd.rpc import requests as etcd_requests
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.storage.channel import Channel, IncomingStream, RpcError
 from k8sfromscratch.storage.interface import (
     Compacted,
-    FutureRevision,
     LeaseNotFound,
-    NoSpace,
     StorageError,
-    TooLarge,
     Unavailable,
 )
+from k8sfromscratch.storage.remote_maintenance import RemoteMaintenance
+from k8sfromscratch.storage.rpc_errors import translate
 
 
 class RemoteStorage:
     """Implements `storage.interface.Storage`."""
 
-    def __init__(self, endpoints: Sequence[str], tls: ssl.SSLContext | None = None) -> None:
+    def __init__(
+        self, endpoints: Sequence[str], tls: ssl.SSLContext | None = None, http_tls: ssl.SSLContext | None = None
+    ) -> None:
+        """With https, `maintenance` needs `http_tls`: the same context, but without the offer of HTTP/2."""
+        self.maintenance = RemoteMaintenance(endpoints, tls, http_tls)
         self._channel = Channel(endpoints, tls)
         self._watches: set[IncomingStream] = set()
 
@@ -60,7 +63,7 @@ class RemoteStorage:
                     yield batch
             raise Unavailable("the store ended the watch")
         except RpcError as error:
-            _translate(error)
+            translate(error)
         finally:
             self._watches.discard(incoming)
             incoming.cancel()
@@ -85,7 +88,7 @@ class RemoteStorage:
                 return ttl_s
             raise Unavailable("the store ended the stream of keep-alives")
         except RpcError as error:
-            _translate(error)
+            translate(error)
         finally:
             incoming.cancel()
 
@@ -96,13 +99,13 @@ class RemoteStorage:
         await self._call("KV/Compact", m.CompactionRequest(revision=revision).SerializeToString())
 
     async def close(self) -> None:
-        await self._channel.close()
+        await asyncio.gather(self._channel.close(), self.maintenance.close())
 
     async def _call(self, method: str, message: bytes) -> bytes:
         try:
             return await self._channel.call(f"/etcdserverpb.{method}", message)
         except RpcError as error:
-            _translate(error)
+            translate(error)
 
 
 def _batches(response: Any) -> list[WatchBatch]:
@@ -120,22 +123,3 @@ def _batches(response: Any) -> list[WatchBatch]:
             batches.append(WatchBatch(events[start].kv.mod_revision, events[start:at]))
             start = at
     return batches
-
-
-def _translate(error: RpcError) -> NoReturn:
-    text = error.text
-    if error.code == grpc.OUT_OF_RANGE and "compacted" in text:
-        raise Compacted(0) from error
-    if error.code == grpc.OUT_OF_RANGE and "future" in text:
-        raise FutureRevision(text) from error
-    if error.code == grpc.NOT_FOUND and "lease" in text:
-        raise LeaseNotFound(text) from error
-    if "request is too large" in text or "message larger than max" in text:  # from etcd, and from its gRPC server
-        raise TooLarge(text) from error
-    if error.code == grpc.RESOURCE_EXHAUSTED and "space" in text:
-        raise NoSpace(text) from error
-    if error.code == grpc.RESOURCE_EXHAUSTED and "too many requests" in text:
-        raise Unavailable(text) from error
-    if error.code in (grpc.UNAVAILABLE, grpc.DEADLINE_EXCEEDED, grpc.CANCELLED):
-        raise Unavailable(text) from error
-    raise StorageError(f"{text} (gRPC code {error.code})") from error

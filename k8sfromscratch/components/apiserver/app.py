@@ -261,14 +261,14 @@ def _create_storage(flags: ApiServerFlags) -> Storage:
     secure = [url.startswith("https://") for url in flags.etcd_servers]
     if any(secure) and not all(secure):
         raise StartError("--etcd-servers: all URLs must be https, or none")
-    context = None
-    if all(secure):
-        files = TlsFiles(flags.etcd_certfile, flags.etcd_keyfile) if flags.etcd_certfile else None
-        try:
-            context = reloading_client_context(ca_file=flags.etcd_cafile, files=files, alpn=("h2",))
-        except TlsError as error:
-            raise StartError(str(error)) from error
-    return RemoteStorage(flags.etcd_servers, context)
+    if not all(secure):
+        return RemoteStorage(flags.etcd_servers)
+    files = TlsFiles(flags.etcd_certfile, flags.etcd_keyfile) if flags.etcd_certfile else None
+    create_context = partial(reloading_client_context, ca_file=flags.etcd_cafile, files=files)
+    try:
+        return RemoteStorage(flags.etcd_servers, create_context(alpn=("h2",)), create_context())
+    except TlsError as error:
+        raise StartError(str(error)) from error
 
 
 def _find_certificate(flags: ApiServerFlags, env: Env, address: str, ranges: Ranges) -> TlsFiles:

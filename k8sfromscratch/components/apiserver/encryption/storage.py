@@ -67,6 +67,7 @@ class EncryptedStorage:
     def __init__(self, inner: Storage, rules: Rules) -> None:
         self._inner = inner
         self.rules = rules
+        self.maintenance = inner.maintenance
 
     async def is_stale(self, etcd_key: bytes) -> bool:
         """Returns whether a write would encrypt the value differently. If so, an update without changes must write it."""

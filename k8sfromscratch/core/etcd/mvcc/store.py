@@ -60,9 +60,12 @@ class Backend(Protocol):
 class MemoryBackend:
     def __init__(self) -> None:
         self._values: dict[Revision, KeyValue] = {}
+        self.size_bytes = 0
+        """The size of all keys and values."""
 
     def put(self, revision: Revision, kv: KeyValue) -> None:
         self._values[revision] = kv
+        self.size_bytes += len(kv.key) + len(kv.value)
 
     def get(self, revision: Revision) -> KeyValue | None:
         return self._values.get(revision)
@@ -72,7 +75,8 @@ class MemoryBackend:
 
     def drop(self, revisions: Iterable[Revision]) -> None:
         for revision in revisions:
-            self._values.pop(revision, None)
+            if (kv := self._values.pop(revision, None)) is not None:
+                self.size_bytes -= len(kv.key) + len(kv.value)
 
 
 class MvccStore:

@@ -14,7 +14,6 @@ from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.etcd.mvcc.store import MvccStore
 from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Op, TxnResult
 from k8sfromscratch.storage.interface import Unavailable
 from k8sfromscratch.storage.local import LocalStorage
@@ -41,7 +40,7 @@ def test_the_deletion_is_repeated_until_it_has_succeeded(
     failures: int, finalizers: list[str], deletions: int, left: int
 ) -> None:
     async def scenario(env: Env) -> None:
-        storage = FailingRemovals(MvccStore(), env)
+        storage = FailingRemovals(env)
         server = ApiServer(storage, env, ApiServerOptions(hooks=bootstrap.HOOKS))
         await server.start()
         client = Client(DirectTransport(server.handle, LOOPBACK))
