@@ -217,7 +217,21 @@ def _plan_hostile_clients() -> tuple[Group, ...]:
         Group("tenant", requests),
         Group("hostile-node", node_input),
         Group("slow-clients", (slow,)),
+        Group("heavy-writer", _plan_heavy_writers()),
         Group("slow-clients-lab", run_in_lab(slow_in_lab), _build_variables(71) | {"LAB_MEMORY_MB": "2048"}),
+    )
+
+
+def _plan_heavy_writers() -> tuple[Step, ...]:
+    runner = "tests.runners.heavy_writer"
+    small = ("--minutes=1", "--quota-bytes=50000000", "--connections=8", "--workers=2")
+    return (
+        run_module("1 MB for 20 minutes", 21, runner),
+        run_module("a small quota", 2, runner, *small),
+        *(
+            run_module(f"{load} with upstream's etcd", 2, runner, *small, "--upstream", f"--load={load}")
+            for load in ("rewrite", "create", "recreate")
+        ),
     )
 
 

@@ -21,7 +21,8 @@ class ApiServerFlags(Flags):
     etcd_compaction_interval: Duration = flag(
         300.0,
         ge=0,
-        description="time for which etcd keeps earlier versions of objects; 0 if another program compacts them",
+        description="time for which etcd keeps earlier versions of objects, unless it nears its quota; 0 if another"
+        " program compacts them",
     )
     encryption_provider_config: str = flag(
         "", description="EncryptionConfiguration: which resources etcd stores encrypted, and with which keys"

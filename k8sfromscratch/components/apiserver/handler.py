@@ -27,7 +27,7 @@ from k8sfromscratch.components.apiserver.requests.inflight import Streams, hold_
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
 from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF, Endpoint
-from k8sfromscratch.components.apiserver.requests.owners import assign_owner
+from k8sfromscratch.components.apiserver.requests.owners import assign_owner, build_writer
 from k8sfromscratch.components.apiserver.requests.renewals import Renewals, is_renewal
 from k8sfromscratch.components.apiserver.requests.request_metrics import build_kind, waited_s
 from k8sfromscratch.components.apiserver.requests.revoked_streams import RevokedStreams
@@ -214,7 +214,7 @@ class RequestHandler:
         if served.custom is None and "beta" not in served.resource.version:
             endpoint = Endpoint.COLLECTION if info.verb in ("list", "watch") else Endpoint.RESOURCE
         name = request_info.split_name(info.name)[1] if info.subresource == "proxy" else info.name
-        scope = Scope(self.whole, served, info.namespace, name, info.subresource)
+        scope = Scope(self.whole, served, info.namespace, name, info.subresource, build_writer(user))
         call = Call(request, info, user, served, scope, negotiation.choose_output(request, endpoint))
         if info.verb in _CHANGING:
             call.work_bytes = estimate_work(call)

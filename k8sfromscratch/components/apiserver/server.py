@@ -60,12 +60,14 @@ from k8sfromscratch.components.apiserver.requests.transforms import Transformer
 from k8sfromscratch.components.apiserver.services.allocation import Allocations, Ranges
 from k8sfromscratch.components.apiserver.services.allocation_loop import AllocationLoop
 from k8sfromscratch.components.apiserver.services.kubernetes_service import KubernetesService
-from k8sfromscratch.components.apiserver.store import compaction
+from k8sfromscratch.components.apiserver.store import compaction, heavy_writers
 from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog
 from k8sfromscratch.components.apiserver.store.event_leases import EventLeases
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Store
 from k8sfromscratch.components.apiserver.store.scope import WholeStore
+from k8sfromscratch.components.apiserver.store.space import Space
+from k8sfromscratch.components.apiserver.store.upkeep import Upkeep
 from k8sfromscratch.components.apiserver.verbs.component_statuses import ComponentStatuses, FindProblem
 from k8sfromscratch.components.apiserver.verbs.default_objects import DefaultObjects
 from k8sfromscratch.components.apiserver.verbs.deletes import COLLECTION_WORKERS, Deletes
@@ -194,7 +196,9 @@ class ApiServer:
         self.view = CacheView(self.catalog)
         self.feed = Feed(self.storage, self.catalog.caches)
         is_stale = None if self.encryption is None else self.encryption.storage.is_stale
-        self.store = Store(self.storage, self.feed, EventLeases(self.storage, env.clock, options.event_ttl_s), is_stale)
+        self.space = Space(self.feed)
+        event_leases = EventLeases(self.storage, env.clock, options.event_ttl_s)
+        self.store = Store(self.storage, self.feed, self.space, event_leases, is_stale)
         self.whole = WholeStore(self.storage, self.store, self.catalog, self.view)
         # The audit log contains only requests.
         creator = self.loopback if self.auditor else DefaultObjects(self.catalog, self.store, env, _AGENT)
@@ -323,6 +327,8 @@ class ApiServer:
         if self.tracer.exporter is not None:
             self.tasks.start("span exporter", self.tracer.exporter.run)
         await self.feed.start(self.env)
+        self.tasks.start("upkeep of etcd", Upkeep(self.storage.maintenance, self.space, self.feed, self.env).run)
+        self.tasks.start("heavy writers", lambda: heavy_writers.run(self.space, self.loopback, self.env.clock))
         self.tasks.start("revoked streams", self.handler.revoked_streams.run)
         self.tasks.start("custom resource definitions", self._custom.run)
         for name, hook in self._hooks:

@@ -1,6 +1,7 @@
 """Compacts the history of etcd: deletes revisions that are older than --etcd-compaction-interval.
 
-Clients need old revisions to resume watches, to continue paged lists, and for `kfs history`.
+Clients need old revisions to resume watches, to continue paged lists, and for `kfs history`. `upkeep` deletes them earlier
+if etcd nears its quota.
 
     marks        10:00 revision 300, 10:05 revision 420, 10:10 revision 555, …
     at 11:07     with an interval of one hour: compacts revision 420, the last one that was present an hour ago

@@ -76,6 +76,7 @@ class Feed:
         """Whether the watch is open. /readyz reports it."""
         self.on_definitions: Callable[[], None] = lambda: None
         """Called immediately after definitions have changed, before other tasks can read the caches."""
+        self.on_change: Callable[[int, int, int], None] = lambda revision, written_bytes, replaced_bytes: None
         self._storage = storage
         self._caches = caches
         self._fillings: dict[str, _Filling] = {}
@@ -362,6 +363,8 @@ class Feed:
             if place is None:
                 continue
             directory, key = place
+            replaced = self._caches[directory].get(key)
+            self.on_change(event.kv.mod_revision, len(event.kv.value), 0 if replaced is None else len(replaced.raw))
             filling = self._fillings.get(directory)
             if filling is not None:
                 filling.events.append((key, event))

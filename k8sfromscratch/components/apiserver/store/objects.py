@@ -9,6 +9,7 @@ The cached object can be out of date. If the change raises an error for it, the 
 stored object before the client receives the error.
 
 An object that is too large for etcd is written without its `managedFields`, unless it comes from a server-side apply.
+`space` rejects a write with 429 if its writer uses too much of etcd's quota.
 
 Source: storage/etcd3/store.go, GuaranteedUpdate.
 """
@@ -28,7 +29,9 @@ from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry, encode, encode_new, insert_revision
 from k8sfromscratch.components.apiserver.store.event_leases import EventLeases
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Op, PutOp, RangeOp, RangeResult, TxnResult
+from k8sfromscratch.components.apiserver.store.space import Space, StoreFull
+from k8sfromscratch.core.apiserver.write_shares import APISERVER, Charge, Writer
+from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Op, PutOp, RangeOp, RangeResult, TxnOp, TxnResult
 from k8sfromscratch.storage.interface import KeyUnavailable, LeaseNotFound, NoSpace, Storage, TooLarge, Unavailable
 
 _ATTEMPTS_MAX = 50
@@ -53,6 +56,8 @@ class Write:
     is_applied: bool = False
     size_bytes: int = 0
     """An estimate. A large object is encoded in a thread."""
+    is_deletion: bool = False
+    """Whether it is a step of a deletion, which the store must not reject. Each object can have only a few of them."""
 
 
 @mutable_record
@@ -89,10 +94,11 @@ class Outcome:
 
 class Store:
     def __init__(
-        self, storage: Storage, feed: Feed, event_leases: EventLeases, is_stale: IsStale | None = None
+        self, storage: Storage, feed: Feed, space: Space, event_leases: EventLeases, is_stale: IsStale | None = None
     ) -> None:
         self._storage = storage
         self._feed = feed
+        self._space = space
         self._event_leases = event_leases
         self._is_stale = is_stale
 
@@ -107,7 +113,9 @@ class Store:
         # The cached object is better at the same revision: another apiserver may have stored it in another form.
         return cached if stored is not None and cached is not None and cached.revision == stored.revision else stored
 
-    async def create(self, served: Served, key: str, build: Callable[[], Write], *, dry_run: bool = False) -> Entry:
+    async def create(
+        self, served: Served, key: str, build: Callable[[], Write], *, dry_run: bool = False, writer: Writer = APISERVER
+    ) -> Entry:
         """Creates an object. Raises AlreadyExists.
 
         Calls `build` again if another client has used one of the allocations in the meantime.
@@ -123,7 +131,9 @@ class Store:
         for _ in range(_ATTEMPTS_MAX):
             write = build()
             put = PutOp(storage_key, await _encode_stored(served, write), lease)
-            result, stored = await self._commit(served, Compare(storage_key, "VERSION", "EQUAL", 0), put, write)
+            charge = Charge(writer, served.stored.group_resource, key, len(put.value), 0)
+            is_absent = Compare(storage_key, "VERSION", "EQUAL", 0)
+            result, stored = await self._commit(served, is_absent, put, write, charge)
             if result.succeeded:
                 return await _convert_entry(served, served.cache.build_entry(key, stored, result.revision))
             response = result.responses[0]
@@ -135,7 +145,9 @@ class Store:
             await self._feed.caught_up()
         raise errors.conflict(served.resource.plural, name, served.resource.group)
 
-    async def update(self, served: Served, key: str, change: Change, *, dry_run: bool = False) -> Outcome:
+    async def update(
+        self, served: Served, key: str, change: Change, *, dry_run: bool = False, writer: Writer = APISERVER
+    ) -> Outcome:
         """Applies `change` to an object, and writes the result if it differs.
 
         Creates the object if it does not exist and `change` accepts None. Raises NotFound, Conflict, and the errors of
@@ -175,7 +187,10 @@ class Store:
                 write = PutOp(storage_key, stored, await self._lease(served))
             if dry_run:
                 return await _build_outcome(served, key, last, stored, revision, current)
-            result, stored = await self._commit(served, Compare(storage_key, "MOD", "EQUAL", revision), write, wanted)
+            replaced_bytes = 0 if current is None else len(current.raw)
+            charge = Charge(writer, served.stored.group_resource, key, len(stored), replaced_bytes)
+            is_unchanged = Compare(storage_key, "MOD", "EQUAL", revision)
+            result, stored = await self._commit(served, is_unchanged, write, wanted, charge)
             if result.succeeded:
                 return await _build_outcome(served, key, last, stored, result.revision, current)
             present = result.responses[0]
@@ -205,20 +220,27 @@ class Store:
             return 0
         try:
             return await self._event_leases.get()
+        except NoSpace as error:
+            self._space.needs_upkeep.set()
+            raise StoreFull from error
         except Unavailable as error:
             raise errors.ServiceUnavailable(f"the store does not answer: {error}", retry_after_s=1) from error
 
     async def _commit(
-        self, served: Served, compare: Compare, op: PutOp | DeleteOp, wanted: Write | Delete
+        self, served: Served, compare: Compare, op: PutOp | DeleteOp, wanted: Write | Delete, charge: Charge
     ) -> tuple[TxnResult, bytes]:
         """Returns the result, which has the present object after a failed comparison, and the value that was sent."""
         allocations, stored = wanted.allocations, op.value if isinstance(op, PutOp) else b""
+        txn = TxnOp([compare, *allocations.compare], [op, *allocations.writes], [RangeOp(key=op.key)])
+        is_deletion = isinstance(wanted, Delete) or (wanted.is_deletion and charge.adds_only_marks)
         try:
-            with measure("etcd"):
-                result = await self._storage.txn(
-                    [compare, *allocations.compare], [op, *allocations.writes], [RangeOp(key=op.key)]
-                )
-            return result, stored
+            try:
+                return await self._send(txn, charge, is_deletion), stored
+            except NoSpace:
+                if not is_deletion:
+                    raise
+            await self._space.wait_for_upkeep()  # it clears the alarm if history has caused it
+            return await self._send(txn, charge, is_deletion), stored
         except TooLarge:
             if (
                 isinstance(op, PutOp)
@@ -227,13 +249,15 @@ class Store:
                 and wanted.obj["metadata"].pop("managedFields", None)
             ):
                 shorter = PutOp(op.key, await _encode_stored(served, wanted), op.lease)
-                return await self._commit(served, compare, shorter, wanted)
+                charge = charge._replace(written_bytes=len(shorter.value))
+                return await self._commit(served, compare, shorter, wanted, charge)
             raise errors.RequestEntityTooLarge(
                 f"etcdserver: request is too large: the object has {len(stored)} bytes as JSON."
                 " Make it smaller, or raise --max-request-bytes of etcd."
             ) from None
         except NoSpace as error:
-            raise errors.InternalError(f"the store is out of space: {error}") from error
+            self._space.needs_upkeep.set()
+            raise StoreFull from error
         except LeaseNotFound as error:
             self._event_leases.forget()
             raise errors.ServiceUnavailable(
@@ -245,6 +269,22 @@ class Store:
             raise errors.ServiceUnavailable(
                 f"the store does not answer, and may have written the object: {error}"
             ) from error
+
+    async def _send(self, txn: TxnOp, charge: Charge, is_deletion: bool) -> TxnResult:
+        """Executes a transaction if the store has room for it. Raises ApiError, StorageError."""
+        account = await self._space.admit(charge, is_deletion=is_deletion)
+        revision = None
+        try:
+            with measure("etcd"):
+                result = await self._storage.txn(*txn)
+        except (NoSpace, TooLarge):
+            revision = 0
+            raise
+        else:
+            revision = result.revision if result.succeeded else 0
+            return result
+        finally:
+            self._space.settle(account, charge, revision)
 
 
 def _build_exists_error(served: Served, present: Entry) -> errors.AlreadyExists:

@@ -34,6 +34,7 @@ from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.events import CacheEvent
 from k8sfromscratch.components.apiserver.store.listeners import Listener, Term
 from k8sfromscratch.components.apiserver.store.objects import Change, Outcome, Store, Write
+from k8sfromscratch.core.apiserver.write_shares import APISERVER, Writer
 from k8sfromscratch.core.etcd.mvcc.types import RangeOp, prefix_end
 from k8sfromscratch.storage.interface import Storage
 
@@ -71,9 +72,18 @@ class Scope:
     Methods that read the cache raise CacheReplaced, except `peek`.
     """
 
-    __slots__ = ("_name", "_namespace", "_served", "_subresource", "_whole")
+    __slots__ = ("_name", "_namespace", "_served", "_subresource", "_whole", "_writer")
 
-    def __init__(self, whole: WholeStore, served: Served, namespace: str, name: str, subresource: str = "") -> None:
+    def __init__(
+        self,
+        whole: WholeStore,
+        served: Served,
+        namespace: str,
+        name: str,
+        subresource: str = "",
+        writer: Writer = APISERVER,
+    ) -> None:
+        self._writer = writer
         self._whole, self._served, self._subresource = whole, served, subresource
         self._namespace, self._name = namespace if served.resource.namespaced else "", name
 
@@ -89,7 +99,7 @@ class Scope:
         if resource not in related or not self._namespace:
             raise OutOfScope(resource)
         name = self._namespace if resource is NAMESPACES else ""
-        return Scope(self._whole, self._whole.catalog.get(resource), self._namespace, name)
+        return Scope(self._whole, self._whole.catalog.get(resource), self._namespace, name, writer=self._writer)
 
     # The watch cache
 
@@ -186,10 +196,10 @@ class Scope:
         return self._whole.store.read(self._served, self._check(key))
 
     def create(self, key: str, build: Callable[[], Write], *, dry_run: bool = False) -> Awaitable[Entry]:
-        return self._whole.store.create(self._served, self._check(key), build, dry_run=dry_run)
+        return self._whole.store.create(self._served, self._check(key), build, dry_run=dry_run, writer=self._writer)
 
     def update(self, key: str, change: Change, *, dry_run: bool = False) -> Awaitable[Outcome]:
-        return self._whole.store.update(self._served, self._check(key), change, dry_run=dry_run)
+        return self._whole.store.update(self._served, self._check(key), change, dry_run=dry_run, writer=self._writer)
 
     @property
     def _is_single(self) -> bool:

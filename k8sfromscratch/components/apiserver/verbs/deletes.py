@@ -9,7 +9,7 @@ from typing import Any
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.conditions import Condition, conditions_of, with_condition
-from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.objects import Object, is_deleting, status_of
 from k8sfromscratch.api.registry import JOBS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.subresource_kinds import RETURNS_DELETED
@@ -24,6 +24,7 @@ from k8sfromscratch.components.apiserver.services.allocation import Allocations
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Write
+from k8sfromscratch.components.apiserver.store.space import StoreFull
 from k8sfromscratch.components.apiserver.verbs.reads import Reads, parse_integer
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.verbs import deletion
@@ -77,8 +78,17 @@ class Deletes:
         """Deletes an object. Raises NotFound, Conflict if a precondition fails, or the error of admission.
 
         A pod takes up to three writes, and watchers receive each: `condition`, which explains the deletion in its status;
-        the deletionTimestamp; the removal, if no grace period or finalizer keeps the pod.
+        the deletionTimestamp; the removal, if no grace period or finalizer keeps the pod. A full store accepts
+        only the removal.
         """
+        try:
+            return await self._delete_in_steps(call, key, options, condition, is_store_full=False)
+        except StoreFull:
+            return await self._delete_in_steps(call, key, options, None, is_store_full=True)
+
+    async def _delete_in_steps(
+        self, call: Call, key: str, options: DeleteOptions, condition: Condition | None, *, is_store_full: bool
+    ) -> Outcome:
         served, resource = call.served, call.served.resource
         namespace, _, name = key.rpartition("/")
         if call.dry_run:
@@ -92,7 +102,10 @@ class Deletes:
             if deletion.prepare_deletion(served.stored, old, options, self._env.clock.now()):
                 return self._allocations.for_delete(served.stored, stored)
             is_removable = deletion.is_removable(served.stored, old)
-            return Write(old, size_bytes=call.work_bytes)
+            if is_removable and is_store_full:
+                return self._allocations.for_delete(served.stored, old)
+            # A client can shorten the grace period or change the policy any number of times. These are ordinary writes.
+            return Write(old, size_bytes=call.work_bytes, is_deletion=is_removable or not is_deleting(stored))
 
         async def admit(old: Object | None) -> Write | Delete:
             old = _check_preconditions(resource, name, old, options)
@@ -116,7 +129,7 @@ class Deletes:
             if condition is None:
                 return await mark(old)
             old["status"] = {**status_of(old), "conditions": with_condition(conditions_of(old), condition)}
-            return Write(old, size_bytes=call.work_bytes)
+            return Write(old, size_bytes=call.work_bytes, is_deletion=not is_deleting(old))
 
         outcome = await call.objects.update(key, admit, dry_run=call.dry_run)
         if condition is not None:

@@ -307,7 +307,9 @@ class Writes:
             obj["metadata"].pop("resourceVersion", None)
             if deletion.is_removable(served.stored, obj):
                 return self._allocations.for_delete(served.stored, obj)
-            return _describe(call, self._allocations.for_update(served.stored, obj, old))
+            write = self._allocations.for_update(served.stored, obj, old)
+            write.is_deletion = deletion.is_finalizing(obj, old)
+            return _describe(call, write)
 
         while create_missing is not None:
             if is_gone or await self._is_missing(call):

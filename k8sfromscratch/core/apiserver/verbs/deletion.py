@@ -28,6 +28,9 @@ ORPHAN, FOREGROUND = "orphan", "foregroundDeletion"
 CUSTOM_CLEANUP = "customresourcecleanup.apiextensions.k8s.io"
 _POLICIES = {"": None, "Background": None, "Orphan": ORPHAN, "Foreground": FOREGROUND}
 
+_LAST_FINALIZERS = 8
+"""More than real objects have. Without a limit, one object would allow thousands of writes that count as a deletion."""
+
 _ORPHANING = frozenset({"jobs.batch", "replicationcontrollers"})
 """Resources that keep their dependents by default, for old clients. kubectl requests the policy Background."""
 
@@ -95,6 +98,13 @@ def is_removable(resource: Resource, obj: Object) -> bool:
     if "deletionTimestamp" not in metadata or metadata.get("finalizers") or _has_spec_finalizers(resource, obj):
         return False
     return not metadata.get("deletionGracePeriodSeconds")
+
+
+def is_finalizing(obj: Object, old: Object) -> bool:
+    """Returns whether an update removes one of the last finalizers of a marked object."""
+    before = old["metadata"].get("finalizers") or ()
+    after = obj["metadata"].get("finalizers") or ()
+    return "deletionTimestamp" in old["metadata"] and len(after) < len(before) <= _LAST_FINALIZERS
 
 
 def _begin_cleanup(definition: Object, now: datetime) -> None:
