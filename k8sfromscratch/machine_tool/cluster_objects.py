@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
+from k8sfromscratch.api import heavy_writer
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import annotations_of, key_of, spec_of
 from k8sfromscratch.machine_tool import nodes, objects, volumes
@@ -18,6 +19,7 @@ def read(namespaces: Sequence[str]) -> dict[str, Any]:
     missing, edited    objects of the add-ons, as arguments of kubectl
     drained, moving    the nodes and volumes that an interrupted command has left
     unavailable        the name of an APIService → the reason
+    heavy_writers      the Events that name the users that fill etcd
     """
     api = connect()
     found = nodes.list_workloads(namespaces)
@@ -34,6 +36,9 @@ def read(namespaces: Sequence[str]) -> dict[str, Any]:
         "drained": list_drained(found["nodes"]),
         "moving": list(volumes.read_moves(api)),
         "unavailable": list_unavailable(api.list_items("/apis/apiregistration.k8s.io/v1/apiservices")),
+        "heavy_writers": api.list_items(
+            f"/api/v1/namespaces/{heavy_writer.NAMESPACE}/events?fieldSelector={heavy_writer.SELECTOR}"
+        ),
     }
 
 

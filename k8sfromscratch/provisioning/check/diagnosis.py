@@ -17,6 +17,7 @@ from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume, judge_objects
 from k8sfromscratch.provisioning.check.decisions.observations import Observed, list_examined
 from k8sfromscratch.provisioning.check.decisions.pod_tests import judge_pod_test, list_unjudged_topics
+from k8sfromscratch.provisioning.check.decisions.store import judge_writers
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
@@ -53,6 +54,7 @@ def diagnose(deployment: Deployment, *, with_pods: bool) -> Diagnosis:
         names = [machine.name for machine, _ in list_examined(list(machines.values()))]
         addons = build_addon_pods(objects, names)
         findings += judge_objects(objects, addons, list_broken(findings))
+        findings += judge_writers(objects["heavy_writers"], deployment.clock.now().timestamp())
         broken = list_broken(findings)
         nodes = [name for name in names if name not in broken]
         has_controllers = all(any(_serves(seen, name) for seen in machines.values()) for name in CONTROLLERS)

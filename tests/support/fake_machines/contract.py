@@ -174,6 +174,7 @@ class RemoteContract:
         assert not any(found[name] for name in ("missing", "edited", "drained", "moving", "unavailable")), found[
             "edited"
         ]
+        assert isinstance(found["heavy_writers"], list)
 
     def test_pods_reach_each_other(self, machines: Machines) -> None:
         found = machines.master.test_pods([machines.master_name, machines.worker_name], ["dns"])

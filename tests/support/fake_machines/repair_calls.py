@@ -65,6 +65,7 @@ class RepairCalls(MachineCalls):
         store = self._get_api()
         drained = [name for name, node in store.nodes.items() if node.cordoned_by == "deployment"]
         found = {"missing": [] if store.addons else ["daemonset/addons"], "edited": [], "unavailable": {}}
+        found["heavy_writers"] = store.heavy_writers
         return {**self.list_workloads(namespaces), **found, "drained": drained, "moving": list(store.moves)}
 
     @reading

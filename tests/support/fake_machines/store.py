@@ -74,6 +74,7 @@ class Store:
     objects_bytes: int = 10**6
     history_bytes: int = 0
     has_alarm: bool = False
+    heavy_writers: list[Object] = field(default_factory=list)
 
     @property
     def used_bytes(self) -> int:

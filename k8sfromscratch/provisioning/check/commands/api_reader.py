@@ -10,12 +10,14 @@ from urllib.parse import urlsplit
 
 from cryptography import x509
 
+from k8sfromscratch.api import heavy_writer
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import (
     API_SERVICES,
     DAEMON_SETS,
     DEPLOYMENTS,
+    EVENTS,
     LEASES,
     NODES,
     PERSISTENT_VOLUME_CLAIMS,
@@ -67,10 +69,11 @@ async def read_api(client: Client, server: str, client_certificate: bytes = b"")
 
     version = await client.get_document("/version", {"gitVersion": Required(str)})
     nodes = await attempt("nodes", _list_items(client, NODES))
-    readiness, leases, addons, serving_certificate = await asyncio.gather(
+    readiness, leases, addons, heavy_writers, serving_certificate = await asyncio.gather(
         attempt("services", _read_readiness(client)),
         attempt("services", _list_items(client, LEASES, NAMESPACE)),
         attempt("add-ons", _read_addons(client, nodes or [])),
+        attempt("etcd", _list_items(client, EVENTS, heavy_writer.NAMESPACE, heavy_writer.SELECTOR)),
         attempt("certificates", _read_serving_certificate(server)),
     )
     own_certificate = x509.load_pem_x509_certificate(client_certificate) if client_certificate else None
@@ -80,14 +83,17 @@ async def read_api(client: Client, server: str, client_certificate: bytes = b"")
         leases=leases or (),
         nodes=nodes or (),
         addons=addons,
+        heavy_writers=heavy_writers or (),
         serving_certificate=serving_certificate,
         client_certificate=_get_validity(own_certificate) if own_certificate else None,
         errors=errors,
     )
 
 
-async def _list_items(client: Client, resource: Resource, namespace: str | None = None) -> list[Object]:
-    return list((await client.list(resource, namespace)).get("items") or ())
+async def _list_items(
+    client: Client, resource: Resource, namespace: str | None = None, selector: str = ""
+) -> list[Object]:
+    return list((await client.list(resource, namespace, field_selector=selector)).get("items") or ())
 
 
 async def _read_addons(client: Client, nodes: list[Object]) -> dict[str, Any]:

@@ -18,6 +18,7 @@ from k8sfromscratch.core.lifecycle.renewal import EXPIRIES
 from k8sfromscratch.provisioning.check.decisions.findings import TOPICS, Diagnosis, Finding, Topic
 from k8sfromscratch.provisioning.check.decisions.machines import judge_certificates
 from k8sfromscratch.provisioning.check.decisions.objects import judge_backup, judge_nodes, judge_objects
+from k8sfromscratch.provisioning.check.decisions.store import judge_writers
 from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
 
 ELECTED = ("kube-controller-manager", "kube-scheduler")
@@ -40,6 +41,8 @@ class ApiView:
     nodes: Sequence[Object] = ()
     addons: Mapping[str, Any] | None = None
     """The objects of kube-system in the format of `machine_tool.cluster_objects.read`, if they could be read."""
+    heavy_writers: Sequence[Object] = ()
+    """The Events of `api.heavy_writer`."""
     serving_certificate: Validity | None = None
     client_certificate: Validity | None = None
     errors: Mapping[Topic, str] = field(default_factory=dict)
@@ -55,6 +58,7 @@ def diagnose_silence(server: str, error: str) -> Diagnosis:
 
 def diagnose_api(view: ApiView, now_s: float) -> Diagnosis:
     findings = [*_judge_errors(view), *_judge_readiness(view), *_judge_leaders(view, now_s)]
+    findings += judge_writers(view.heavy_writers, now_s)
     certificates = _list_certificates(view)
     for owner, validities in certificates.items():
         findings += judge_certificates(owner, validities, now_s)

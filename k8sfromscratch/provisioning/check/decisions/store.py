@@ -1,7 +1,12 @@
-"""Finds the failures of the masters' own etcd: lost data, a lost quorum, and a full database."""
+"""Finds the failures of the masters' own etcd: lost data, a lost quorum, and a full database.
 
-from collections.abc import Collection, Iterator, Sequence
+Also names the user that fills any etcd, including an external one.
+"""
 
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from k8sfromscratch.api.heavy_writer import describe_heaviest
+from k8sfromscratch.api.objects import Object
 from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding
 from k8sfromscratch.provisioning.check.decisions.observations import Observed
 
@@ -27,6 +32,16 @@ def describe_lost_quorum(down: Collection[str], masters: int) -> Finding:
     remedy = f"start {', '.join(down)}. If they are lost, {rescue}replace them in the file, and {RESTORE}"
     cause = f"etcd has no quorum, because {len(down)} of {masters} masters are down"
     return Finding("etcd", "", cause, remedy, is_blocking=True)
+
+
+def judge_writers(events: Iterable[Object], now_s: float) -> Iterator[Finding]:
+    """`events` are the apiservers' reports of `api.heavy_writer`."""
+    if cause := describe_heaviest(events, now_s):
+        remedy = (
+            "correct or stop this client, or delete objects. The apiserver rejects its writes with 429 before etcd is"
+            " full. If the data is needed, raise --quota-backend-bytes of etcd"
+        )
+        yield Finding("etcd", "", cause, remedy, is_warning=True)
 
 
 def judge_store(machines: Sequence[Observed], broken: Collection[str]) -> Iterator[Finding]:

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.api.heavy_writer import CURRENT_S, HeavyWriter
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core.lifecycle.renewal import EXPIRIES
 from k8sfromscratch.provisioning.check.decisions.api_view import ApiView, diagnose_api
@@ -81,3 +82,14 @@ def test_each_problem_has_one_finding(change: dict[str, Any], topic: str, is_war
 @pytest.mark.parametrize("text", ["{}", "[1]", '{"a": 1}', '{"a": "soon"}', f'{{"a": "{format_offset(11 * DAY_S)}"}}'])
 def test_an_invalid_annotation_and_a_certificate_that_is_not_due_are_no_problem(text: str) -> None:
     assert diagnose_api(replace(HEALTHY, nodes=[build_node(expiries=text)]), NOW_S).findings == ()
+
+
+def test_the_current_writer_with_the_most_bytes_is_named() -> None:
+    def report(user: str, written_bytes: int, age_s: float) -> dict[str, Any]:
+        writer = HeavyWriter(user, "configmaps", f"shop/of-{user}", written_bytes, 0, 0)
+        return writer.build_event(datetime.fromtimestamp(NOW_S - age_s, UTC))
+
+    events = [report("earlier", 900, CURRENT_S + 1), report("heavy", 80, 5), report("light", 9, 1), {"metadata": {}}]
+    (finding,) = diagnose_api(replace(HEALTHY, heavy_writers=events), NOW_S).findings
+    assert (finding.topic, finding.is_warning) == ("etcd", True)
+    assert "user heavy " in finding.cause and "configmaps shop/of-heavy" in finding.cause

@@ -2,6 +2,8 @@
 
 import pytest
 
+from k8sfromscratch.api.heavy_writer import HeavyWriter
+from k8sfromscratch.provisioning.check.diagnosis import diagnose
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
@@ -48,6 +50,14 @@ def test_an_etcd_with_room_keeps_its_history(site: Site) -> None:
     site.store.history_bytes = 1000
     site.apply()
     assert site.store.history_bytes == 1000
+
+
+def test_the_check_names_the_user_and_the_object_that_write_most(site: Site) -> None:
+    site.apply()
+    writer = HeavyWriter("operator", "configmaps", "shop/state", 10**9, 10**9, QUOTA_BYTES)
+    site.store.heavy_writers = [writer.build_event(site.deployment.clock.now())]
+    (finding,) = diagnose(site.deployment, with_pods=False).findings
+    assert (finding.cause, finding.is_warning) == (writer.describe(), True)
 
 
 def test_only_a_restore_accepts_a_quota_below_the_present_data(site: Site) -> None:
