@@ -13,6 +13,8 @@ REASON = "HeavyWriter"
 SELECTOR = f"reason={REASON}"
 CURRENT_S = 600
 """The time for which a report counts. An apiserver repeats it while the writer continues."""
+_KEY_MAX = 320
+"""Enough for a namespace and a DNS name. The names of roles have no limit."""
 _WRITTEN_BYTES = "k8sfromscratch.io/written-bytes"
 
 
@@ -25,9 +27,9 @@ class HeavyWriter(NamedTuple):
     quota_bytes: int
 
     def describe(self) -> str:
-        return (
+        return _keep_printable(
             f"the user {self.user} writes most to etcd (recently {self.written_bytes / 1e6:.0f} MB), above all to"
-            f" {self.resource} {self.key}. etcd has {self.occupied_bytes / 1e6:.0f} of {self.quota_bytes / 1e6:.0f} MB"
+            f" {self.resource} {self.key[:_KEY_MAX]}. etcd has {self.occupied_bytes / 1e6:.0f} of {self.quota_bytes / 1e6:.0f} MB"
         )
 
     def build_event(self, now: datetime) -> Object:
@@ -58,4 +60,9 @@ def describe_heaviest(events: Iterable[Object], now_s: float) -> str:
                 reports.append((int(annotations_of(event)[_WRITTEN_BYTES]), str(event["message"])))
         except (KeyError, TypeError, ValueError):
             continue
-    return max(reports, default=(0, ""))[1]
+    return _keep_printable(max(reports, default=(0, ""))[1])
+
+
+def _keep_printable(text: str) -> str:
+    """A tenant chooses the names of its objects, and those of roles can contain control sequences for terminals."""
+    return "".join(filter(str.isprintable, text))

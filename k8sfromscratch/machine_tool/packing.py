@@ -11,6 +11,7 @@ SHARED = (
     *("api/conditions.py", "api/objects.py", "api/on_demand.py", "api/pods/spec.py", "api/times.py"),
     "api/backup_status.py",
     "api/data/descriptors.py",
+    "api/heavy_writer.py",
     "components/backup/etcd_tool.py",
     "core/backoff.py",
     "core/etcd/rpc/messages.py",

@@ -105,6 +105,8 @@ class DurableStorage:
 class _FileMaintenance:
     """Implements `storage.interface.Maintenance`. The store is the only member, and its alarm ends with its cause."""
 
+    is_shared = False
+
     def __init__(self, storage: DurableStorage, engine: Engine) -> None:
         self._storage = storage
         self._engine = engine

@@ -67,6 +67,9 @@ class DiskFailed(Unavailable):
 class Maintenance(Protocol):
     """The operations that keep a store below its quota. One task calls them, and begins with `measure`."""
 
+    is_shared: bool
+    """Whether other processes can change the store."""
+
     async def measure(self) -> StoreSize: ...
 
     async def discard_history(self, revision: int) -> None:

@@ -130,6 +130,8 @@ class LocalStorage:
 class _MemoryMaintenance:
     """Implements `storage.interface.Maintenance`. Memory has no free pages, and the alarm ends with its cause."""
 
+    is_shared = False
+
     def __init__(self, store: MvccStore, backend: MemoryBackend, quota_bytes: int) -> None:
         self._store = store
         self._backend = backend

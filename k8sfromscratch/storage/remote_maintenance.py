@@ -57,6 +57,8 @@ class _Endpoint:
 class RemoteMaintenance:
     """Implements `storage.interface.Maintenance`. `tls` is for gRPC, and `http_tls` must not offer HTTP/2."""
 
+    is_shared = True
+
     def __init__(self, urls: Sequence[str], tls: ssl.SSLContext | None, http_tls: ssl.SSLContext | None) -> None:
         self._tls = tls
         self._http_tls = http_tls

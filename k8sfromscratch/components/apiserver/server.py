@@ -196,7 +196,7 @@ class ApiServer:
         self.view = CacheView(self.catalog)
         self.feed = Feed(self.storage, self.catalog.caches)
         is_stale = None if self.encryption is None else self.encryption.storage.is_stale
-        self.space = Space(self.feed)
+        self.space = Space(self.feed, env.clock)
         event_leases = EventLeases(self.storage, env.clock, options.event_ttl_s)
         self.store = Store(self.storage, self.feed, self.space, event_leases, is_stale)
         self.whole = WholeStore(self.storage, self.store, self.catalog, self.view)

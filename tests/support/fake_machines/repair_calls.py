@@ -64,7 +64,11 @@ class RepairCalls(MachineCalls):
     def read_cluster_objects(self, namespaces: Sequence[str]) -> dict[str, Any]:
         store = self._get_api()
         drained = [name for name, node in store.nodes.items() if node.cordoned_by == "deployment"]
-        found = {"missing": [] if store.addons else ["daemonset/addons"], "edited": [], "unavailable": {}}
+        found: dict[str, Any] = {
+            "missing": [] if store.addons else ["daemonset/addons"],
+            "edited": [],
+            "unavailable": {},
+        }
         found["heavy_writers"] = store.heavy_writers
         return {**self.list_workloads(namespaces), **found, "drained": drained, "moving": list(store.moves)}
 

@@ -25,12 +25,11 @@ _EXCESSIVE = 0.1
 
 async def run(space: Space, client: Client, clock: Clock) -> None:
     """Reports periodically until it is canceled. Also lets the writers' accounts age."""
-    loop = asyncio.get_running_loop()
     while True:
-        began_s = loop.time()
+        began_s = clock.monotonic()
         await asyncio.sleep(PERIOD_S)
-        space.accounts.age(loop.time() - began_s, space.usage.quota_bytes, loop.time())
-        writer = _find_writer(space, loop.time() - PERIOD_S)
+        space.accounts.age(clock.monotonic() - began_s, space.usage.quota_bytes, clock.monotonic())
+        writer = _find_writer(space, clock.monotonic() - PERIOD_S)
         space.is_tight = False
         if writer is not None:
             log.warning("%s", writer.describe())

@@ -11,6 +11,7 @@ from collections import deque
 from contextlib import suppress
 
 from k8sfromscratch.api import errors
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.core.apiserver.write_shares import Account, Accounts, Charge, Verdict
 from k8sfromscratch.core.etcd.space import CLUSTER_LIMIT, STEP, USERS_LIMIT, Usage
@@ -36,7 +37,7 @@ class StoreFull(errors.InternalError):
 
 
 class Space:
-    def __init__(self, feed: Feed) -> None:
+    def __init__(self, feed: Feed, clock: Clock) -> None:
         self.usage = Usage()
         self.accounts = Accounts()
         self.needs_upkeep = asyncio.Event()
@@ -45,6 +46,7 @@ class Space:
         self.is_tight = False
         """Whether a write was rejected, or the history was compacted early, since the last report."""
         self._feed = feed
+        self._clock = clock
         self._in_flight_bytes = 0
         self._unseen: deque[tuple[int, Account, int]] = deque()
         """The revision, account and size of each finished write that is still in flight."""
@@ -57,7 +59,7 @@ class Space:
 
         Never rejects a deletion. If that must write the object first, it waits until a compaction has made room.
         """
-        account = self.accounts.open(charge, asyncio.get_running_loop().time())
+        account = self.accounts.open(charge, self._clock.monotonic())
         if charge.written_bytes and is_deletion:
             await self._wait_for_room(charge)
         elif charge.written_bytes:
@@ -72,7 +74,7 @@ class Space:
         An unknown result counts as a write. Otherwise, a client that always disconnects early would never pay.
         """
         if revision != 0:
-            account.add(charge, self.usage.quota_bytes, asyncio.get_running_loop().time())
+            account.add(charge, self.usage.quota_bytes, self._clock.monotonic())
         self._unseen.append((revision or 0, account, charge.written_bytes))
         self._release_seen()
 
@@ -101,16 +103,15 @@ class Space:
         self._release_seen()
         limit_bytes = (CLUSTER_LIMIT if may_use_reserve else USERS_LIMIT) * usage.quota_bytes
         free_bytes = limit_bytes - usage.occupied_bytes - self._in_flight_bytes
-        now_s = asyncio.get_running_loop().time()
+        now_s = self._clock.monotonic()
         return account.judge(charge, free_bytes, usage.quota_bytes, now_s, is_file_limited=usage.is_file_limited)
 
     async def _wait_for_room(self, charge: Charge) -> None:
         """Judges a deletion like the first write of a new writer. Returns early if waiting cannot make room."""
-        loop = asyncio.get_running_loop()
-        end_s = loop.time() + _DELETION_WAIT_S
-        while loop.time() < end_s:
+        end_s = self._clock.monotonic() + _DELETION_WAIT_S
+        while self._clock.monotonic() < end_s:
             has_history = self.usage.has_history
-            if self._judge(Account(loop.time()), charge, may_use_reserve=not has_history) == "fits":
+            if self._judge(Account(self._clock.monotonic()), charge, may_use_reserve=not has_history) == "fits":
                 return
             if not has_history and not self._in_flight_bytes:
                 return

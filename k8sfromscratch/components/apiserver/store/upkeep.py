@@ -2,8 +2,8 @@
 
     measure ─► compact ─► measure ─► defragment one member ─► measure ─► … ─► clear the alarm
 
-A round begins when 1 % of the quota was written, when a write has found no room, and otherwise every IDLE_S. Most rounds
-only measure. `core.etcd.space` makes the decisions, and `compaction` deletes history by its age.
+A round begins when 1 % of the quota was written, when a write has found no room, and every IDLE_S if other programs can
+write to the store. Most rounds only measure. `core.etcd.space` makes the decisions. `compaction` deletes history by age.
 
 All apiservers run rounds. They use no lock, because etcd cannot store one while it has the alarm. A second compaction of
 the same revision has no effect, and all apiservers defragment the members in the same order.
@@ -59,7 +59,7 @@ class Upkeep:
                 finished.set()
             await asyncio.sleep(_PAUSE_S)
             with suppress(TimeoutError):
-                async with asyncio.timeout(IDLE_S):
+                async with asyncio.timeout(IDLE_S if self._maintenance.is_shared else None):
                     await self._space.needs_upkeep.wait()
 
     async def _run_round(self, is_demanded: bool) -> None:

@@ -86,7 +86,7 @@ def test_an_invalid_annotation_and_a_certificate_that_is_not_due_are_no_problem(
 
 def test_the_current_writer_with_the_most_bytes_is_named() -> None:
     def report(user: str, written_bytes: int, age_s: float) -> dict[str, Any]:
-        writer = HeavyWriter(user, "configmaps", f"shop/of-{user}", written_bytes, 0, 0)
+        writer = HeavyWriter(user, "configmaps", f"shop/of-\x1b{user}", written_bytes, 0, 0)
         return writer.build_event(datetime.fromtimestamp(NOW_S - age_s, UTC))
 
     events = [report("earlier", 900, CURRENT_S + 1), report("heavy", 80, 5), report("light", 9, 1), {"metadata": {}}]

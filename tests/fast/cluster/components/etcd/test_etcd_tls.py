@@ -7,6 +7,7 @@ import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -88,6 +89,17 @@ def test_client_with_a_certificate_can_write(endpoint: str, certificates: Certif
         )
         await storage.txn([], [PutOp(b"a", b"1")])
         assert [kv.value for kv in (await storage.range(RangeOp(b"a"))).kvs] == [b"1"]
+        await storage.close()
+
+    asyncio.run(main())
+
+
+def test_client_with_a_certificate_reads_the_quota(endpoint: str, certificates: Certificates) -> None:
+    async def main() -> None:
+        create_context = partial(client_context, ca_file=certificates.ca, files=certificates.client)
+        storage = RemoteStorage([endpoint], create_context(alpn=("h2",)), create_context())
+        await storage.range(RangeOp(b"a"))  # waits for the election
+        assert (await storage.maintenance.measure()).quota_bytes == 2 * 1024**3
         await storage.close()
 
     asyncio.run(main())

@@ -16,7 +16,6 @@ from k8sfromscratch.storage.interface import NoSpace, Storage
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.fast.cluster.components.apiserver.conftest import Api, serving
 from tests.fast.cluster.components.apiserver.store.test_space import MAPS, build_map, patch_label, require_room
-from tests.support.programs.etcd_cluster import EtcdCluster
 from tests.support.programs.etcd_process import WITHIN_S, EtcdProcess
 
 QUOTA_BYTES = 6_000_000
@@ -95,15 +94,3 @@ def test_objects_can_be_deleted_during_the_alarm_which_then_ends(etcd: EtcdProce
 
     run_with_api(etcd.endpoint, test)
     assert not read_status(etcd).errors
-
-
-def test_a_new_apiserver_repairs_all_members_through_one_endpoint(tmp_path: Path) -> None:
-    async def fill(endpoint: str) -> None:
-        async with connect(endpoint) as storage:
-            await raise_alarm(storage, itertools.repeat(b"foreign"))
-
-    with EtcdCluster(tmp_path, 3, QUOTA) as cluster:
-        endpoint = cluster.leader().endpoint
-        asyncio.run(fill(endpoint))
-        run_with_api(endpoint, wait_for_room)
-        assert not cluster.leader().status().errors

@@ -2,7 +2,6 @@
 
 import base64
 import os
-import re
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -69,23 +68,23 @@ def test_a_second_runtime_stays(cluster: Cluster) -> None:
     cluster.kfs("plan", "--exit-code")
 
 
-def test_a_full_etcd_gets_a_larger_quota(cluster: Cluster) -> None:
+def test_a_writer_that_would_fill_etcd_is_named_and_gets_a_larger_quota(cluster: Cluster) -> None:
     cluster.write(etcd_flags="--quota-backend-bytes=16000000")
     cluster.apply()
     cluster.kubectl("create", "namespace", "large")
-    for attempt in range(3):  # while history fills a part of the quota, a compaction is enough
-        for number in range(60):
-            create = ("-n", "large", "create", "configmap", f"c{attempt}-{number}", "--from-file=a=/dev/stdin")
-            if not cluster.kubectl(*create, stdin=base64.b64encode(os.urandom(750_000)).decode(), status=None):
-                break
-        require_causes(cluster, "etcd is full .*: run `kfs cluster apply`")
-        if (applied := cluster.kfs("apply", status=None)).returncode:
-            break
-    advice = re.search(r"add (--quota-backend-bytes=\d+) to `etcd_flags`", applied.stderr)
-    assert advice is not None
-    cluster.write(etcd_flags=advice[1])
-    assert "accepts writes again" in str(cluster.apply()["notices"])
+
+    def create(name: str, status: int | None) -> str:
+        command = ("-n", "large", "create", "configmap", name, "--from-file=a=/dev/stdin")
+        return cluster.kubectl(*command, stdin=base64.b64encode(os.urandom(750_000)).decode(), status=status)
+
+    assert not all(create(f"c{number}", None) for number in range(60))
+    wait_until(lambda: any("configmaps large/c" in finding["cause"] for finding in check(cluster)["findings"]))
+    require_causes(cluster)
+    cluster.write(etcd_flags="--quota-backend-bytes=1000000000")
+    cluster.apply()
+    create("another", 0)
     cluster.kubectl("delete", "namespace", "large")
+    cluster.kubectl("-n", "kube-system", "delete", "events", "--field-selector=reason=HeavyWriter")
 
 
 def test_a_claim_that_fills_the_masters_disk_can_be_deleted(cluster: Cluster) -> None:
