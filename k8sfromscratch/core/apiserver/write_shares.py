@@ -5,7 +5,7 @@ A write needs room for itself, and must leave room for others. The more its writ
     occupied + 3 × (size + the writer's writes in flight) + margin + debt  ≤  limit
 
     debt      the history that the writer has caused. It shrinks at a constant rate, which is thus the writer's speed.
-    margin    only for a write that adds data. It grows with the data that the writer has added in the last hours:
+    margin    mainly for a write that adds data. It grows with the data that the writer has added in the last hours:
               0.5 % of the quota for 0.1 %, 4.5 % for 10 %, and 12 % for 80 %.
 
 A writer without debt and margin therefore finds room, however many others use all that they can. Each apiserver has its
@@ -22,13 +22,16 @@ from k8sfromscratch.api.records import mutable_record
 
 _IN_FLIGHT_FACTOR = 3
 """An apiserver does not know which writes the others have in flight. etcd also needs room to copy the changed pages."""
-_QUOTA_S = 240
-_RATE_MIN_BYTES_PER_S = 2_000_000
-"""A writer can rewrite the whole quota in _QUOTA_S, or at this rate if that is faster. With 2 GiB, that is 9 MB/s."""
+_RATE_BYTES_PER_S = 2_000_000
+_QUOTA_S_MIN = 10
+_QUOTA_S_MAX = 240
+"""The rate at which debt shrinks, and the limits of the time in which that amounts to the quota. 2 GiB have 9 MB/s."""
+_SMALL_BYTES = 16 * 1024
+"""A write of this size fits into the gaps between large objects."""
 _MARGIN_DIVISOR = 7
 _COPIES = 14
 """Upstream's etcd keeps several objects in one page, and copies the page for each change. With many objects of 1 MB, the
-file of version 3.4 was up to 15 MB larger than the data."""
+file of version 3.4 was up to 15 MB larger than the data. The margin of a writer of large objects includes this."""
 _GROWTH_HALF_LIFE_S = 3600
 """Added data must fade, because an account does not learn that another user has deleted its objects."""
 _WRITTEN_HALF_LIFE_S = 300
@@ -84,6 +87,17 @@ class Charge(NamedTuple):
         return self.written_bytes <= self.replaced_bytes + _MARKS_BYTES
 
 
+class Room(NamedTuple):
+    """The state of the store, from `core.etcd.space.Usage`."""
+
+    free_bytes: float
+    """The limit less the occupied bytes."""
+    quota_bytes: int
+    is_file_limited: bool = False
+    history_bytes: int = 0
+    gaps_bytes: int = 0
+
+
 class Target(NamedTuple):
     """A user, and an object that it writes."""
 
@@ -99,7 +113,6 @@ class Account:
     debt_bytes: float = 0
     grown_bytes: float = 0
     written_bytes: float = 0
-    """Only for reports, like `targets`."""
     in_flight_bytes: int = 0
     targets: dict[Target, float] = field(default_factory=dict)
 
@@ -108,26 +121,27 @@ class Account:
         return max(self.written_bytes, self.grown_bytes)
 
     def find_debt_bytes(self, quota_bytes: int, now_s: float) -> float:
-        rate_bytes_per_s = max(quota_bytes / _QUOTA_S, _RATE_MIN_BYTES_PER_S)
+        rate_bytes_per_s = min(max(_RATE_BYTES_PER_S, quota_bytes / _QUOTA_S_MAX), quota_bytes / _QUOTA_S_MIN)
         return max(self.debt_bytes - (now_s - self.changed_s) * rate_bytes_per_s, 0)
 
-    def judge(
-        self, charge: Charge, free_bytes: float, quota_bytes: int, now_s: float, *, is_file_limited: bool
-    ) -> Verdict:
-        """Applies the module's rule. `free_bytes` is the limit less the occupied bytes.
-
-        `is_file_limited` is true for upstream's etcd, whose quota also counts the free pages of its file.
-        """
-        free_bytes -= _IN_FLIGHT_FACTOR * charge.written_bytes
-        if charge.written_bytes > charge.replaced_bytes:
-            free_bytes -= math.sqrt(self.grown_bytes * quota_bytes) / _MARGIN_DIVISOR
-            if is_file_limited:
-                free_bytes -= min(self.grown_bytes, _COPIES * charge.written_bytes)
+    def judge(self, charge: Charge, room: Room, now_s: float) -> Verdict:
+        """Applies the module's rule."""
+        free_bytes = room.free_bytes - _IN_FLIGHT_FACTOR * charge.written_bytes - self._find_margin_bytes(charge, room)
+        if charge.written_bytes <= _SMALL_BYTES:
+            free_bytes += room.gaps_bytes
         if free_bytes < 0:
             return "no room"
-        if free_bytes < _IN_FLIGHT_FACTOR * self.in_flight_bytes + self.find_debt_bytes(quota_bytes, now_s):
+        if free_bytes < _IN_FLIGHT_FACTOR * self.in_flight_bytes + self.find_debt_bytes(room.quota_bytes, now_s):
             return "too fast"
         return "fits"
+
+    def _find_margin_bytes(self, charge: Charge, room: Room) -> float:
+        grown_bytes = self.grown_bytes if charge.written_bytes > charge.replaced_bytes else 0
+        margin_bytes = math.sqrt(grown_bytes * room.quota_bytes) / _MARGIN_DIVISOR
+        if room.is_file_limited:
+            copied_bytes = max(grown_bytes, min(self.written_bytes, room.history_bytes))
+            margin_bytes += min(copied_bytes, _COPIES * charge.written_bytes)
+        return margin_bytes
 
     def add(self, charge: Charge, quota_bytes: int, now_s: float) -> None:
         """A deletion causes debt only for data that the same writer has added. To clean up after others is free."""

@@ -64,11 +64,14 @@ class StoreSize(NamedTuple):
         return min((member.quota_bytes for member in self.members if member.quota_bytes), default=0)
 
     @property
+    def used_bytes(self) -> int:
+        return max(member.used_bytes for member in self.members)
+
+    @property
     def occupied_bytes(self) -> int:
         """How much of the quota the fullest member needs."""
         files = [member.file_bytes for member in self.members if member.is_file_limited]
-        used_bytes = max(member.used_bytes for member in self.members)
-        return max(used_bytes, max(files, default=0) - int(_FILE_SLACK * self.quota_bytes))
+        return max(self.used_bytes, max(files, default=0) - int(_FILE_SLACK * self.quota_bytes))
 
 
 def select_fragmented(size: StoreSize, outdated: Collection[int] = ()) -> MemberSize | None:
@@ -143,6 +146,8 @@ class Usage:
         """0 until a measurement contains it."""
         self.has_alarm = False
         self.is_file_limited = False
+        self.gaps_bytes = 0
+        """The part of `occupied_bytes` that is free pages."""
         self._written_bytes = 0
         self._changed_bytes = 0
         """The size of all history that has ever arisen."""
@@ -161,9 +166,14 @@ class Usage:
         return self._offset_bytes + self._written_bytes
 
     @property
+    def history_bytes(self) -> int:
+        """The history since the last early compaction. A periodic one may have deleted a part of it."""
+        return self._changed_bytes - self._compacted.changed_bytes
+
+    @property
     def has_history(self) -> bool:
         """Whether a compaction could make room."""
-        return self._changed_bytes - self._compacted.changed_bytes >= STEP * self.quota_bytes
+        return self.history_bytes >= STEP * self.quota_bytes
 
     def add_change(self, revision: int, written_bytes: int, replaced_bytes: int) -> None:
         self._written_bytes += written_bytes
@@ -175,6 +185,7 @@ class Usage:
     def add_measurement(self, size: StoreSize, now_s: float) -> None:
         self.quota_bytes = size.quota_bytes
         self.has_alarm = size.has_space_alarm
+        self.gaps_bytes = size.occupied_bytes - size.used_bytes
         self.is_file_limited = any(member.is_file_limited for member in size.members)
         file_bytes = sum(member.file_bytes for member in size.members)
         has_shrunk = self._is_compacted or file_bytes < self._file_bytes
@@ -199,7 +210,7 @@ class Usage:
         if self.has_alarm or (is_demanded and self.has_history) or (is_tight and has_grown):
             return latest
         room_bytes = max(USERS_LIMIT * quota_bytes - self.occupied_bytes, STEP * quota_bytes)
-        if self._changed_bytes - self._compacted.changed_bytes < room_bytes:
+        if self.history_bytes < room_bytes:
             return 0
         old = (mark.revision for mark in self._marks if self._changed_bytes - mark.changed_bytes >= room_bytes / 2)
         return max(old, default=latest)

@@ -13,7 +13,7 @@ from contextlib import suppress
 from k8sfromscratch.api import errors
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.apiserver.write_shares import Account, Accounts, Charge, Verdict
+from k8sfromscratch.core.apiserver.write_shares import Account, Accounts, Charge, Room, Verdict
 from k8sfromscratch.core.etcd.space import CLUSTER_LIMIT, STEP, USERS_LIMIT, Usage
 
 _DELETION_WAIT_S = 20.0
@@ -103,8 +103,8 @@ class Space:
         self._release_seen()
         limit_bytes = (CLUSTER_LIMIT if may_use_reserve else USERS_LIMIT) * usage.quota_bytes
         free_bytes = limit_bytes - usage.occupied_bytes - self._in_flight_bytes
-        now_s = self._clock.monotonic()
-        return account.judge(charge, free_bytes, usage.quota_bytes, now_s, is_file_limited=usage.is_file_limited)
+        room = Room(free_bytes, usage.quota_bytes, usage.is_file_limited, usage.history_bytes, usage.gaps_bytes)
+        return account.judge(charge, room, self._clock.monotonic())
 
     async def _wait_for_room(self, charge: Charge) -> None:
         """Judges a deletion like the first write of a new writer. Returns early if waiting cannot make room."""

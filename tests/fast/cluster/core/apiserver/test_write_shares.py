@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.apiserver.write_shares import ACCOUNTS_MAX, Account, Accounts, Charge, Target, Writer
+from k8sfromscratch.core.apiserver.write_shares import ACCOUNTS_MAX, Account, Accounts, Charge, Room, Target, Writer
 
 QUOTA_BYTES = 50_000_000
 
@@ -17,11 +17,23 @@ def test_heavy_writers_leave_room_for_a_new_one(count: int, replaced_bytes: int)
     heavy = build_charge("heavy", 100_000, replaced_bytes)
     free_bytes = QUOTA_BYTES
     for account in [Account(0) for _ in range(count)] * 500:
-        if account.judge(heavy, free_bytes, QUOTA_BYTES, 0, is_file_limited=False) == "fits":
+        if account.judge(heavy, Room(free_bytes, QUOTA_BYTES), 0) == "fits":
             account.add(heavy, QUOTA_BYTES, 0)
             free_bytes -= heavy.written_bytes
     assert free_bytes <= 0.51 * QUOTA_BYTES
-    assert Account(0).judge(build_charge("new", 500_000), free_bytes, QUOTA_BYTES, 0, is_file_limited=False) == "fits"
+    assert Account(0).judge(build_charge("new", 500_000), Room(free_bytes, QUOTA_BYTES), 0) == "fits"
+
+
+def test_upstreams_etcd_needs_room_to_copy_large_objects_and_has_gaps_for_small_ones() -> None:
+    large = build_charge("heavy", 1_000_000, 1_000_000)
+    heavy = Account(0, written_bytes=QUOTA_BYTES)
+    room = Room(10_000_000, QUOTA_BYTES, is_file_limited=True, history_bytes=10_000_000)
+    assert heavy.judge(large, room, 0) == "no room"
+    assert heavy.judge(large, room._replace(history_bytes=0), 0) == "fits"
+    assert Account(0).judge(large, room, 0) == "fits"
+    only_gaps = room._replace(free_bytes=-1, gaps_bytes=10_000_000)
+    assert Account(0).judge(large, only_gaps, 0) == "no room"
+    assert Account(0).judge(build_charge("light", 1000), only_gaps, 0) == "fits"
 
 
 def test_to_delete_the_objects_of_others_causes_no_debt() -> None:

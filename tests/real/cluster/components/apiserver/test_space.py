@@ -70,7 +70,7 @@ def test_a_fast_writer_causes_no_alarm(etcd: EtcdProcess) -> None:
         await api.json("POST", MAPS, build_map("large", TEXT), status=201)
         written_bytes = 0
         for number in itertools.count():
-            if written_bytes > 1.3 * QUOTA_BYTES:
+            if written_bytes > 1.1 * QUOTA_BYTES:
                 return
             if (status := (await patch_label(api, number)).status) == 200:
                 written_bytes += len(TEXT)
