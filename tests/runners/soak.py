@@ -52,6 +52,7 @@ def plan(driver: str) -> Parts:
             Group("killed", (run_pytest("20 seeds", 21, KILLED),), {"KFS_KILL_SEEDS": "20"}),
         ),
         "hostile": _plan_hostile_clients(),
+        "heavy-writers": (Group("etcd-space", _plan_heavy_writers()),),
         "networks": (
             _plan_lab("dual", 80, LAB_IP_FAMILIES="ipv4,ipv6"),
             _plan_lab("ipv6", 79, LAB_IP_FAMILIES="ipv6"),
@@ -217,7 +218,6 @@ def _plan_hostile_clients() -> tuple[Group, ...]:
         Group("tenant", requests),
         Group("hostile-node", node_input),
         Group("slow-clients", (slow,)),
-        Group("heavy-writer", _plan_heavy_writers()),
         Group("slow-clients-lab", run_in_lab(slow_in_lab), _build_variables(71) | {"LAB_MEMORY_MB": "2048"}),
     )
 
