@@ -5,8 +5,9 @@ A write needs room for itself, and must leave room for others. The more its writ
     occupied + 3 × (size + the writer's writes in flight) + margin + debt  ≤  limit
 
     debt      the history that the writer has caused. It shrinks at a constant rate, which is thus the writer's speed.
-    margin    mainly for a write that adds data. It grows with the data that the writer has added in the last hours:
-              0.5 % of the quota for 0.1 %, 4.5 % for 10 %, and 12 % for 80 %.
+    margin    for a write that adds data, it grows with the data that the writer has added in the last hours:
+              0.5 % of the quota for 0.1 %, 4.5 % for 10 %, and 12 % for 80 %. A busy writer also leaves up to
+              14 times the size of its write, until a compaction has deleted the history.
 
 A writer without debt and margin therefore finds room, however many others use all that they can. Each apiserver has its
 own accounts. The rule still holds with several, because `occupied` contains the writes of all.
@@ -31,7 +32,7 @@ _SMALL_BYTES = 16 * 1024
 _MARGIN_DIVISOR = 7
 _COPIES = 14
 """Upstream's etcd keeps several objects in one page, and copies the page for each change. With many objects of 1 MB, the
-file of version 3.4 was up to 15 MB larger than the data. The margin of a writer of large objects includes this."""
+file of version 3.4 was up to 15 MB larger than the data. Our file also needs new pages before it can reuse old ones."""
 _GROWTH_HALF_LIFE_S = 3600
 """Added data must fade, because an account does not learn that another user has deleted its objects."""
 _WRITTEN_HALF_LIFE_S = 300
@@ -137,11 +138,10 @@ class Account:
 
     def _find_margin_bytes(self, charge: Charge, room: Room) -> float:
         grown_bytes = self.grown_bytes if charge.written_bytes > charge.replaced_bytes else 0
-        margin_bytes = math.sqrt(grown_bytes * room.quota_bytes) / _MARGIN_DIVISOR
-        if room.is_file_limited:
-            copied_bytes = max(grown_bytes, min(self.written_bytes, room.history_bytes))
-            margin_bytes += min(copied_bytes, _COPIES * charge.written_bytes)
-        return margin_bytes
+        uncompacted_bytes = min(self.written_bytes, room.history_bytes)
+        copied_bytes = max(uncompacted_bytes, grown_bytes if room.is_file_limited else 0)
+        for_copies_bytes = min(copied_bytes, _COPIES * charge.written_bytes)
+        return math.sqrt(grown_bytes * room.quota_bytes) / _MARGIN_DIVISOR + for_copies_bytes
 
     def add(self, charge: Charge, quota_bytes: int, now_s: float) -> None:
         """A deletion causes debt only for data that the same writer has added. To clean up after others is free."""

@@ -24,7 +24,7 @@ def test_heavy_writers_leave_room_for_a_new_one(count: int, replaced_bytes: int)
     assert Account(0).judge(build_charge("new", 500_000), Room(free_bytes, QUOTA_BYTES), 0) == "fits"
 
 
-def test_upstreams_etcd_needs_room_to_copy_large_objects_and_has_gaps_for_small_ones() -> None:
+def test_a_busy_writer_of_large_objects_leaves_room_and_small_objects_fit_into_gaps() -> None:
     large = build_charge("heavy", 1_000_000, 1_000_000)
     heavy = Account(0, written_bytes=QUOTA_BYTES)
     room = Room(10_000_000, QUOTA_BYTES, is_file_limited=True, history_bytes=10_000_000)

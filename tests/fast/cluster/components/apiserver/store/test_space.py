@@ -113,7 +113,7 @@ def test_a_writer_of_history_must_wait_and_others_need_not(load: Load) -> None:
         async with serve(env) as (api,):
             count = await fill(api, load)
             await api.json("POST", MAPS, build_map("other"), user=NEIGHBOR, status=201)
-            await asyncio.sleep(1)
+            await asyncio.sleep(5)
             assert (await load(api, count)).status < 300
 
     run_virtual(main)
