@@ -12,6 +12,7 @@ The history may be as large as the room. An early compaction keeps the newer hal
 `core.apiserver.write_shares` divides the room between the writers.
 """
 
+import math
 from collections import deque
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
@@ -27,6 +28,9 @@ _NEARLY_FULL = 0.75
 _UNEXPLAINED = 0.05
 """A nearly full store is compacted after it has grown by this part. The apiserver does not see all history: some is
 older than its start, and other programs can write to etcd."""
+_BLOCKED = 0.85
+_BLOCKED_PERIOD_S = 5.0
+"""While writes find no room in a store above _BLOCKED, it is compacted this often, even without known history."""
 _FILE_SLACK = 0.05
 """Most writes fit into free pages, so the file may exceed a limit by this part of the quota."""
 _QUICK_COPY_BYTES = 256 * 1024**2
@@ -156,6 +160,7 @@ class Usage:
         self._marks: deque[_Mark] = deque(maxlen=int(2 / STEP))
         """One for each STEP of history. Creations and deletions can each fill the quota once."""
         self._compacted = _Mark(0, 0)
+        self._compacted_s = -math.inf
         self._smallest_bytes = 0
         """The smallest measurement since the store has last shrunk, or 0 before."""
         self._is_compacted = False
@@ -200,14 +205,15 @@ class Usage:
             self._samples.popleft()
         self._offset_bytes = max(sample.offset_bytes for sample in self._samples)
 
-    def select_revision(self, latest: int, *, is_demanded: bool) -> int:
+    def select_revision(self, latest: int, now_s: float, *, is_demanded: bool) -> int:
         """Returns the revision to compact now, or 0. `is_demanded` means that a write has found no room."""
         quota_bytes = self.quota_bytes
         if latest <= self._compacted.revision or not (quota_bytes or self.has_alarm):
             return 0
         is_tight = is_demanded or self.occupied_bytes >= _NEARLY_FULL * quota_bytes
         has_grown = self.occupied_bytes - self._smallest_bytes >= _UNEXPLAINED * quota_bytes
-        if self.has_alarm or (is_demanded and self.has_history) or (is_tight and has_grown):
+        is_due = self.occupied_bytes >= _BLOCKED * quota_bytes and now_s - self._compacted_s >= _BLOCKED_PERIOD_S
+        if self.has_alarm or (is_demanded and (self.has_history or is_due)) or (is_tight and has_grown):
             return latest
         room_bytes = max(USERS_LIMIT * quota_bytes - self.occupied_bytes, STEP * quota_bytes)
         if self.history_bytes < room_bytes:
@@ -226,7 +232,8 @@ class Usage:
                 steps.append(mark)
         return [*(mark.revision for mark in steps[1:]), revision]
 
-    def add_compaction(self, revision: int) -> None:
+    def add_compaction(self, revision: int, now_s: float) -> None:
+        self._compacted_s = now_s
         changed_bytes = self._compacted.changed_bytes
         while self._marks and self._marks[0].revision <= revision:
             changed_bytes = self._marks.popleft().changed_bytes

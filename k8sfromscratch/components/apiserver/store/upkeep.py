@@ -66,7 +66,8 @@ class Upkeep:
         size = await self._measure()
         if size.has_corruption_alarm:
             return  # an administrator needs the data as it is
-        if revision := self._space.usage.select_revision(self._feed.revision, is_demanded=is_demanded):
+        now_s = asyncio.get_running_loop().time()
+        if revision := self._space.usage.select_revision(self._feed.revision, now_s, is_demanded=is_demanded):
             await self._compact(revision)
             size = await self._measure()
             self._outdated = {member.member_id for member in size.members}
@@ -97,7 +98,7 @@ class Upkeep:
         if is_first:
             self._space.is_tight = True
             log.info("compacted revision %d early, because etcd had %s", revision, self._describe_usage())
-        self._space.usage.add_compaction(revision)
+        self._space.usage.add_compaction(revision, asyncio.get_running_loop().time())
         self._space.needs_upkeep.set()  # other members can free their pages later
 
     async def _defragment(self, members_max: int) -> None:

@@ -68,9 +68,9 @@ def test_history_as_large_as_the_room_loses_its_older_part(is_upstream: bool, st
     usage = Usage()
     usage.add_measurement(build_size(build_member(0, 0, is_upstream=is_upstream)), now_s=0)
     for revision in range(1, 49):
-        assert usage.select_revision(revision - 1, is_demanded=False) == 0 or revision > 46
+        assert usage.select_revision(revision - 1, 0, is_demanded=False) == 0 or revision > 46
         usage.add_change(revision, 20 * MB, 20 * MB)
-    selected = usage.select_revision(48, is_demanded=False)
+    selected = usage.select_revision(48, 0, is_demanded=False)
     assert usage.list_steps(selected) == steps
-    usage.add_compaction(selected)
-    assert usage.select_revision(48, is_demanded=False) == 0
+    usage.add_compaction(selected, 0)
+    assert usage.select_revision(48, 0, is_demanded=False) == 0

@@ -215,6 +215,20 @@ def test_a_deletion_waits_for_the_end_of_an_alarm_that_history_has_caused() -> N
     run_virtual(main)
 
 
+def test_the_room_that_another_program_frees_becomes_available() -> None:
+    async def main(env: Env) -> None:
+        async with serve(env) as (api,):
+            await api.storage.txn([], [PutOp(b"foreign", b"x" * int(0.86 * QUOTA_BYTES))])
+            await api.server.space.wait_for_upkeep()
+            await api.storage.txn([], [DeleteOp(b"foreign")])
+            await asyncio.sleep(10)
+            assert (await create(api, 0)).status == 429
+            await asyncio.sleep(2)
+            assert (await create(api, 0)).status == 201
+
+    run_virtual(main)
+
+
 def test_a_store_that_is_full_of_objects_removes_all_that_need_no_mark() -> None:
     async def main(env: Env) -> None:
         async with serve(env) as (api,):
