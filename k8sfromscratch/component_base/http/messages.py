@@ -93,6 +93,8 @@ class Response:
     headers: dict[str, str] = field(default_factory=dict)
     repeated: Sequence[tuple[str, str]] = ()
     """Further lines of headers that come more than once, such as Set-Cookie."""
+    end: Callable[[], None] | None = None
+    """Lets the iterator of an endless stream finish normally, after the chunks that are due."""
 
 
 def json_response(content: object) -> Response:

@@ -8,6 +8,7 @@ _dispatch()    authorizes the request, and passes it to a verb, a document or an
 import asyncio
 import logging
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.api import errors, warnings
@@ -27,10 +28,10 @@ from k8sfromscratch.components.apiserver.requests.inflight import Streams, hold_
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
 from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF, Endpoint
+from k8sfromscratch.components.apiserver.requests.open_requests import OpenRequests
 from k8sfromscratch.components.apiserver.requests.owners import assign_owner, build_writer
 from k8sfromscratch.components.apiserver.requests.renewals import Renewals, is_renewal
 from k8sfromscratch.components.apiserver.requests.request_metrics import build_kind, waited_s
-from k8sfromscratch.components.apiserver.requests.revoked_streams import RevokedStreams
 from k8sfromscratch.components.apiserver.requests.terminations import Overloaded, TimeLimitExceeded
 from k8sfromscratch.components.apiserver.requests.tracer import RequestTracer
 from k8sfromscratch.components.apiserver.requests.warning_header import format_warnings
@@ -71,7 +72,7 @@ class RequestHandler:
     metrics: Metrics
     auditor: "Auditor | None"
     tracer: RequestTracer
-    revoked_streams: RevokedStreams
+    open_requests: OpenRequests
     inflight: dict[str, int] = field(default_factory=lambda: {"readOnly": 0, "mutating": 0})
     """The number of requests that are being served, by kind."""
     deadlines: Deadlines = field(default_factory=lambda: Deadlines(_REQUEST_TIMEOUT_S))
@@ -146,13 +147,11 @@ class RequestHandler:
         request.answer_headers = flow.headers
         if request.receive_body is not None and (request.method != "GET" or info.subresource == "proxy"):
             # Before the request has a seat, which a slow client would keep.
-            self.revoked_streams.follow(request, user)
             self.access.authorize(request, info, user)
-            await request.read_body()
+            await self.open_requests.follow_upload(request, info)
         if is_long_running(info):
             self.streams.check(request, user, info)
-            self.revoked_streams.follow(request, user)
-            response = await self._dispatch(request, info, user)
+            response = await self.open_requests.follow(request, info, partial(self._dispatch, request, info, user))
             if info.verb == "watch":
                 return _convert_to_websocket(request, response)
             return self.streams.count_upgrade(response, user, info) if isinstance(response, Upgrade) else response

@@ -54,7 +54,7 @@ from k8sfromscratch.components.apiserver.requests.flow_control import FlowContro
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.components.apiserver.requests.inflight import Streams
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
-from k8sfromscratch.components.apiserver.requests.revoked_streams import RevokedStreams
+from k8sfromscratch.components.apiserver.requests.open_requests import OpenRequests
 from k8sfromscratch.components.apiserver.requests.tracer import RequestTracer
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer
 from k8sfromscratch.components.apiserver.services.allocation import Allocations, Ranges
@@ -311,7 +311,7 @@ class ApiServer:
             metrics=self.metrics,
             auditor=self.auditor,
             tracer=self.tracer,
-            revoked_streams=RevokedStreams(self.options.authenticator, self.view),
+            open_requests=OpenRequests(self.options.authenticator, self.access, self.view),
         )
 
     def handle(self, request: Request) -> Awaitable[Response | Upgrade]:
@@ -329,7 +329,7 @@ class ApiServer:
         await self.feed.start(self.env)
         self.tasks.start("upkeep of etcd", Upkeep(self.storage.maintenance, self.space, self.feed, self.env).run)
         self.tasks.start("heavy writers", lambda: heavy_writers.run(self.space, self.loopback, self.env.clock))
-        self.tasks.start("revoked streams", self.handler.revoked_streams.run)
+        self.tasks.start("checks of open requests", self.handler.open_requests.run)
         self.tasks.start("custom resource definitions", self._custom.run)
         for name, hook in self._hooks:
             await self._run_hook(name, hook)

@@ -7,7 +7,8 @@ becomes an anonymous request. The log contains the reason, the response does not
 group system:authenticated.
 
 Verified certificates and tokens are cached by their bytes, because verifying a signature for each request is too slow.
-`requests.impersonation` evaluates the header Impersonate-User afterwards.
+`requests.impersonation` evaluates the header Impersonate-User afterwards. `requests.open_requests` checks the credentials
+of watches and streams again while they are open.
 """
 
 import base64
@@ -15,6 +16,7 @@ import binascii
 import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import field, replace
+from functools import partial
 from typing import TYPE_CHECKING
 from urllib.parse import unquote
 
@@ -23,9 +25,10 @@ from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.identity.client_certificates import ClientCertificates, VerifiedCertificate
-from k8sfromscratch.components.apiserver.identity.shared_secrets import authenticate_bootstrap_token
+from k8sfromscratch.components.apiserver.identity.shared_secrets import authenticate_bootstrap_token, is_bootstrap_token
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken, TokenVerifier
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
+from k8sfromscratch.core.apiserver.authn.credentials import REVOKED, Credential, CredentialCheck, Standing
 from k8sfromscratch.core.apiserver.authn.revocation import is_revoked
 from k8sfromscratch.core.apiserver.authz.types import ANONYMOUS, UserInfo
 from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
@@ -69,8 +72,7 @@ class Authenticator:
                 log.warning("unknown bearer token from %s", request.remote)
                 raise Unauthorized("Unauthorized")
             return found[0]
-        is_allowed = self.anonymous and (not self.anonymous_paths or request.path in self.anonymous_paths)
-        if request.peer_certificate is None and is_allowed:
+        if request.peer_certificate is None and self._allows_anonymous(request.path):
             return ANONYMOUS
         raise Unauthorized("Unauthorized")
 
@@ -94,7 +96,7 @@ class Authenticator:
         if user is None and self.oidc is not None:
             user = await self.oidc.authenticate(token)
             if user is not None:
-                user = replace(user, groups=(*user.groups, AUTHENTICATED))
+                user = _add_authenticated(user)
         if user is None:
             return None
         if audiences and not for_api:
@@ -109,11 +111,73 @@ class Authenticator:
         if is_revoked(certificate.common_name, certificate.not_before, certificate.fingerprint, view):
             log.warning("the client certificate of %s from %s is revoked", certificate.common_name, request.remote)
             return None
+        return self._find_certificate_user(certificate, request)
+
+    def _find_certificate_user(self, certificate: VerifiedCertificate, request: Request) -> UserInfo | None:
         if self.front_proxy is not None and certificate.is_front_proxy:
             user = _read_proxy_user(self.front_proxy, certificate, request)
             if user is not None:
                 return user
         return certificate.user
+
+    def _allows_anonymous(self, path: str) -> bool:
+        return self.anonymous and (not self.anonymous_paths or path in self.anonymous_paths)
+
+    # -- later checks of open requests
+
+    def read_credential(self, request: Request, view: View) -> Credential:
+        """Returns the credential with which a request has just been authenticated."""
+        der = request.peer_certificate
+        if der is not None:
+            certificate = self.certificates.find(der)
+            user = self._find_certificate_user(certificate, request)
+            is_valid = self._check_certificate(certificate, user, view).validity == "valid"
+            if (user is not None and is_valid) or bearer_token(request.headers) is None:
+                return Credential(certificate=der, user=user)
+        token = bearer_token(request.headers)
+        return Credential(anonymous_path=request.path) if token is None else Credential(token=token)
+
+    def create_check(self, credential: Credential, view: View) -> CredentialCheck:
+        """Returns a function that finds out whether the credential has expired or is revoked."""
+        if credential.certificate is not None:
+            certificate = self.certificates.find(credential.certificate)
+            return partial(self._check_certificate, certificate, credential.user, view)
+        token = credential.token
+        if token is None:
+            return partial(self._check_anonymous, credential.anonymous_path)
+        if token in self.static_tokens:
+            return partial(Standing, "valid", self.static_tokens[token])  # the file is read only at the start
+        if self.service_accounts is not None and (check := self.service_accounts.create_check(token, view, self.clock)):
+            return check
+        if is_bootstrap_token(token):
+            return partial(self._check_bootstrap_token, token, view)
+        assert self.oidc is not None, "no other method can have accepted the token"
+        return partial(_check_oidc_token, self.oidc.create_check(token))
+
+    def _check_certificate(self, certificate: VerifiedCertificate, user: UserInfo | None, view: View) -> Standing:
+        if is_revoked(certificate.common_name, certificate.not_before, certificate.fingerprint, view):
+            return Standing("node revoked")
+        return Standing("expired" if self.clock.now().timestamp() > certificate.expires else "valid", user)
+
+    def _check_anonymous(self, path: str) -> Standing:
+        return Standing("valid", ANONYMOUS) if self._allows_anonymous(path) else REVOKED
+
+    def _check_bootstrap_token(self, token: str, view: View) -> Standing:
+        """An expired token counts as revoked, because a controller deletes its Secret anyway."""
+        try:
+            user = authenticate_bootstrap_token(token, view, self.clock.now())
+        except InvalidToken:
+            return REVOKED
+        return REVOKED if user is None else Standing("valid", user)
+
+
+def _check_oidc_token(check: CredentialCheck) -> Standing:
+    standing = check()
+    return standing if standing.user is None else Standing(standing.validity, _add_authenticated(standing.user))
+
+
+def _add_authenticated(user: UserInfo) -> UserInfo:
+    return replace(user, groups=(*user.groups, AUTHENTICATED))
 
 
 def bearer_token(headers: Mapping[str, str]) -> str | None:

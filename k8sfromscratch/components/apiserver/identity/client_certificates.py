@@ -50,13 +50,18 @@ class ClientCertificates:
 
     def verify(self, der: bytes, now: datetime) -> VerifiedCertificate | None:
         """Returns what a DER certificate proves, or None if it has expired."""
+        known = self.find(der)
+        left_s = known.expires - now.timestamp()
+        self.expirations.observe(left_s)
+        return known if left_s >= 0 else None
+
+    def find(self, der: bytes) -> VerifiedCertificate:
+        """Returns what a DER certificate proves, even if it has expired. The metric of expirations does not count this."""
         known = self._known.get(der)
         if known is None:
             known = self._read(der)
             self._known.put(der, known)
-        left_s = known.expires - now.timestamp()
-        self.expirations.observe(left_s)
-        return known if left_s >= 0 else None
+        return known
 
     def _read(self, der: bytes) -> VerifiedCertificate:
         certificate = x509.load_der_x509_certificate(der)

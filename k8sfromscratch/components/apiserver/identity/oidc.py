@@ -24,6 +24,7 @@ from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
 from k8sfromscratch.core.apiserver.authn.claims import Rejected, user_of
 from k8sfromscratch.core.apiserver.authn.configuration import JwtAuthenticator
+from k8sfromscratch.core.apiserver.authn.credentials import REVOKED, CredentialCheck, Standing
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 
 log = logging.getLogger(__name__)
@@ -55,6 +56,9 @@ class _Issuer:
         self._keys: list[jwt.PyJWK] = []
         self._refresh: asyncio.Task[None] | None = None
         self._refreshed_s = float("-inf")
+        self.key_changes = 0
+        """Increases when the issuer publishes other keys."""
+        self._published: object = None
 
     async def user(self, token: str) -> UserInfo:
         """Verifies a token and returns its user. Raises InvalidToken."""
@@ -64,11 +68,20 @@ class _Issuer:
             claims = self._verify_signature(token)
         if claims is None:
             raise InvalidToken("oidc: failed to verify signature: it matches no key of the issuer")
-        self._check_claims(claims)
+        self._check_times(claims)
+        return self._find_user(claims)
+
+    def check_again(self, token: str, *, is_expired: bool) -> Standing:
+        """Checks a token that was valid earlier against the present configuration, without a request to the issuer.
+
+        The signature counts only if keys are known, and only until the expiry: issuers then remove old keys routinely.
+        """
         try:
-            return user_of(claims, self._configuration)
-        except Rejected as error:
-            raise InvalidToken(f"oidc: {error}") from error
+            if self._keys and not is_expired and self._verify_signature(token) is None:
+                return REVOKED
+            return Standing("expired" if is_expired else "valid", self._find_user(_read_claims(token)))
+        except InvalidToken:
+            return REVOKED
 
     def _verify_signature(self, token: str) -> Mapping[str, Any] | None:
         """Returns the claims, or None if the signature matches no known key. Raises InvalidToken."""
@@ -84,13 +97,19 @@ class _Issuer:
                 continue
         return None
 
-    def _check_claims(self, claims: Mapping[str, Any]) -> None:
-        now_s = self._clock.now().timestamp()
+    def _find_user(self, claims: Mapping[str, Any]) -> UserInfo:
         audiences = claims.get("aud")
         if not set([audiences] if isinstance(audiences, str) else audiences or ()) & set(
             self._configuration.issuer.audiences
         ):
             raise InvalidToken(f"oidc: expected audience in {self._configuration.issuer.audiences} got {audiences}")
+        try:
+            return user_of(claims, self._configuration)
+        except Rejected as error:
+            raise InvalidToken(f"oidc: {error}") from error
+
+    def _check_times(self, claims: Mapping[str, Any]) -> None:
+        now_s = self._clock.now().timestamp()
         try:
             if float(claims.get("exp", 0)) <= now_s:
                 raise InvalidToken("oidc: token is expired")
@@ -130,6 +149,9 @@ class _Issuer:
                     self._jwks_uri = str(document["jwks_uri"])
                 published = await _get_json(session, self._bundle, self._jwks_uri)
             self._keys = [key for each in published["keys"] if (key := _parse_key(each)) is not None]
+            if published != self._published:
+                self._published = published
+                self.key_changes += 1
         finally:
             self._refreshed_s = self._clock.monotonic()
 
@@ -160,7 +182,7 @@ class OidcAuthenticator:
         if cached is not None and now_s < cached.until_s:
             return cached.user
         try:
-            claims = jwt.decode(token, options={"verify_signature": False})
+            claims = _read_claims(token)
         except jwt.PyJWTError:
             return None
         url = claims.get("iss")
@@ -172,6 +194,33 @@ class OidcAuthenticator:
         left_s = float(claims["exp"]) - self._clock.now().timestamp()
         kept.put(token, _CachedUser(user, now_s + min(_CACHE_S, left_s)))
         return user
+
+    def create_check(self, token: str) -> CredentialCheck:
+        """Returns the check of a token that was valid earlier."""
+        claims = _read_claims(token)
+        url = claims["iss"]
+        expires_s = float(claims["exp"])
+        checked: tuple[_Issuer, int, bool] | None = None
+        standing = REVOKED
+
+        def check() -> Standing:
+            nonlocal checked, standing
+            issuer = self._issuers.get(url)
+            if issuer is None:
+                return REVOKED
+            is_expired = expires_s <= self._clock.now().timestamp()
+            inputs = (issuer, issuer.key_changes, is_expired)
+            if inputs != checked:  # a signature and CEL rules are too slow for each check
+                standing = issuer.check_again(token, is_expired=is_expired)
+                checked = inputs
+            return standing
+
+        return check
+
+
+def _read_claims(token: str) -> Mapping[str, Any]:
+    """Returns the claims without verifying them. Raises PyJWTError."""
+    return jwt.decode(token, options={"verify_signature": False})
 
 
 async def _get_json(session: aiohttp.ClientSession, bundle: CaBundle, url: str) -> Any:

@@ -55,6 +55,11 @@ def read_token_file(path: str) -> Mapping[str, UserInfo]:
     return users
 
 
+def is_bootstrap_token(token: str) -> bool:
+    """Returns whether the token has the form of a bootstrap token."""
+    return _BOOTSTRAP_TOKEN.fullmatch(token) is not None
+
+
 def authenticate_bootstrap_token(token: str, view: View, now: datetime) -> UserInfo | None:
     """Returns the user of a bootstrap token, or None if no such bootstrap token exists.
 

@@ -28,7 +28,9 @@ from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.api.registry import NODES, PODS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.identity.token_keys import SigningKey, VerificationKey
+from k8sfromscratch.core.apiserver.authn.credentials import REVOKED, CredentialCheck, Standing
 from k8sfromscratch.core.apiserver.authz.service_accounts import build_account_groups
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.view import View
@@ -74,6 +76,16 @@ class _VerifiedToken:
     expires: float
     checked_until: float
 
+    def is_expired(self, now: datetime) -> bool:
+        return now.timestamp() > self.expires + _LEEWAY_S
+
+    def check_bound_objects(self, view: View, now: datetime) -> None:
+        """Raises InvalidToken if an object of the token no longer exists. A success counts for RECHECK_S."""
+        if now.timestamp() >= self.checked_until:
+            for bound in self.bound:
+                _check_bound_object(bound, view, now)
+            self.checked_until = now.timestamp() + RECHECK_S
+
 
 class TokenVerifier:
     def __init__(self, issuers: Sequence[str], keys: Sequence[VerificationKey], api_audiences: Sequence[str]) -> None:
@@ -94,22 +106,18 @@ class TokenVerifier:
         If `audiences` is empty, the token must be for the API. Returns None if another issuer signed the token. Raises
         InvalidToken.
         """
-        moment = now.timestamp()
         known = self._known.get(token)
         if known is None:
             known = self._verify(token)
             if known is None:
                 return None
             self._known.put(token, known)
-        if moment > known.expires + _LEEWAY_S:
+        if known.is_expired(now):
             self._known.pop(token, None)
             raise InvalidToken("service account token has expired")
-        if moment < known.not_before - _LEEWAY_S:
+        if now.timestamp() < known.not_before - _LEEWAY_S:
             raise InvalidToken("service account token is not valid yet")
-        if moment >= known.checked_until:
-            for bound in known.bound:
-                _check_bound_object(bound, view, now)
-            known.checked_until = moment + RECHECK_S
+        known.check_bound_objects(view, now)
         wanted = audiences or self.api_audiences
         common = tuple(audience for audience in known.audiences if audience in wanted)
         if not common:
@@ -117,6 +125,25 @@ class TokenVerifier:
                 f"token audiences {list(known.audiences)} is invalid for the target audiences {list(wanted)}"
             )
         return known.user, common
+
+    def create_check(self, token: str, view: View, clock: Clock) -> CredentialCheck | None:
+        """Returns the check of a token that was valid earlier, or None if another issuer signed it.
+
+        The check does not verify the signature again, because the keys change only with a restart.
+        """
+        known = self._known.get(token) or self._verify(token)
+        if known is None:
+            return None
+
+        def check() -> Standing:
+            now = clock.now()
+            try:
+                known.check_bound_objects(view, now)
+            except InvalidToken:
+                return REVOKED
+            return Standing("expired" if known.is_expired(now) else "valid", known.user)
+
+        return check
 
     def _verify(self, token: str) -> _VerifiedToken | None:
         """Verifies the signature. Returns None if the token is not a JWT of these issuers. Raises InvalidToken."""

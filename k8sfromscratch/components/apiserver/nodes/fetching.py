@@ -78,6 +78,7 @@ class Fetched:
 
     def __init__(self, session: aiohttp.ClientSession, answer: aiohttp.ClientResponse) -> None:
         self._session, self._answer = session, answer
+        self._is_ending = False
 
     @property
     def status(self) -> int:
@@ -106,7 +107,12 @@ class Fetched:
                 repeated.append((name, value))
             else:
                 headers[name] = value
-        return Response(self.status, self, self._answer.headers.get("Content-Type", ""), headers, repeated)
+        return Response(self.status, self, self._answer.headers.get("Content-Type", ""), headers, repeated, self._end)
+
+    def _end(self) -> None:
+        """Closes the connection to the backend. The client's response then ends without an error."""
+        self._is_ending = True
+        self._answer.close()
 
     def __aiter__(self) -> AsyncIterator[bytes]:
         return self
@@ -116,6 +122,8 @@ class Fetched:
             chunk = await self._answer.content.readany()
         except aiohttp.ClientError as error:
             await self.aclose()
+            if self._is_ending:
+                raise StopAsyncIteration from error
             raise ConnectionResetError(f"the backend closed the connection: {error}") from error
         if not chunk:
             await self.aclose()

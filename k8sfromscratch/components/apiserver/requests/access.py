@@ -15,11 +15,14 @@ from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.impersonation import find_impersonation
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
+from k8sfromscratch.core.apiserver.authn.credentials import Credential, CredentialCheck
 from k8sfromscratch.core.apiserver.authz.chain import Authorizer
 from k8sfromscratch.core.apiserver.authz.errors import build_forbidden
 from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
 
 _ALLOWED = Decision(True)
+_NEED_CREATE = frozenset({"exec", "attach", "portforward"})
+"""These subresources of pods need the right `create`, even if a WebSocket begins with GET."""
 
 
 def build_starting_error() -> ServiceUnavailable:
@@ -29,6 +32,14 @@ def build_starting_error() -> ServiceUnavailable:
 class Authenticator(Protocol):
     async def authenticate(self, request: Request, view: CacheView) -> UserInfo:
         """Returns the user of a request. Raises Unauthorized."""
+        ...
+
+    def read_credential(self, request: Request, view: CacheView) -> Credential:
+        """Returns the credential with which a request has just been authenticated."""
+        ...
+
+    def create_check(self, credential: Credential, view: CacheView) -> CredentialCheck:
+        """Returns a function that finds out whether the credential has expired or is revoked."""
         ...
 
 
@@ -86,6 +97,18 @@ class AccessControl:
         decision = self.decide(attributes)
         if not decision.allowed:
             raise build_forbidden(attributes, decision)
+
+    def is_still_allowed(self, request: Request, info: RequestInfo, user: UserInfo) -> bool:
+        """Returns whether the authenticated `user` could send an open request again. The audit log gets no entry."""
+        try:
+            impersonation = find_impersonation(request, info, user, self.decide)
+        except Forbidden:
+            return False
+        attributes = build_attributes(user if impersonation is None else impersonation.user, info)
+        needs_create = (info.group, info.resource) == ("", "pods") and info.subresource in _NEED_CREATE
+        if needs_create and not self.decide(attributes._replace(verb="create")).allowed:
+            return False
+        return self.decide(attributes).allowed
 
     def decide(self, attributes: Attributes) -> Decision:
         """Asks the authorizers. The caller enforces the decision."""

@@ -11,12 +11,13 @@ the previous state.
 A bookmark contains a revision up to which the stream is complete. A client can continue from it after a long time
 without events.
 
-A stream ends at its timeout, at shutdown, or if the client is too slow and the log no longer has the next event.
+A stream ends at its timeout, at shutdown, by `Response.end`, or if the client is too slow and the log no longer has
+the next event.
 """
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Hashable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterator, Sequence
 from functools import partial
 from weakref import WeakValueDictionary
 
@@ -99,7 +100,7 @@ class Watches:
             return Response(200, _yield_once(stream.encode_error(gone)), stream.content_type)
         entries = call.objects.list_entries()[0] if initial else []
         chunks = self._stream_events(stream, changes, entries, asyncio.get_running_loop().time() + timeout_s)
-        response = Response(200, chunks, stream.content_type)
+        response = Response(200, chunks, stream.content_type, end=stream.end)
         is_list = initial and bookmarks and request.arg("sendInitialEvents")
         return compress_stream(response, request) if is_list else response
 
@@ -127,6 +128,7 @@ class Watches:
         """Yields the encoded events: first `entries`, then the changes after them."""
         feed, loop, after = self._feed, asyncio.get_running_loop(), changes.after
         listener = changes.listen(stream.chosen.find_term(is_converted=stream.call.served.conversion is not None))
+        stream.wake = listener.wake
         account = stream.call.request.account
         self.open += 1
         self._streams.add(stream.call.user, stream.call.info)
@@ -168,7 +170,7 @@ class Watches:
                         await Pace().pause()
                     continue
                 now_s = loop.time()
-                if self.stopping or changes.is_ended or now_s >= end_s:
+                if self.stopping or stream.is_ending or changes.is_ended or now_s >= end_s:
                     break
                 if stream.bookmarks and now_s >= bookmark_s:
                     bookmark_s = now_s + _BOOKMARK_S
@@ -201,6 +203,14 @@ class _Stream:
         """Whether the client receives all events of its namespace as they are in the log."""
         self._transformer, self._encoding = watches._transformer, watches._encoding
         self._has_sent_columns = False
+        self.is_ending = False
+        self.wake: Callable[[], None] | None = None
+
+    def end(self) -> None:
+        """Ends the watch when it has sent all present events."""
+        self.is_ending = True
+        if self.wake is not None:
+            self.wake()
 
     async def convert(self, events: Sequence[CacheEvent]) -> Sequence[CacheEvent]:
         """Converts the objects of events to the requested version. Raises ApiError."""

@@ -21,6 +21,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation, identity_headers
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver
+from k8sfromscratch.components.apiserver.requests import open_requests
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
@@ -184,6 +185,31 @@ def test_events_of_a_watch_are_forwarded_immediately(setting: Any) -> None:
                     orjson.dumps({"type": "ADDED", "object": {"metadata": {"name": name}}}) + b"\n"
                 )
                 assert (await events.next())["object"]["metadata"]["name"] == name
+
+    setting(test)
+
+
+def test_a_forwarded_watch_ends_when_its_user_loses_the_right(setting: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(open_requests, "TICK_S", 0.01)
+    monkeypatch.setattr(open_requests, "CHECK_S", 0.01)
+
+    async def test(s: Setting) -> None:
+        rbac = "/apis/rbac.authorization.k8s.io/v1"
+        named = {"metadata": {"name": "all"}}
+        role = named | {"rules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["watch"]}]}
+        subjects = [{"kind": "User", "name": "system:anonymous"}]
+        binding = named | {"roleRef": {"kind": "ClusterRole", "name": "all"}, "subjects": subjects}
+        await s.api.json("POST", f"{rbac}/clusterroles", role, status=201)
+        await s.api.json("POST", f"{rbac}/clusterrolebindings", binding, status=201)
+        await s.service()
+        await s.register()
+        await s.condition("Passed")
+        watch = await s.api.server.handle(Request("GET", NODES, {"watch": ["1"]}))
+        assert isinstance(watch, Response) and not isinstance(watch.body, bytes)
+        s.metrics.lines.put_nowait(b"{}\n")
+        assert await anext(watch.body) == b"{}\n"
+        await s.api.json("DELETE", f"{rbac}/clusterrolebindings/all", status=200)
+        assert [chunk async for chunk in watch.body] == []
 
     setting(test)
 
