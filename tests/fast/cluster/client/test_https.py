@@ -34,6 +34,8 @@ def play(
 
     async def handle(request: Request) -> Response:
         seen.append(request)
+        if request.headers.get("authorization") == "Bearer expired":
+            return Response(401)
         headers = {"Location": "/elsewhere", "Set-Cookie": "a=b"} if request.path == "/moved" else {}
         return Response(302 if headers else 200, b"{}", headers=headers)
 
@@ -156,6 +158,21 @@ def test_a_token_is_reloaded_and_kept_if_its_file_is_missing(tmp_path: Path, mon
             "Bearer second",
             "Bearer second",
         ]
+        await transport.close()
+
+    play(story)
+
+
+def test_a_watch_with_a_rejected_token_lets_the_next_one_read_the_file(tmp_path: Path) -> None:
+    token = tmp_path / "token"
+    token.write_text("expired")
+
+    async def story(server: Server, seen: list[Request]) -> None:
+        transport = HttpsTransport(f"http://127.0.0.1:{server.port}", token_file=str(token))
+        for status in (401, 200):
+            async with transport.stream("GET", "/") as reply:
+                assert reply.status == status
+            token.write_text("renewed")
         await transport.close()
 
     play(story)
