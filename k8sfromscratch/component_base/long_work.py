@@ -41,6 +41,8 @@ INLINE_BYTES_MAX = 24 * 1024
 """The largest input that `run_sized` processes on the loop. The change to a thread and back costs 0.1 ms."""
 THREADS_MAX = 3
 """More threads would not be faster, because one runs at a time. They keep short calls from waiting for long ones."""
+PRIVILEGED = "\0"
+"""Owners whose names begin with this can use one further thread, so that they never wait for the others."""
 
 S = TypeVar("S")
 T = TypeVar("T")
@@ -234,7 +236,8 @@ class _Turns:
 
     def _grant_threads(self) -> None:
         for owner in list(self._queued):
-            if len(self.threads) < THREADS_MAX and owner not in self.threads and self._queued.wake(owner):
+            threads_max = THREADS_MAX + 1 if owner.startswith(PRIVILEGED) else THREADS_MAX
+            if len(self.threads) < threads_max and owner not in self.threads and self._queued.wake(owner):
                 self.threads.add(owner)
 
 

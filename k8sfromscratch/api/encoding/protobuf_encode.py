@@ -11,7 +11,8 @@ it is first written. Then an object costs one call for each of its fields.
 
 import base64
 import struct
-from collections.abc import Callable, Iterable, Mapping
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import cache, partial
 from typing import Any
@@ -49,19 +50,36 @@ def encode_content(obj: Object) -> bytes:
 
 def encode_envelope(api_version: str, kind: str, content: bytes) -> bytes:
     """Adds the envelope to an object that `encode_content` encoded."""
+    return b"".join((_begin_envelope(api_version, kind, len(content)), content, _NO_ENCODING))
+
+
+def _begin_envelope(api_version: str, kind: str, content_bytes: int) -> bytes:
     type_meta = encode_chunk(1, api_version.encode()) + encode_chunk(2, kind.encode())
-    return b"".join(
-        (MAGIC, encode_chunk(1, type_meta), encode_tag(2, 2), encode_varint(len(content)), content, _NO_ENCODING)
-    )
+    return b"".join((MAGIC, encode_chunk(1, type_meta), encode_tag(2, 2), encode_varint(content_bytes)))
 
 
-def encode_list(api_version: str, kind: str, metadata: Object, contents: Iterable[bytes]) -> bytes:
-    """Encodes a list of objects that `encode_content` encoded."""
-    parts = [encode_chunk(1, _create_message_writer("meta.v1.ListMeta")(metadata))]
-    head = encode_tag(2, 2)
+def frame_list(api_version: str, kind: str, metadata: Object, items_bytes: int) -> tuple[bytes, bytes]:
+    """Returns the bytes before and after the items of a list. `items_bytes` is from `measure_list_items`."""
+    head = encode_chunk(1, _create_message_writer("meta.v1.ListMeta")(metadata))
+    return _begin_envelope(api_version, kind, len(head) + items_bytes) + head, _NO_ENCODING
+
+
+def join_list_items(contents: Iterable[bytes]) -> bytes:
+    """Returns objects that `encode_content` encoded as items of a list."""
+    parts: list[bytes] = []
     for content in contents:
-        parts += (head, encode_varint(len(content)), content)
-    return encode_envelope(api_version, kind, b"".join(parts))
+        parts += (_begin_item(len(content)), content)
+    return b"".join(parts)
+
+
+def measure_list_items(lengths: Sequence[int]) -> int:
+    """Returns the length of the result of `join_list_items` for contents with these lengths."""
+    return sum((len(_begin_item(length)) + length) * count for length, count in Counter(lengths).items())
+
+
+@cached()
+def _begin_item(content_bytes: int) -> bytes:
+    return encode_tag(2, 2) + encode_varint(content_bytes)
 
 
 def encode_event(event_type: str, enveloped_object: bytes) -> bytes:

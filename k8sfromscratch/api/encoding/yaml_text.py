@@ -7,12 +7,14 @@
 
 Keys are sorted in natural order: `a2` is before `a10`. A text that a parser would read as a number, a time or a
 constant has double quotes. Source: goyaml.v2's encode.go and sorter.go.
+
+The emitter gets one event after the other. `yaml.dump` would first build a node of 300 bytes for each value.
 """
 
 import re
 import string
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Mapping
+from typing import IO, Any, Protocol, cast
 
 import yaml
 
@@ -26,33 +28,70 @@ _NUMBER_OR_TIME = re.compile(
 _KEY_PARTS = re.compile(r"[0-9]+|.", re.DOTALL)
 _UNLIMITED = 2**31 - 1
 _ORDERED_MAX = 512
-"""After so many characters, keys are sorted by code points. Each character before needs a tuple."""
+"""After so many characters, keys are sorted by code points."""
+
+
+class Output(Protocol):
+    def write(self, data: bytes, /) -> object: ...
+
+
+class _Text(bytearray):
+    def write(self, data: bytes, /) -> None:
+        self.extend(data)
 
 
 def to_yaml(value: Any) -> bytes:
-    text: str = yaml.dump(value, Dumper=_Dumper, allow_unicode=True, width=_UNLIMITED)
-    return text.encode()
+    output = _Text()
+    write_yaml(value, output)
+    return bytes(output)
 
 
-def to_yaml_item(value: Any) -> bytes:
-    """Returns the lines of one item of a list, for `join_yaml`."""
-    return _remove_end(to_yaml([value]))
+def write_yaml(value: Any, output: Output) -> None:
+    """Writes a document in blocks of a few kilobytes."""
+    _write_open(value, output).close()
 
 
-def join_yaml(head: Mapping[str, Any], member: str, items: Sequence[bytes]) -> bytes:
-    """Returns the text of `head` with an additional member: the list of `items`, which `to_yaml_item` has written."""
-    parts: list[bytes] = []
-    for key in sorted([*head, member], key=_order):
-        if key == member and items:
-            parts += (f"{member}:\n".encode(), *items)
-        else:
-            parts.append(_remove_end(to_yaml({key: head.get(key, [])})))
-    return b"".join(parts)
+def write_yaml_item(value: Any, output: Output) -> None:
+    """Writes the lines of one item of a list, for `frame_yaml_list`."""
+    _write_open([value], output)
 
 
-def _remove_end(text: bytes) -> bytes:
-    """Removes the mark for the end of the document, which follows a last text that ends with empty lines."""
-    return text[:-4] if text.endswith(b"\n...\n") else text
+def frame_yaml_list(head: Mapping[str, Any], member: str, *, has_items: bool) -> tuple[bytes, bytes]:
+    """Returns the text before and after the items of `member`, which `head` has in addition."""
+    before, after = _Text(), _Text()
+    for key in sorted(head, key=_order):
+        _write_open({key: head[key]}, before if _order(key) < _order(member) else after)
+    before.write(f"{member}:\n".encode() if has_items else f"{member}: []\n".encode())
+    return bytes(before), bytes(after)
+
+
+def _write_open(value: Any, output: Output) -> "_Dumper":
+    """Writes a value without the mark for the end of a document, which follows a last text that ends with empty lines."""
+    dumper = _Dumper(cast("IO[bytes]", output), allow_unicode=True, width=_UNLIMITED, encoding="utf-8")
+    dumper.open()
+    dumper.emit(yaml.DocumentStartEvent(explicit=False))
+    _emit(dumper, value)
+    dumper.emit(yaml.DocumentEndEvent(explicit=False))
+    return dumper
+
+
+def _emit(dumper: "_Dumper", value: Any) -> None:
+    if isinstance(value, dict):
+        dumper.emit(yaml.MappingStartEvent(None, None, True))
+        for key in sorted(value, key=_order):
+            _emit(dumper, key)
+            _emit(dumper, value[key])
+        dumper.emit(yaml.MappingEndEvent())
+    elif isinstance(value, list | tuple):
+        dumper.emit(yaml.SequenceStartEvent(None, None, True))
+        for item in value:
+            _emit(dumper, item)
+        dumper.emit(yaml.SequenceEndEvent())
+    else:
+        node = cast("yaml.ScalarNode", dumper.represent_data(value))
+        plain_tag = dumper.resolve(yaml.ScalarNode, node.value, (True, False))  # type: ignore[no-untyped-call]
+        implicit = node.tag == plain_tag, isinstance(value, str)
+        dumper.emit(yaml.ScalarEvent(None, node.tag, implicit, node.value, style=node.style))
 
 
 class _Dumper(yaml.CSafeDumper):
@@ -69,19 +108,18 @@ def _represent_string(dumper: _Dumper, text: str) -> yaml.ScalarNode:
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
 
 
-def _represent_mapping(dumper: _Dumper, mapping: Mapping[str, Any]) -> yaml.MappingNode:
-    return dumper.represent_mapping("tag:yaml.org,2002:map", sorted(mapping.items(), key=lambda item: _order(item[0])))
-
-
 @cached()
-def _order(key: str) -> tuple[list[tuple[int, int, int]], str]:
+def _order(key: str) -> tuple[str, str]:
     """Returns the sort key of a text: letters are after digits, and digits are after other characters."""
-    parts = [
-        (1, int(part), len(part)) if part[0] in string.digits else (2 if part.isalpha() else 0, ord(part), 0)
-        for part in _KEY_PARTS.findall(key[:_ORDERED_MAX])
-    ]
-    return parts, key
+    return "".join(map(_order_part, _KEY_PARTS.findall(key[:_ORDERED_MAX]))), key
+
+
+def _order_part(part: str) -> str:
+    """Numbers are sorted by their value, and then by their length with leading zeros."""
+    if part[0] in string.digits:
+        digits = part.lstrip("0")
+        return f"1{chr(len(digits))}{digits}{chr(len(part))}"
+    return f"2{part}" if part.isalpha() else f"0{part}"
 
 
 _Dumper.add_representer(str, _represent_string)
-_Dumper.add_representer(dict, _represent_mapping)

@@ -3,13 +3,15 @@
 Each connection, and each stream of HTTP/2, has an `Account`. It belongs to an owner: a user, or the address of a client
 without credentials.
 
-    reserve   before the server reads or builds a large body     without room, the request waits, and then gets 429
+    reserve   for a large body, or for the pieces of a response  without room, the request waits, and then gets 429
     charge    for buffers that wait for the client               without room, the largest owner loses a connection
     hold      before a request that stays open, such as a watch  without room, the request gets 429
 
 An owner can reserve only less than what then stays free. With 64 MiB, the first owner gets up to 32, the next 16, and
 so on. Small bodies need no reservation, so leases and most other requests never wait. Each `Party` has a budget of its
-own: strangers cannot displace users, and users cannot displace nodes.
+own: strangers cannot displace users, and users cannot displace nodes or administrators.
+
+A reservation may wait for its client for UNREAD_S in total, and for less while other requests wait.
 """
 
 import asyncio
@@ -22,7 +24,7 @@ from k8sfromscratch.api.errors import TooManyRequests
 
 log = logging.getLogger(__name__)
 
-Party = Literal["strangers", "users", "cluster"]
+Party = Literal["strangers", "users", "cluster", "administrators"]
 
 SMALL_BYTES = 32 * 1024
 """A body of this size needs less memory than its connection."""
@@ -35,11 +37,14 @@ OPEN_BYTES, RELAYED_BYTES = 12 * 1024, 120 * 1024
 HELD_MAX_BYTES = 10_000 * OPEN_BYTES
 """One user gets half: 5,000 watches of an operator, or 500 commands of a runner of CI jobs."""
 PARTS_MIN = 4
-"""One connection counts as at most a quarter of a limit, because a list can be larger than the whole budget."""
+"""One connection counts as at most a quarter of a limit, so that the largest request gets room too."""
 WAIT_S = 15.0
 """How long a request waits for room. It waits as long for a seat of priority and fairness."""
 STALLED_S = 5.0
 """While requests wait, the largest owner loses each reservation whose client has made no progress for this time."""
+UNREAD_S = 60.0
+"""Upstream's time limit for a request, which includes sending the response."""
+_PRECISION_S = 0.1
 LOG_EVERY_S = 1.0
 """A client can lose thousands of streams in a second, and must not fill the log."""
 
@@ -72,8 +77,9 @@ class _Ledger:
         elif not accounts:
             del self.accounts[owner], self.sums[owner]
 
-    def has_room(self, owner: str, size_bytes: int) -> bool:
-        return self.sums.get(owner, 0) + 2 * min(size_bytes, self.part_max) < self.free
+    def has_room(self, owner: str, size_bytes: int, replaced_bytes: int = 0) -> bool:
+        added_bytes = min(size_bytes, self.part_max) - min(replaced_bytes, self.part_max)
+        return self.sums.get(owner, 0) + 2 * added_bytes < self.free
 
     def find_largest(self) -> "Collection[Account]":
         """Returns the accounts of the owner with the most bytes."""
@@ -114,11 +120,26 @@ class Budget:
                 account.set_reserved(size_bytes)
                 granted.set_result(None)
 
-    def evict_stalled(self) -> None:
-        before_s = asyncio.get_running_loop().time() - STALLED_S
-        for account in list(self.reserved.find_largest()):
-            if account.charged and account.charged_at_s <= before_s:
+    def make_room(self, owner: str, size_bytes: int) -> None:
+        """Ends reservations of the largest owner that wait for their clients, because a request of `owner` waits.
+
+        An owner with more than twice as much also loses clients that read slowly, until the request fits.
+        """
+        ledger, now_s = self.reserved, asyncio.get_running_loop().time()
+        own_bytes = ledger.sums.get(owner, 0) + size_bytes
+        for account in list(ledger.find_largest()):
+            if not account.charged:
+                continue
+            if account.charged_at_s + STALLED_S <= now_s:
                 account.evict("it makes no progress while other requests wait")
+            elif (
+                account.measure_unread_s() >= STALLED_S
+                and ledger.sums[account.owner] > 2 * own_bytes
+                and not ledger.has_room(owner, size_bytes)
+            ):
+                account.evict("it reads slowly while the requests of smaller users wait")
+                account.set_reserved(0)  # its task ends in the next turn of the event loop
+                self.grant()
 
 
 class Account:
@@ -132,35 +153,56 @@ class Account:
     ) -> None:
         self._budgets, self._budget, self._parent = budgets, budgets["strangers"], parent
         self._abort: Callable[[], None] | None = abort
-        self.owner, self.is_stranger = address, True
+        self.owner = address
+        self.party: Party = "strangers"
         self.reserved = self.charged = self.held = 0
         self.charged_at_s = 0.0
+        self._unread_s = 0.0
+        """How long the reservation has waited for the client before `charged_at_s`."""
+        self._unread_max_s = UNREAD_S
+        self._deadline: asyncio.TimerHandle | None = None
+
+    @property
+    def is_stranger(self) -> bool:
+        return self.party == "strangers"
 
     def identify(self, owner: str, party: Party = "users") -> None:
         """Moves the account to an authenticated owner. Call it before the request reserves anything."""
-        if owner != self.owner or self._budget is not self._budgets[party]:
+        if owner != self.owner or party != self.party:
             charged = self.charged
             self.charge(0)
             self.end_hold()
-            self.owner, self._budget, self.is_stranger = owner, self._budgets[party], False
+            self.owner, self.party, self._budget = owner, party, self._budgets[party]
             self.charge(charged)
             if self._parent is not None:
                 self._parent.identify(owner, party)
 
     def require(self, size_bytes: int) -> None:
-        """Reserves bytes until the response is sent, or raises NoRoom at once.
+        """Raises the reservation to this size until the response is sent, or raises NoRoom at once.
 
-        A request reserves once. Otherwise, requests could wait for each other's bytes. What it sends beyond is charged.
+        What the response sends beyond its reservation is charged.
         """
-        if size_bytes <= SMALL_BYTES or self.reserved:
+        if size_bytes <= SMALL_BYTES or size_bytes <= self.reserved:
             return
         budget = self._budget
-        if self.owner in budget.waiting or not budget.reserved.has_room(self.owner, size_bytes):
+        if self.owner in budget.waiting or not budget.reserved.has_room(self.owner, size_bytes, self.reserved):
             raise NoRoom(size_bytes)
         self.set_reserved(size_bytes)
 
+    def extend(self, size_bytes: int) -> bool:
+        """Adds bytes to a reservation, up to the size that the budget counts. Returns false if that is not possible."""
+        if not self.reserved or self.reserved + size_bytes > self._budget.reserved.part_max:
+            return False
+        if not self._budget.reserved.has_room(self.owner, size_bytes):
+            return False
+        self.set_reserved(self.reserved + size_bytes)
+        return True
+
     async def reserve(self, size_bytes: int) -> None:
-        """Reserves bytes like `require`, but waits for room. Raises NoRoom after WAIT_S."""
+        """Reserves bytes like `require`, but waits for room. Raises NoRoom after WAIT_S.
+
+        Release an earlier reservation first. Otherwise, requests could wait for each other's bytes.
+        """
         budget = self._budget
         try:
             return self.require(size_bytes)
@@ -172,7 +214,7 @@ class Account:
         waiting[self] = size_bytes, granted
         try:
             for _ in range(round(WAIT_S / STALLED_S)):
-                budget.evict_stalled()
+                budget.make_room(self.owner, size_bytes)
                 await asyncio.wait([granted], timeout=STALLED_S)
                 if granted.done():
                     return
@@ -196,6 +238,12 @@ class Account:
         self._budget.held.enter(self, 0)
 
     def set_reserved(self, size_bytes: int) -> None:
+        if not self.reserved:
+            self._unread_s, self._unread_max_s = 0.0, UNREAD_S
+            self.charged_at_s = asyncio.get_running_loop().time()
+        elif not size_bytes and self._deadline is not None:
+            self._deadline.cancel()
+            self._deadline = None
         self.reserved = size_bytes
         self._budget.reserved.enter(self, size_bytes)
 
@@ -210,10 +258,31 @@ class Account:
         if self._abort is None:
             return
         ledger = self._budget.charged
+        if self.reserved:
+            self._unread_s = self.measure_unread_s()
+            if size_bytes and self._deadline is None:
+                left_s = self._unread_max_s - self._unread_s
+                self._deadline = asyncio.get_running_loop().call_later(left_s, self._check_deadline)
         self.charged, self.charged_at_s = size_bytes, asyncio.get_running_loop().time()
         ledger.enter(self, size_bytes)
         while size_bytes and ledger.free < 0:
             ledger.find_victim(self._budget.answered).evict("too many bytes wait for this client")
+
+    def measure_unread_s(self) -> float:
+        """Returns how long the reservation has waited for the client."""
+        return self._unread_s + (asyncio.get_running_loop().time() - self.charged_at_s if self.charged else 0)
+
+    def allow_waiting(self, time_s: float) -> None:
+        """Lets the reservation wait for the client for this time from now on, instead of what is left of UNREAD_S."""
+        self._unread_max_s = self.measure_unread_s() + time_s
+
+    def _check_deadline(self) -> None:
+        self._deadline = None
+        left_s = self._unread_max_s - self.measure_unread_s()
+        if self.charged and left_s <= _PRECISION_S:
+            self.evict("its client has not read the response in time")
+        elif self.charged:
+            self._deadline = asyncio.get_running_loop().call_later(left_s, self._check_deadline)
 
     def mark_answered(self) -> None:
         if self._abort is not None:

@@ -282,7 +282,9 @@ class HttpConnection(asyncio.Protocol):
             keep_alive = keep_alive and http11  # HTTP/1.0 clients read until the connection ends
             head = http_head.response_head(response, date, length=None, keep_alive=keep_alive, http11=http11)
             self._charge()
-            await self._writer.write_chunks(head, body, is_framed=http11, is_bodiless=exchange.bodiless)
+            await self._writer.write_chunks(
+                head, body, is_framed=http11, is_bodiless=exchange.bodiless, is_bulk=response.is_bulk
+            )
         return bool(self._waiting) or (keep_alive and not reader.is_closed and not shared.draining)
 
     async def _hand_over(self, request: Request, response: Upgrade) -> None:

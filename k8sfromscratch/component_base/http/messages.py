@@ -64,6 +64,10 @@ class Request:
         if self.account is not None:
             self.account.require(size_bytes)
 
+    def extend_room(self, size_bytes: int) -> bool:
+        """Adds bytes to the reservation of an unfinished response. Returns false if there is no room."""
+        return self.account is None or self.account.extend(size_bytes)
+
     @property
     def is_websocket(self) -> bool:
         """Whether the client wants to continue with a WebSocket."""
@@ -95,6 +99,8 @@ class Response:
     """Further lines of headers that come more than once, such as Set-Cookie."""
     end: Callable[[], None] | None = None
     """Lets the iterator of an endless stream finish normally, after the chunks that are due."""
+    is_bulk: bool = False
+    """Whether the chunks are the pieces of one large body. The server can then delay a chunk until it has the next."""
 
 
 def json_response(content: object) -> Response:

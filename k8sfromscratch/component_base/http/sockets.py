@@ -8,6 +8,7 @@ If a machine loses power, TCP alone would notice only after hours. So each conne
 
 import asyncio
 import socket
+import struct
 import sys
 from contextlib import suppress
 from typing import Any
@@ -40,6 +41,13 @@ def limit_unsent(transport: asyncio.Transport, size_bytes: int = UNSENT_BYTES) -
     if sock is not None and sock.family in (socket.AF_INET, socket.AF_INET6) and hasattr(socket, "TCP_NOTSENT_LOWAT"):
         with suppress(OSError):  # the client has left
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, size_bytes)
+
+
+def reset_at_close(transport: asyncio.Transport) -> None:
+    """Lets the peer get an error instead of a normal end when the connection is closed."""
+    if (sock := transport.get_extra_info("socket")) is not None:
+        with suppress(OSError):  # the client has left
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
 def widen_receive_buffer(sock: socket.socket) -> None:

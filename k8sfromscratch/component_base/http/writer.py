@@ -1,9 +1,10 @@
 """Writes the responses of an HTTP/1.1 connection, only as fast as the client reads them."""
 
 import asyncio
+from collections import deque
 from collections.abc import AsyncIterator, Callable
 
-from k8sfromscratch.component_base.http.sockets import UNSENT_BYTES, limit_unsent
+from k8sfromscratch.component_base.http.sockets import UNSENT_BYTES, limit_unsent, reset_at_close
 from k8sfromscratch.component_base.long_work import Pace
 
 SLICE_BYTES = 64 * 1024
@@ -60,14 +61,19 @@ class ResponseWriter:
             self._transport.write(part[start : start + slice_bytes])
 
     async def write_chunks(
-        self, head: bytes, chunks: AsyncIterator[bytes], *, is_framed: bool, is_bodiless: bool
+        self, head: bytes, chunks: AsyncIterator[bytes], *, is_framed: bool, is_bodiless: bool, is_bulk: bool
     ) -> None:
-        """Sends chunks as they arrive. The iterator waits while the client reads slowly, and is always closed."""
+        """Sends chunks as they arrive. The iterator waits while the client reads slowly, and is always closed.
+
+        For `is_bulk`, see `Response`.
+        """
         write = self._transport.write
         try:
             write(head)
             if is_bodiless:
                 return
+            if is_bulk and is_framed:
+                return await self._write_bulk(chunks)
             async for chunk in chunks:
                 if not is_framed:
                     await self.write(b"", chunk)
@@ -81,10 +87,42 @@ class ResponseWriter:
                 del chunk  # the next one may take hours
             if is_framed:
                 write(b"0\r\n\r\n")
+        except ConnectionAbortedError:
+            reset_at_close(self._transport)  # without frames, only this shows that the body is incomplete
+            raise
         finally:
             close = getattr(chunks, "aclose", None)
             if close is not None:
                 await close()
+
+    async def _write_bulk(self, chunks: AsyncIterator[bytes]) -> None:
+        """Sends chunks with the buffers of a large body. As in `write`, the last bytes get the usual buffers."""
+        waiting = deque[bytes]()
+        limit_unsent(self._transport, WIDE_BYTES)
+        end = b""  # of the previous chunk
+        async for chunk in chunks:
+            if chunk:
+                waiting.append(chunk)
+            del chunk
+            while waiting and sum(map(len, waiting)) - len(waiting[0]) >= UNSENT_BYTES:
+                end = await self._write_first(end, waiting, 2 * SLICE_BYTES)
+        limit_unsent(self._transport)
+        while waiting:
+            end = await self._write_first(end, waiting, SLICE_BYTES)
+        await self.write(end, b"0\r\n\r\n")
+
+    async def _write_first(self, before: bytes, waiting: deque[bytes], slice_bytes: int) -> bytes:
+        """Sends a chunk, and returns the end of its frame. Short bytes share the system call of a slice."""
+        held_bytes = sum(map(len, waiting))
+        rest = memoryview(waiting.popleft())
+        frame = [b"%b%x\r\n" % (before, len(rest))]
+        while rest:
+            if self.is_paused or self._on_blocked is None:
+                await self._wait_writable(held_bytes)
+            size_bytes = slice_bytes if len(rest) > 1.25 * slice_bytes else len(rest)
+            self._transport.writelines([*frame, rest[:size_bytes]])
+            frame, rest = [], rest[size_bytes:]
+        return b"\r\n"
 
     async def _wait_writable(self, size_bytes: int) -> None:
         self._report(size_bytes)

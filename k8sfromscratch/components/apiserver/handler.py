@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.api import errors, warnings
 from k8sfromscratch.component_base.clock import Clock
-from k8sfromscratch.component_base.http.budget import NoRoom
+from k8sfromscratch.component_base.http.budget import SMALL_BYTES, NoRoom
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.telemetry.tracing import end_step, measure, recording
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation
@@ -24,7 +24,7 @@ from k8sfromscratch.components.apiserver.requests.access import AccessControl, b
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.deadlines import Deadlines
 from k8sfromscratch.components.apiserver.requests.flow_control import FlowControl
-from k8sfromscratch.components.apiserver.requests.inflight import Streams, hold_open, is_long_running
+from k8sfromscratch.components.apiserver.requests.inflight import Streams, is_long_running, wait_for_room
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.metrics import Metrics
 from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF, Endpoint
@@ -142,7 +142,7 @@ class RequestHandler:
         if not was_synced and (info.is_resource or info.path.startswith(_DISCOVERY_PATHS)):
             raise build_starting_error()
         end_step("authentication")
-        assign_owner(request, user)
+        assign_owner(request, user, self.access.decide)
         flow = self.flow_control.classify(info, user)
         request.answer_headers = flow.headers
         if request.receive_body is not None and (request.method != "GET" or info.subresource == "proxy"):
@@ -151,7 +151,7 @@ class RequestHandler:
             await self.open_requests.follow_upload(request, info)
         if is_long_running(info):
             self.streams.check(request, user, info)
-            response = await self.open_requests.follow(request, info, partial(self._dispatch, request, info, user))
+            response = await self.open_requests.follow(request, info, partial(self._open_stream, request, info, user))
             if info.verb == "watch":
                 return _convert_to_websocket(request, response)
             return self.streams.count_upgrade(response, user, info) if isinstance(response, Upgrade) else response
@@ -171,9 +171,16 @@ class RequestHandler:
             finally:
                 self.inflight[kind] -= 1
                 self.flow_control.leave(flow, ticket, self.clock.monotonic() - started_s)
-            assert request.account is not None
-            hold_open(request, user)
-            await request.account.reserve(missing_bytes)  # without a seat. The second attempt has its room.
+            await wait_for_room(request, user, missing_bytes)  # without a seat
+
+    async def _open_stream(self, request: Request, info: RequestInfo, user: UserInfo) -> Response | Upgrade:
+        """Dispatches a long-running request when the budget has room for it."""
+        while True:
+            try:
+                return await self._dispatch(request, info, user)
+            except NoRoom as error:
+                missing_bytes = error.size_bytes
+            await wait_for_room(request, user, missing_bytes)
 
     async def _dispatch(self, request: Request, info: RequestInfo, user: UserInfo) -> Response | Upgrade:
         """Authorizes a request and returns the response of the function that serves its path. Raises ApiError."""
@@ -213,11 +220,14 @@ class RequestHandler:
         if served.custom is None and "beta" not in served.resource.version:
             endpoint = Endpoint.COLLECTION if info.verb in ("list", "watch") else Endpoint.RESOURCE
         name = request_info.split_name(info.name)[1] if info.subresource == "proxy" else info.name
-        scope = Scope(self.whole, served, info.namespace, name, info.subresource, build_writer(user))
+        scope = Scope(
+            self.whole, served, info.namespace, name, info.subresource, build_writer(user), request.extend_room
+        )
         call = Call(request, info, user, served, scope, negotiation.choose_output(request, endpoint))
         if info.verb in _CHANGING:
             call.work_bytes = estimate_work(call)
-            request.require_room(min(call.work_bytes, negotiation.BODY_BYTES_MAX))
+            if len(request.body) <= SMALL_BYTES:  # a larger one has its reservation
+                request.require_room(min(call.work_bytes, negotiation.BODY_BYTES_MAX))
         deprecation = warnings.find_deprecation(served.resource) if served.custom is None else served.custom.deprecation
         if deprecation:
             call.warnings.append(deprecation)

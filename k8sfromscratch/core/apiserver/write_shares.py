@@ -45,6 +45,8 @@ _TARGETS_MAX = 8
 """An account finds each object that has received more than an eighth of its bytes."""
 _MARKS_BYTES = 1024
 """Enough for a deletionTimestamp, a finalizer and a condition."""
+_MARKED_MAX = 0.02
+"""The part of the quota that the steps of a writer's deletions may add. Further steps are ordinary writes."""
 _CLUSTER_NAMESPACES = ("", "kube-system", "kube-node-lease")
 
 Verdict = Literal["fits", "too fast", "no room"]
@@ -84,7 +86,7 @@ class Charge(NamedTuple):
 
     @property
     def adds_only_marks(self) -> bool:
-        """Whether it adds no more than a step of a deletion needs. A client cannot store data under this pretext."""
+        """Whether it adds no more than a step of a deletion needs."""
         return self.written_bytes <= self.replaced_bytes + _MARKS_BYTES
 
 
@@ -114,6 +116,8 @@ class Account:
     debt_bytes: float = 0
     grown_bytes: float = 0
     written_bytes: float = 0
+    marked_bytes: float = 0
+    """What steps of deletions have added to objects, less what the writer has removed."""
     in_flight_bytes: int = 0
     targets: dict[Target, float] = field(default_factory=dict)
 
@@ -124,6 +128,14 @@ class Account:
     def find_debt_bytes(self, quota_bytes: int, now_s: float) -> float:
         rate_bytes_per_s = min(max(_RATE_BYTES_PER_S, quota_bytes / _QUOTA_S_MAX), quota_bytes / _QUOTA_S_MIN)
         return max(self.debt_bytes - (now_s - self.changed_s) * rate_bytes_per_s, 0)
+
+    def claim_marks(self, charge: Charge, quota_bytes: int) -> bool:
+        """Counts a step of a deletion. Returns false if the writer seems to store data under this pretext."""
+        added_bytes = max(charge.written_bytes - charge.replaced_bytes, 0)
+        if added_bytes and self.marked_bytes >= _MARKED_MAX * quota_bytes:
+            return False
+        self.marked_bytes += added_bytes
+        return True
 
     def judge(self, charge: Charge, room: Room, now_s: float) -> Verdict:
         """Applies the module's rule."""
@@ -150,6 +162,8 @@ class Account:
         self.changed_s = now_s
         self.grown_bytes = max(self.grown_bytes + charge.written_bytes - charge.replaced_bytes, 0)
         self.written_bytes += charge.written_bytes
+        if not charge.written_bytes:
+            self.marked_bytes = max(self.marked_bytes - charge.replaced_bytes, 0)
         self._count_target(Target(charge.writer.user, charge.resource, charge.key), charge.written_bytes)
 
     def _count_target(self, target: Target, size_bytes: int) -> None:
@@ -187,6 +201,7 @@ class Accounts:
         written_factor = 0.5 ** (elapsed_s / _WRITTEN_HALF_LIFE_S)
         for key, account in list(self._accounts.items()):
             account.grown_bytes *= growth_factor
+            account.marked_bytes *= growth_factor
             account.written_bytes *= written_factor
             for target in account.targets:
                 account.targets[target] *= written_factor

@@ -24,6 +24,8 @@ STEP = 0.01
 """The smallest part of the quota that is worth a compaction or a defragmentation."""
 _ALARM_END = 0.96
 """Below CLUSTER_LIMIT, so that leases find room after the alarm."""
+_HALF_FULL = 0.4
+"""A little less than half of USERS_LIMIT."""
 _NEARLY_FULL = 0.75
 _UNEXPLAINED = 0.05
 """A nearly full store is compacted after it has grown by this part. The apiserver does not see all history: some is
@@ -179,6 +181,11 @@ class Usage:
     def has_history(self) -> bool:
         """Whether a compaction could make room."""
         return self.history_bytes >= STEP * self.quota_bytes
+
+    @property
+    def can_compact_early(self) -> bool:
+        """Whether the history can soon be as large as the room."""
+        return self.occupied_bytes >= _HALF_FULL * self.quota_bytes > 0
 
     def add_change(self, revision: int, written_bytes: int, replaced_bytes: int) -> None:
         self._written_bytes += written_bytes

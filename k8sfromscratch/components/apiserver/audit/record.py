@@ -26,6 +26,7 @@ from k8sfromscratch.components.apiserver.requests.negotiation import (
     decode_yaml,
     read_media_type,
 )
+from k8sfromscratch.components.apiserver.requests.pieces import Pieces
 from k8sfromscratch.components.apiserver.requests.work_size import is_heavy
 from k8sfromscratch.core.apiserver.audit import event as parts
 from k8sfromscratch.core.apiserver.audit.policy import Outcome, Policy, Stage
@@ -177,6 +178,8 @@ class RequestAudit:
         self._event["responseStatus"] = parts.build_response_status(response.status, None)
         if is_long_running(self._info):
             self._emit("ResponseStarted")
+        elif isinstance(response.body, Pieces) and self._outcome is not None and self._outcome.logs_response:
+            self.annotations["audit.k8s.io/truncated"] = "true"  # the apiserver never has the whole body
         response.body = _Followed(response.body, self)
         return response
 

@@ -46,7 +46,11 @@ def send_events(request: Request, events: AsyncIterator[bytes], *, is_protobuf: 
 
 
 def _split_lines(chunk: bytes) -> Iterable[str]:
-    return map(bytes.decode, chunk.splitlines())  # a text would also be split at U+2028, which JSON does not escape
+    """Splits the bytes, because a text would also be split at U+2028, which JSON does not escape."""
+    start = 0
+    while end := chunk.find(b"\n", start) + 1:
+        yield str(memoryview(chunk)[start : end - 1], "utf-8")
+        start = end
 
 
 def _split_protobuf(chunk: bytes) -> Iterable[bytes]:
@@ -79,10 +83,21 @@ async def _send(chunks: AsyncIterator[bytes], client: Connection, messages: Mess
         client.writer.write(websocket.take())
         await client.writer.drain()
 
+    async def send_messages(chunk: bytes) -> None:
+        """Sends a large chunk in steps, because each byte is copied several times on its way."""
+        unsent_bytes = 0
+        for message in messages(chunk):
+            websocket.send(message)
+            unsent_bytes += len(message)
+            del message
+            if unsent_bytes >= CHUNK_BYTES:
+                await flush()
+                unsent_bytes = 0
+
     async def to_client() -> None:
         async for chunk in chunks:
-            for message in messages(chunk):
-                websocket.send(message)
+            await send_messages(chunk)
+            del chunk  # the next one may take hours
             await flush()
         websocket.close()
         await flush()

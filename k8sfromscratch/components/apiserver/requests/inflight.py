@@ -4,7 +4,7 @@ These requests take no seats of `flow_control`, because they run for a long time
 which all users share.
 """
 
-from k8sfromscratch.component_base.http.budget import OPEN_BYTES, RELAYED_BYTES
+from k8sfromscratch.component_base.http.budget import OPEN_BYTES, RELAYED_BYTES, SMALL_BYTES
 from k8sfromscratch.component_base.http.head import weigh_parts
 from k8sfromscratch.component_base.http.messages import Connection, Request, Upgrade
 from k8sfromscratch.component_base.http.reader import HEADER_COST_BYTES
@@ -19,6 +19,8 @@ from k8sfromscratch.core.apiserver.authz.types import UserInfo
 STREAMS_PER_USER_MAX = 5000
 """The largest number of open watches and streams of a user. An operator in a large cluster needs some hundreds."""
 
+_GROWTH = 1.125
+"""The objects can grow while a request waits. It should not have to wait again."""
 _STREAMS = frozenset({"exec", "attach", "portforward", "proxy", "log"})
 _EXEMPT = "system:masters"
 
@@ -38,6 +40,17 @@ def hold_open(request: Request, user: UserInfo, *, is_relayed: bool = False) -> 
         head_bytes += weigh_parts(request.raw_path.encode()) + HEADER_COST_BYTES * len(request.headers)
         head_bytes += HEADER_COST_BYTES * sum(map(len, request.repeated.values()))
         request.account.hold(max(RELAYED_BYTES if is_upgrade or is_relayed else OPEN_BYTES, PARSED_FACTOR * head_bytes))
+
+
+async def wait_for_room(request: Request, user: UserInfo, size_bytes: int) -> None:
+    """Reserves bytes for the next attempt of a request that has raised NoRoom. Raises TooManyRequests."""
+    account = request.account
+    assert account is not None
+    if len(request.body) <= SMALL_BYTES:
+        account.release()
+    if not account.held:
+        hold_open(request, user)
+    await account.reserve(int(size_bytes * _GROWTH))
 
 
 class Streams:

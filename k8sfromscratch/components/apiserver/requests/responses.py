@@ -1,4 +1,4 @@
-"""Creates responses from objects, lists and errors.
+"""Creates responses from objects and errors, and completes all responses. `lists` encodes lists.
 
     {"kind":"Pod",…}⏎       JSON for programs ends with a line break, like the output of Go's encoder
     {⏎  "kind": "Pod",…     JSON for browsers and curl is indented, and has no line break at its end (`is_pretty`)
@@ -8,29 +8,33 @@ Large bodies are compressed if the client accepts gzip, and so are watches that 
 
 import gzip
 import zlib
-from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
-from functools import partial
 
 import orjson
 
-from k8sfromscratch.api.encoding.protobuf_encode import encode, encode_list
+from k8sfromscratch.api.encoding import json_indent
+from k8sfromscratch.api.encoding.protobuf_encode import encode
 from k8sfromscratch.api.errors import ApiError, NotAcceptable
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.component_base.http.budget import SMALL_BYTES
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.component_base.long_work import map_sized, run_sized
+from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTOBUF, YAML, Output
+from k8sfromscratch.components.apiserver.requests.pieces import (
+    GZIP_FORMAT,
+    GZIP_SPEEDUP,
+    PIECE_BYTES_MIN,
+    Pieces,
+    Spool,
+    yield_from_thread,
+)
 
 _GZIP_BYTES_MIN = 128 * 1024
 """The smallest body that is compressed. Upstream has the same limit. Smaller bodies are sent faster uncompressed."""
-_GZIP_FORMAT = 16
 _WINDOW_BITS, _MEMORY_LEVEL = 12, 5
 """zlib's parameters for streams: 32 KiB for each watch instead of 256."""
-
-_COPY_SPEEDUP, _GZIP_SPEEDUP = 256, 8
-"""How much faster bytes are joined and compressed than decoded. Other threads run meanwhile."""
 
 _INDENTED = b"{\n"
 _TRUE = frozenset({"1", "t", "T", "TRUE", "true", "True"})
@@ -43,9 +47,11 @@ NOT_CACHED = "no-cache, private"
 def from_json(body: bytes, output: Output, status: int = 200) -> Response:
     """Creates a response from encoded JSON. Converts it to YAML or protobuf if `output` requires that."""
     if output.media_type == YAML:
-        from k8sfromscratch.api.encoding.yaml_text import to_yaml
+        from k8sfromscratch.api.encoding.yaml_text import write_yaml
 
-        return Response(status, to_yaml(orjson.loads(body)), YAML)
+        spool = Spool()
+        write_yaml(orjson.loads(body), spool)
+        return Response(status, spool.to_body(), YAML)
     if output.media_type == PROTOBUF:
         return Response(status, encode(orjson.loads(body)), PROTOBUF)
     return Response(status, body)
@@ -53,65 +59,6 @@ def from_json(body: bytes, output: Output, status: int = 200) -> Response:
 
 def from_object(obj: Object, output: Output = Output(), status: int = 200) -> Response:
     return from_json(orjson.dumps(obj), output, status)
-
-
-def require_for_read(request: Request, size_bytes: int) -> None:
-    """Reserves the bytes of a read's response. Raises NoRoom; the handler then waits and repeats the read."""
-    if request.method in ("GET", "HEAD"):
-        request.require_room(size_bytes)
-
-
-async def from_items(head: Object, member: str, items: list[bytes], output: Output, request: Request) -> Response:
-    """Creates a response from `head` with an additional member: the list of `items`. Changes `items`.
-
-    The items are protobuf messages if `output` requires that, and JSON otherwise. They are converted one by one, so that
-    other requests run between them.
-    """
-    size_bytes = sum(map(len, items))
-    require_for_read(request, size_bytes)
-    join: Callable[[list[bytes]], bytes]
-    if output.media_type == PROTOBUF:
-        join = partial(encode_list, head["apiVersion"], head["kind"], head["metadata"])
-    elif output.media_type == YAML:
-        from k8sfromscratch.api.encoding.yaml_text import join_yaml, to_yaml_item
-
-        items = await map_sized(lambda item: to_yaml_item(orjson.loads(item)), items, len)
-        join = partial(join_yaml, head, member)
-    elif items and is_pretty(request):
-        items = await map_sized(_indent_item, items, len)
-        join = partial(_join_indented, head, member)
-    else:
-        join = partial(_join_list, orjson.dumps(head), member)
-    return Response(200, await run_sized(size_bytes // _COPY_SPEEDUP, join, items), output.media_type)
-
-
-def _indent_json(encoded: bytes) -> bytes:
-    return orjson.dumps(orjson.loads(encoded), option=orjson.OPT_INDENT_2)
-
-
-def _indent_item(item: bytes) -> bytes:
-    return _indent_json(item).replace(b"\n", b"\n    ")
-
-
-def _join_indented(head: Object, member: str, parts: list[bytes]) -> bytes:
-    start = orjson.dumps({**head, member: []}, option=orjson.OPT_INDENT_2).removesuffix(b"]\n}")
-    parts[0] = b"%b\n    %b" % (start, parts[0])
-    parts[-1] += b"\n  ]\n}"
-    return b",\n    ".join(parts)
-
-
-def _join_list(head: bytes, member: str, parts: list[bytes]) -> bytes:
-    """Returns the encoded object `head` with an additional member: an array of the encoded objects `parts`.
-
-    Changes `parts`, so that one join creates the result. A second copy of a list of some megabytes would take twenty
-    times as long as the join, because the kernel must clear new memory for it.
-    """
-    start = b'%b,"%b":[' % (head[:-1], member.encode())
-    if not parts:
-        return start + b"]}\n"
-    parts[0] = start + parts[0]
-    parts[-1] += b"]}\n"
-    return b",".join(parts)
 
 
 async def from_error(error: ApiError, request: Request) -> Response:
@@ -155,21 +102,56 @@ def is_pretty(request: Request) -> bool:
 
 
 async def finish(response: Response, request: Request) -> Response:
-    """Adds the line break or the indentation to a JSON body, and compresses a large body.
+    """Adds the line break or the indentation to a JSON body, reserves the memory of a large body, and compresses it.
 
+    Raises NoRoom for a read, which the handler then repeats. A write has reserved its memory before its effect.
     Responses from other servers must not be changed.
     """
     body = response.body
-    if not isinstance(body, bytes) or "Content-Encoding" in response.headers:
+    if "Content-Encoding" in response.headers:
         return response
-    if len(body) > SMALL_BYTES and response.status == 200:
-        require_for_read(request, len(body))
-    if response.content_type == JSON and body and not body.startswith(_INDENTED):
+    if isinstance(body, bytes) and response.content_type == JSON and body and not body.startswith(_INDENTED):
         if is_pretty(request):
-            response.body = body = await run_sized(len(body), _indent_json, body)
+            body = await _indent_body(body)
         elif not body.endswith(b"\n"):
-            response.body = body = body + b"\n"
-    return response if len(body) < _GZIP_BYTES_MIN else await compress(response, request)
+            body += b"\n"
+    if isinstance(body, Pieces):
+        body = await _begin_pieces(body, response, request)
+    response.body = body
+    if not isinstance(body, bytes) or len(body) <= SMALL_BYTES:
+        return response
+    _require_for_read(response, request, len(body))
+    return await compress(response, request)
+
+
+def _require_for_read(response: Response, request: Request, size_bytes: int) -> None:
+    if request.method in ("GET", "HEAD") and response.status == 200:
+        request.require_room(size_bytes)
+
+
+async def _indent_body(body: bytes) -> bytes | Pieces:
+    if json_indent.has_small_result(body):
+        return await run_sized(len(body), json_indent.indent_whole, body)
+    return Pieces(yield_from_thread(json_indent.indent_in_parts(body)), 2 * len(body) + PIECE_BYTES_MIN)
+
+
+async def _begin_pieces(pieces: Pieces, response: Response, request: Request) -> bytes | Pieces:
+    """Returns the whole body if it has only one piece, or if its client is in this process and would join them."""
+    if request.account is None:
+        return await pieces.join()
+    try:
+        first = await pieces.peek()
+        if pieces.is_encoded:
+            return first
+        _require_for_read(response, request, max(pieces.kept_bytes, len(first)))
+    except BaseException:
+        await pieces.aclose()
+        raise
+    response.is_bulk = True
+    if accepts_gzip(request):
+        pieces.compress()
+        _set_encoding(response)
+    return pieces
 
 
 async def compress(response: Response, request: Request) -> Response:
@@ -179,7 +161,7 @@ async def compress(response: Response, request: Request) -> Response:
         return response
     if len(body) < _GZIP_BYTES_MIN or not accepts_gzip(request):
         return response
-    response.body = await run_sized(len(body) // _GZIP_SPEEDUP, gzip.compress, body, compresslevel=1, mtime=0)
+    response.body = await run_sized(len(body) // GZIP_SPEEDUP, gzip.compress, body, compresslevel=1, mtime=0)
     _set_encoding(response)
     return response
 
@@ -199,9 +181,9 @@ def compress_stream(response: Response, request: Request) -> Response:
 async def _compress_chunks(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
     assert isinstance(chunks, AsyncGenerator)
     async with aclosing(chunks):
-        packer = zlib.compressobj(1, zlib.DEFLATED, _GZIP_FORMAT + _WINDOW_BITS, _MEMORY_LEVEL)
+        packer = zlib.compressobj(1, zlib.DEFLATED, GZIP_FORMAT + _WINDOW_BITS, _MEMORY_LEVEL)
         async for chunk in chunks:
-            packed = await run_sized(len(chunk) // _GZIP_SPEEDUP, packer.compress, chunk) if chunk else b""
+            packed = await run_sized(len(chunk) // GZIP_SPEEDUP, packer.compress, chunk) if chunk else b""
             yield packed + packer.flush(zlib.Z_SYNC_FLUSH) if chunk else chunk
             del chunk, packed  # the next one may take hours
         yield packer.flush()

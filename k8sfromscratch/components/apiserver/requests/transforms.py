@@ -3,26 +3,29 @@
 `kubectl get` prints the Table. `api.columns` defines its columns and cells. Source: meta.k8s.io/v1 Table.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 import orjson
 
 from k8sfromscratch.api import columns
+from k8sfromscratch.api.bounded_cache import shrink
 from k8sfromscratch.api.encoding.protobuf_encode import encode_content
 from k8sfromscratch.api.errors import BadRequest, NotAcceptable
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import is_terminal
-from k8sfromscratch.api.registry import PODS
+from k8sfromscratch.api.registry import PODS, STORAGE_CLASSES
 from k8sfromscratch.api.schema.null_fields import with_nulls
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Response
-from k8sfromscratch.component_base.long_work import collect, map_sized
+from k8sfromscratch.component_base.long_work import map_sized
 from k8sfromscratch.components.apiserver.requests.call import Call
+from k8sfromscratch.components.apiserver.requests.lists import ListEncoder
 from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF
-from k8sfromscratch.components.apiserver.requests.responses import from_items
 from k8sfromscratch.components.apiserver.store.conversion import convert_to_served
 from k8sfromscratch.components.apiserver.store.entries import Entry
+from k8sfromscratch.components.apiserver.store.snapshot import Snapshot
 
 _INCLUDE = ("", "None", "Metadata", "Object")
 
@@ -56,23 +59,39 @@ class Transformer:
         metadata = {"resourceVersion": obj["metadata"].get("resourceVersion", "")}
         return self._build_table(call, [obj], metadata, has_columns=has_columns)
 
-    async def convert_list(self, call: Call, entries: Sequence[Entry], metadata: Mapping[str, Any]) -> Response:
+    async def convert_list(self, call: Call, snapshot: Snapshot, metadata: Mapping[str, Any]) -> Response:
         """Converts a list.
 
         Each object is decoded, converted and encoded before the next one. Otherwise, thousands of decoded objects would
         exist at the same time, and the garbage collector would take most of the time.
         """
         if call.output.transform == "Table":
-            head, member = self._build_table(call, [], metadata), "rows"
-            del head[member]
-            objs = (convert_to_served(call.served, entry.decode()) for entry in entries)
-            items = await collect(map(orjson.dumps, self._yield_rows(call, objs)))
-        else:
-            head = {"kind": "PartialObjectMetadataList", "apiVersion": _version(call), "metadata": dict(metadata)}
-            member = "items"
-            encode: Callable[[Object], bytes] = encode_content if call.output.media_type == PROTOBUF else orjson.dumps
-            items = await map_sized(lambda entry: encode(self.convert_object(call, entry)), entries, Entry.measure)
-        return await from_items(head, member, items, call.output, call.request)
+            head = self._build_table(call, [], metadata)
+            del head["rows"]
+            return await ListEncoder(call, snapshot, head, "rows", partial(self._encode_rows, call)).respond()
+        head = {"kind": "PartialObjectMetadataList", "apiVersion": _version(call), "metadata": dict(metadata)}
+        return await ListEncoder(call, snapshot, head, "items", partial(self._encode_partials, call)).respond()
+
+    async def _encode_rows(self, call: Call, entries: Sequence[Entry]) -> list[bytes]:
+        served, now = call.served, self._clock.now()
+        if served.resource == STORAGE_CLASSES:  # a row depends on the others
+            return [*map(orjson.dumps, self._yield_rows(call, map(Entry.decode, entries)))]
+        format_cells = (
+            partial(columns.format_cells, served.resource) if served.custom is None else served.custom.columns.cells
+        )
+
+        def encode_row(entry: Entry) -> bytes:
+            obj = convert_to_served(served, entry.decode())
+            return shrink(orjson.dumps(self._build_row(call, obj, format_cells(obj, now))))
+
+        return await map_sized(encode_row, entries, Entry.measure)
+
+    async def _encode_partials(self, call: Call, entries: Sequence[Entry]) -> list[bytes]:
+        def encode_partial(entry: Entry) -> bytes:
+            obj = self.convert_object(call, entry)
+            return encode_content(obj) if call.output.media_type == PROTOBUF else shrink(orjson.dumps(obj))
+
+        return await map_sized(encode_partial, entries, Entry.measure)
 
     def describe_form(self, call: Call) -> tuple[object, ...]:
         """Returns everything except the object that the result of `convert_object` depends on. Tables contain ages."""

@@ -14,16 +14,19 @@ revision. `verbs.watches` sends the events to clients.
 import asyncio
 import logging
 import math
-from bisect import bisect_left, bisect_right, insort
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import accumulate
+from weakref import WeakSet
 
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.selectors.field_reader import FieldReader
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.events import CacheEvent, Cursor, WindowPassed, copy_at_revision
 from k8sfromscratch.components.apiserver.store.listeners import Listener, Listeners, Term
+from k8sfromscratch.components.apiserver.store.snapshot import Snapshot
+from k8sfromscratch.components.apiserver.store.sorted_entries import SortedEntries
 
 log = logging.getLogger(__name__)
 
@@ -80,8 +83,10 @@ class ResourceCache:
         """The size of the old states that only the log keeps."""
         self.encoded_events = BoundedCache[tuple[object, ...], bytes](_ENCODED_BYTES_MAX)
         """Recent events in other forms than the stored JSON, which all watchers share."""
+        self.snapshots = WeakSet[Snapshot]()
+        """Those of the open responses. They must forget each state that the cache no longer keeps."""
         self._entries: dict[str, Entry] = {}
-        self._keys: list[str] = []
+        self.sorted = SortedEntries()
         self._window = window
         self._log: list[CacheEvent] = []
         self._log_base = self._logged_bytes = 0
@@ -106,19 +111,26 @@ class ResourceCache:
     def get(self, key: str) -> Entry | None:
         return self._entries.get(key)
 
+    def find_states(self, revisions: Mapping[str, int], revision: int) -> dict[str, Entry]:
+        """Returns those objects at a revision that the cache or its log has. `revisions` has their last changes."""
+        present = (self._entries.get(key) for key in revisions)
+        states = {entry.key: entry for entry in present if entry is not None and entry.revision == revisions[entry.key]}
+        if len(states) < len(revisions):
+            start = bisect_right(self._log, revision, key=lambda event: event.entry.revision)
+            for event in self._log[start:]:
+                if event.previous is not None and event.previous.revision == revisions.get(event.previous.key):
+                    states[event.previous.key] = event.previous
+        return states
+
     def __len__(self) -> int:
-        return len(self._keys)
+        return len(self._entries)
 
     def entries(self, namespace: str | None = None) -> list[Entry]:
         """Returns the objects of one namespace or of all, sorted by key."""
-        entries = self._entries
-        return [entries[key] for key in self.keys(namespace)]
+        return self.sorted.entries[self.sorted.find_range(namespace)]
 
     def keys(self, namespace: str | None = None) -> Sequence[str]:
-        if namespace is None:
-            return self._keys
-        start = bisect_left(self._keys, f"{namespace}/")
-        return self._keys[start : bisect_left(self._keys, f"{namespace}0", start)]  # "0" follows "/"
+        return self.sorted.keys if namespace is None else self.sorted.keys[self.sorted.find_range(namespace)]
 
     # Changes from the feed
 
@@ -132,8 +144,9 @@ class ResourceCache:
 
     def replace(self, entries: Iterable[Entry], revision: int) -> None:
         """Replaces all objects. The present watches end, because the events up to `revision` are unknown."""
+        self._forget(self._log, self._entries.values())
         self._entries = {entry.key: entry for entry in entries}
-        self._keys = sorted(self._entries)
+        self.sorted = SortedEntries(self._entries.values())
         self._log_base += len(self._log)
         self._log, self.window_bytes = [], 0
         self._joined_lines.clear()
@@ -150,11 +163,8 @@ class ResourceCache:
         """
         return Entry.from_stored(key, self.complete(stored), revision)
 
-    def find_entry(self, key: str, stored: bytes, revision: int) -> Entry:
+    def build_old_entry(self, key: str, stored: bytes, revision: int) -> Entry:
         """Returns the entry for a value of any age from the store. Another apiserver may have written it."""
-        cached = self._entries.get(key)
-        if cached is not None and cached.revision == revision:
-            return cached
         return self.build_entry(key, self.upgrade(stored), revision)
 
     def complete(self, stored: bytes) -> bytes:
@@ -189,8 +199,7 @@ class ResourceCache:
         if entry is None:
             return  # Watchers keep the last valid state.
         previous = self._entries.get(key)
-        if previous is None:
-            insort(self._keys, key)
+        self.sorted.put(entry)
         self._entries[key] = entry
         self._append(CacheEvent("ADDED" if previous is None else "MODIFIED", entry, previous))
 
@@ -199,7 +208,7 @@ class ResourceCache:
         previous = self._entries.pop(key, None)
         if previous is None:
             return
-        del self._keys[bisect_left(self._keys, key)]
+        self.sorted.delete(key)
         self._append(CacheEvent("DELETED", copy_at_revision(previous, revision), previous))
 
     def _append(self, event: CacheEvent) -> None:
@@ -241,8 +250,15 @@ class ResourceCache:
     def _drop_events(self, count: int) -> None:
         self._log_after = self._log[count - 1].entry.revision
         self.window_bytes -= sum(event.kept_bytes for event in self._log[:count])
+        self._forget(self._log[:count])
         del self._log[:count]
         self._log_base += count
+
+    def _forget(self, events: Sequence[CacheEvent], entries: Iterable[Entry] = ()) -> None:
+        if self.snapshots:
+            dropped = {*entries, *(event.previous for event in events if event.previous is not None)}
+            for snapshot in self.snapshots:
+                snapshot.forget(dropped)
 
     # Watchers
 

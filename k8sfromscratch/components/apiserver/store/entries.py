@@ -9,6 +9,8 @@ stored values begin with the same fields.
 """
 
 import re
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 import orjson
@@ -28,6 +30,12 @@ from k8sfromscratch.api.selectors.field_reader import FieldReader
 
 STORED_DEPTH_MAX = DEPTH_MAX - 14
 """Includes `managedFields`. The other levels are for lists, tables, events of watches and reviews."""
+MESSAGES_BYTES_MAX = 12 * 1024**2
+"""The JSON of the objects whose protobuf messages one response may leave in memory: about 3,000 pods."""
+_LARGE_BYTES = 64 * 1024
+_LARGE_FACTOR = 3
+"""A larger object counts several times, because its encoding needs copies too."""
+_NOT_KEPT = b""
 _HEAD_KEYS = frozenset({"apiVersion", "kind", "metadata"})
 _TEMPLATE = "io.k8s.api.core.v1.PodTemplateSpec"
 _HEAD = re.compile(rb'\{"apiVersion":"[^"]*","kind":"[^"]*","metadata":\{')
@@ -128,7 +136,7 @@ def insert_revision(stored: bytes, revision: int) -> bytes:
 class Entry:
     """An object at one revision. `key` is `namespace/name` or `name`. `raw` is the JSON with the resourceVersion."""
 
-    __slots__ = ("_decoded", "_protobuf", "_selectable", "converted", "key", "raw", "revision")
+    __slots__ = ("_decoded", "_protobuf", "_selectable", "converted", "key", "message_bytes", "raw", "revision")
 
     def __init__(self, key: str, raw: bytes, revision: int) -> None:
         self.key = key
@@ -136,6 +144,8 @@ class Entry:
         self.revision = revision
         self._decoded: Object | None = None
         self._protobuf: bytes | None = None
+        self.message_bytes = 0
+        """The size of the protobuf message, or 0 before it is first encoded."""
         self._selectable: tuple[dict[str, str], dict[str, str]] | None = None
         self.converted: dict[str, Entry] | None = None
         """The object in other versions, by apiVersion. The webhook of its CustomResourceDefinition has converted it."""
@@ -170,16 +180,18 @@ class Entry:
 
     def release(self) -> None:
         """Frees what only the present state of an object needs. Call it when a newer entry replaces this one."""
-        self._decoded = self._protobuf = None
+        self._decoded = None
+        self._protobuf = _NOT_KEPT
 
     def protobuf(self) -> bytes:
         """Returns the protobuf message of a built-in object, without the envelope.
 
-        The entry keeps the message, because encoding it takes ten times as long as sending the JSON.
+        The present state keeps the message, because encoding it takes ten times as long as sending the JSON.
         """
-        message = self._protobuf
-        if message is None:
-            message = self._protobuf = encode_content(self.decode())
+        message = self._protobuf or encode_content(self.decode())
+        self.message_bytes = len(message)
+        if self._protobuf is None:
+            self._protobuf = message
         return message
 
     def selectable(self, read_fields: FieldReader) -> tuple[dict[str, str], dict[str, str]]:
@@ -191,3 +203,30 @@ class Entry:
             obj = self._decoded or decode_trimmed(self.raw)
             self._selectable = (_share_labels(labels_of(obj), None), read_fields(obj))
         return self._selectable
+
+
+def list_kept_messages(entries: Sequence[Entry]) -> list[bytes]:
+    """Returns the protobuf messages of those entries that have one."""
+    return [entry._protobuf for entry in entries if entry._protobuf]
+
+
+class MessageLimit:
+    """Limits the protobuf messages that one response adds to entries. The next list adds further ones."""
+
+    def __init__(self) -> None:
+        self._left_bytes = MESSAGES_BYTES_MAX
+
+    @contextmanager
+    def encoding(self, entries: Sequence[Entry]) -> Iterator[None]:
+        """Beyond the limit, removes the messages that the block has added to `entries`."""
+        fresh = [entry for entry in entries if entry._protobuf is None]
+        self._left_bytes -= sum(
+            size * _LARGE_FACTOR if size > _LARGE_BYTES else size for size in map(Entry.measure, fresh)
+        )
+        try:
+            yield
+        finally:
+            if self._left_bytes < 0:
+                for entry in fresh:
+                    if entry._protobuf:
+                        entry._protobuf = None

@@ -98,7 +98,7 @@ class Store:
     ) -> None:
         self._storage = storage
         self._feed = feed
-        self._space = space
+        self.space = space
         self._event_leases = event_leases
         self._is_stale = is_stale
 
@@ -221,7 +221,7 @@ class Store:
         try:
             return await self._event_leases.get()
         except NoSpace as error:
-            self._space.needs_upkeep.set()
+            self.space.needs_upkeep.set()
             raise StoreFull from error
         except Unavailable as error:
             raise errors.ServiceUnavailable(f"the store does not answer: {error}", retry_after_s=1) from error
@@ -239,7 +239,7 @@ class Store:
             except NoSpace:
                 if not is_deletion:
                     raise
-            await self._space.wait_for_upkeep()  # it clears the alarm if history has caused it
+            await self.space.wait_for_upkeep()  # it clears the alarm if history has caused it
             return await self._send(txn, charge, is_deletion), stored
         except TooLarge:
             if (
@@ -256,7 +256,7 @@ class Store:
                 " Make it smaller, or raise --max-request-bytes of etcd."
             ) from None
         except NoSpace as error:
-            self._space.needs_upkeep.set()
+            self.space.needs_upkeep.set()
             raise StoreFull from error
         except LeaseNotFound as error:
             self._event_leases.forget()
@@ -272,7 +272,7 @@ class Store:
 
     async def _send(self, txn: TxnOp, charge: Charge, is_deletion: bool) -> TxnResult:
         """Executes a transaction if the store has room for it. Raises ApiError, StorageError."""
-        account = await self._space.admit(charge, is_deletion=is_deletion)
+        account = await self.space.admit(charge, is_deletion=is_deletion)
         revision = None
         try:
             with measure("etcd"):
@@ -284,7 +284,7 @@ class Store:
             revision = result.revision if result.succeeded else 0
             return result
         finally:
-            self._space.settle(account, charge, revision)
+            self.space.settle(account, charge, revision)
 
 
 def _build_exists_error(served: Served, present: Entry) -> errors.AlreadyExists:

@@ -11,8 +11,9 @@ fails. A mistake in a verb, or a key from a token or a body, therefore cannot re
 they decide with the whole cluster.
 """
 
-from bisect import bisect_right
 from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
+from functools import partial
+from typing import cast
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
@@ -27,16 +28,17 @@ from k8sfromscratch.api.registry import (
     SERVICE_ACCOUNTS,
 )
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.component_base.long_work import collect, run_sized
+from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog, Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.events import CacheEvent
 from k8sfromscratch.components.apiserver.store.listeners import Listener, Term
 from k8sfromscratch.components.apiserver.store.objects import Change, Outcome, Store, Write
+from k8sfromscratch.components.apiserver.store.snapshot import Item, Snapshot, Source
 from k8sfromscratch.core.apiserver.write_shares import APISERVER, Writer
 from k8sfromscratch.core.etcd.mvcc.types import RangeOp, prefix_end
-from k8sfromscratch.storage.interface import Storage
+from k8sfromscratch.storage.interface import Compacted, Storage, StorageError
 
 RELATED: Mapping[tuple[str, str], tuple[Resource, ...]] = {
     ("bindings", ""): (PODS,),  # the body names the pod
@@ -72,7 +74,7 @@ class Scope:
     Methods that read the cache raise CacheReplaced, except `peek`.
     """
 
-    __slots__ = ("_name", "_namespace", "_served", "_subresource", "_whole", "_writer")
+    __slots__ = ("_name", "_namespace", "_reserve", "_served", "_subresource", "_whole", "_writer")
 
     def __init__(
         self,
@@ -82,7 +84,10 @@ class Scope:
         name: str,
         subresource: str = "",
         writer: Writer = APISERVER,
+        reserve: Callable[[int], bool] = lambda size_bytes: False,
     ) -> None:
+        """For `reserve`, see `snapshot.Source`."""
+        self._reserve = reserve
         self._writer = writer
         self._whole, self._served, self._subresource = whole, served, subresource
         self._namespace, self._name = namespace if served.resource.namespaced else "", name
@@ -115,25 +120,29 @@ class Scope:
             raise errors.not_found(self._served.resource.plural, self._name, self._served.resource.group)
         return entry
 
-    def list_entries(self, limit: int = 0) -> tuple[list[Entry], int]:
-        """Returns the objects, sorted by key, and how many more follow the first `limit`."""
+    def list_entries(self, revision: int, limit: int = 0) -> tuple[Snapshot, int]:
+        """Returns the objects, and how many more follow the first `limit`. `revision` is the cache's present one."""
         cache = self._served.cache
         cache.check_current()
         if self._is_single:
-            return [] if (entry := self.peek()) is None else [entry], 0
-        if not self._name and not limit:
-            return cache.entries(self._namespace or None), 0
-        keys = [*filter(self.contains, cache.keys())] if self._name else cache.keys(self._namespace or None)
-        entries = [entry for key in keys[: limit or None] if (entry := cache.get(key)) is not None]
-        return entries, len(keys) - len(entries)
+            return self.take_snapshot([] if (entry := self.peek()) is None else [entry], revision), 0
+        if self._name:
+            named = [entry for entry in cache.entries() if self.contains(entry.key)]
+            return self.take_snapshot(named[: limit or None], revision), len(named[limit:]) if limit else 0
+        found = cache.sorted.find_range(self._namespace or None)
+        page = slice(found.start, min(found.start + limit, found.stop)) if limit else found
+        snapshot = self.take_snapshot(cache.sorted.entries[page], revision)
+        snapshot.set_sizes(cache.sorted.sizes_bytes[page])
+        return snapshot, found.stop - page.stop
 
-    def measure_page(self, after: str, limit: int) -> int:
-        """Returns the bytes of up to `limit` cached objects after a key. 0 means no limit."""
-        cache = self._served.cache
-        keys = cache.keys(self._namespace or None)
-        start = bisect_right(keys, after)
-        page = keys[start : start + limit] if limit else keys[start:]
-        return sum(len(entry.raw) for entry in map(cache.get, page) if entry is not None)
+    def take_snapshot(self, items: Sequence[Item], revision: int, *, has_keys: bool = False) -> Snapshot:
+        """Returns a snapshot of entries that the cache has now, at `revision`. It takes over the list `items`."""
+        served = self._served
+        convert = None if served.conversion is None else served.convert_entries
+        source = Source(partial(self._read_old, revision), convert, self._reserve)
+        snapshot = Snapshot(cast("list[Item]", items), source, has_keys=has_keys)
+        served.cache.snapshots.add(snapshot)
+        return snapshot
 
     def check_readable(self) -> None:
         """Raises InternalError if a stored value is invalid. A client would treat a missing object as deleted."""
@@ -172,25 +181,43 @@ class Scope:
 
     # etcd
 
-    async def read_page(self, after: str, count: int, revision: int) -> tuple[Sequence[Entry], str, int]:
+    async def read_page(self, after: str, count: int, revision: int) -> tuple[Snapshot, str, int]:
         """Reads up to `count` keys that follow the key `after` at a revision. Raises StorageError.
 
         Returns (objects, `after` for the next page or "" at the end, number of all keys that follow `after`).
+        It reads no values: their size is unknown, and the cache has most of them.
         """
         served = self._served
         start = served.storage_key(served.key(self._name if self._is_single else "", self._namespace))
         end = start + b"\0" if self._is_single else prefix_end(start)
         start = max(start, served.storage_key(after) + b"\0")
         if start >= end:
-            return [], "", 0
-        page = await self._whole.storage.range(RangeOp(key=start, range_end=end, limit=count, revision=revision))
+            return self.take_snapshot([], revision), "", 0
+        page = await self._whole.storage.range(RangeOp(start, end, count, revision, keys_only=True))
         length = len(served.storage_key(""))
-        entries = await collect(
-            served.cache.find_entry(key, kv.value, kv.mod_revision)
-            for kv in page.kvs
-            if self.contains(key := kv.key[length:].decode())
-        )
-        return entries, page.kvs[-1].key[length:].decode() if page.more else "", page.count
+        revisions = {key: kv.mod_revision for kv in page.kvs if self.contains(key := kv.key[length:].decode())}
+        states = served.cache.find_states(revisions, revision)
+        items = [states.get(key) or key for key in revisions]
+        snapshot = self.take_snapshot(items, revision, has_keys=len(states) < len(items))
+        return snapshot, page.kvs[-1].key[length:].decode() if page.more else "", page.count
+
+    @property
+    def has_short_history(self) -> bool:
+        """Whether etcd is so full that the apiserver may compact it at any moment."""
+        return self._whole.store.space.usage.can_compact_early
+
+    async def _read_old(self, revision: int, key: str) -> Entry:
+        """Returns an object that existed at a revision. Raises Gone and ServiceUnavailable."""
+        served = self._served
+        try:
+            found = await self._whole.storage.range(RangeOp(served.storage_key(self._check(key)), revision=revision))
+        except Compacted as error:
+            raise errors.Gone(f"The resourceVersion for the provided list is too old: {revision}") from error
+        except StorageError as error:
+            raise errors.ServiceUnavailable(f"the store cannot be read: {error}", retry_after_s=1) from error
+        if not found.kvs:
+            raise errors.Gone(f"the store no longer has {key} at revision {revision}")
+        return served.cache.build_old_entry(key, found.kvs[0].value, found.kvs[0].mod_revision)
 
     def read(self, key: str) -> Awaitable[Entry | None]:
         return self._whole.store.read(self._served, self._check(key))

@@ -57,10 +57,10 @@ class Space:
     async def admit(self, charge: Charge, *, is_deletion: bool) -> Account:
         """Reserves room for a change. The caller must call `settle`. Raises TooManyRequests, StoreFull.
 
-        Never rejects a deletion. If that must write the object first, it waits until a compaction has made room.
+        Never rejects a removal. A deletion that must write the object first waits until a compaction has made room.
         """
         account = self.accounts.open(charge, self._clock.monotonic())
-        if charge.written_bytes and is_deletion:
+        if charge.written_bytes and is_deletion and account.claim_marks(charge, self.usage.quota_bytes):
             await self._wait_for_room(charge)
         elif charge.written_bytes:
             self._check_room(account, charge)

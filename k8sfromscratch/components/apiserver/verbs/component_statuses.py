@@ -35,7 +35,8 @@ class ComponentStatuses:
     async def list_objects(self, call: Call) -> Response:
         chosen = await parse_selection(call)
         entries = await asyncio.gather(*map(self._check, self._checks))
-        return await self._reads.respond_list(call, [entry for entry in entries if chosen.matches(entry)], 0)
+        snapshot = call.objects.take_snapshot([entry for entry in entries if chosen.matches(entry)], 0)
+        return await self._reads.respond_list(call, snapshot, {})
 
     async def _check(self, name: str) -> Entry:
         problem = await self._checks[name]()

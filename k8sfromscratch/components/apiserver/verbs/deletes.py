@@ -1,7 +1,6 @@
 """DELETE of one object or of a collection."""
 
 import asyncio
-from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -21,11 +20,11 @@ from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import decode_body
 from k8sfromscratch.components.apiserver.requests.selection import parse_selection
 from k8sfromscratch.components.apiserver.services.allocation import Allocations
-from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Write
+from k8sfromscratch.components.apiserver.store.snapshot import Snapshot
 from k8sfromscratch.components.apiserver.store.space import StoreFull
-from k8sfromscratch.components.apiserver.verbs.reads import Reads, parse_integer
+from k8sfromscratch.components.apiserver.verbs.reads import Reads, list_from_cache, parse_integer
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.verbs import deletion
 from k8sfromscratch.core.apiserver.verbs.deletion import DeleteOptions
@@ -159,22 +158,35 @@ class Deletes:
         _warn(call, options)
         chosen = await parse_selection(call)
         at = await self._feed.caught_up()
-        entries: Sequence[Entry] = call.objects.list_entries()[0]
-        if not chosen.is_unfiltered:
-            entries = await chosen.select(await call.served.convert_entries(entries))
-        deleted: list[Entry] = []
-        for start in range(0, len(entries), self._workers):
-            part = entries[start : start + self._workers]
-            results = await asyncio.gather(*(self._delete_one_of_many(call, entry, options) for entry in part))
-            deleted += [entry for entry in results if entry is not None]
-        return await self._reads.respond_list(call, deleted, at)
+        snapshot, _ = await list_from_cache(call, chosen, at)
+        call.request.require_room(snapshot.measure())
+        absent: set[str] = set()
+        for index in range(snapshot.count_parts()):  # large objects must not be decoded at the same time
+            keys = snapshot.list_keys(index)
+            for start in range(0, len(keys), self._workers):
+                batch = keys[start : start + self._workers]
+                await asyncio.gather(*(self._delete_one_of_many(call, key, options, absent) for key in batch))
+        snapshot.remove(absent)
+        if snapshot.has_keys and not await _can_read_again(call, snapshot):
+            details = {"group": call.served.resource.group, "kind": call.served.resource.plural}
+            return responses.from_object(responses.build_success_status(details), call.output)
+        # The answer lists the objects as they were before.
+        return await self._reads.respond_list(call, snapshot, {"resourceVersion": str(at)})
 
-    async def _delete_one_of_many(self, call: Call, entry: Entry, options: DeleteOptions) -> Entry | None:
+    async def _delete_one_of_many(self, call: Call, key: str, options: DeleteOptions, absent: set[str]) -> None:
         try:
-            await self.delete_object(call, entry.key, options)
+            await self.delete_object(call, key, options)
         except errors.NotFound:
-            return None  # another client has deleted it
-        return entry  # the answer lists the objects as they were before
+            absent.add(key)  # another client has deleted it
+
+
+async def _can_read_again(call: Call, snapshot: Snapshot) -> bool:
+    """Returns whether etcd keeps the deleted objects for the answer. A successful deletion must not end in an error."""
+    try:
+        await snapshot.check_readable()
+    except errors.ApiError:
+        return False
+    return not call.objects.has_short_history
 
 
 def _check_preconditions(resource: Resource, name: str, old: Object | None, options: DeleteOptions) -> Object:

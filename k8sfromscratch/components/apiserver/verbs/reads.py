@@ -7,6 +7,8 @@ The parameter resourceVersion defines the required revision (KEP-2340):
     N          N or later, or exactly N with resourceVersionMatch=Exact
 
 Continued lists and lists with Exact are read from the store, which keeps old revisions until they are compacted.
+
+A list takes a `Snapshot`, and reserves its memory. `requests.lists` encodes it while the client reads.
 """
 
 import base64
@@ -17,18 +19,22 @@ from functools import partial
 import orjson
 
 from k8sfromscratch.api import errors
+from k8sfromscratch.api.bounded_cache import shrink
 from k8sfromscratch.api.encoding.protobuf_encode import encode_envelope
+from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.component_base.http.messages import Response
-from k8sfromscratch.component_base.long_work import Pace, map_sized, run_sized
+from k8sfromscratch.component_base.long_work import map_sized, run_sized
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.requests.call import Call
-from k8sfromscratch.components.apiserver.requests.negotiation import BODY_BYTES_MAX, PROTOBUF
+from k8sfromscratch.components.apiserver.requests.lists import ListEncoder
+from k8sfromscratch.components.apiserver.requests.negotiation import PROTOBUF
 from k8sfromscratch.components.apiserver.requests.selection import Selection, parse_selection
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer, check_form
 from k8sfromscratch.components.apiserver.store.conversion import convert_json, encode_protobuf
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
+from k8sfromscratch.components.apiserver.store.snapshot import REFERENCE_BYTES, SLOT_BYTES, Snapshot
 from k8sfromscratch.storage.interface import Compacted, FutureRevision, StorageError
 
 _PRESENT = -1
@@ -103,118 +109,103 @@ class Reads:
             at, start = decode_continue(token)
             if at == _PRESENT:
                 at = await self._feed.caught_up()
-            entries, more, remaining = await self._list_from_store(call, chosen, at, start, limit)
+            snapshot, remaining = await self._list_from_store(call, chosen, at, start, limit)
         elif match == "Exact" and revision is not None and revision != self._feed.revision:
             at = revision
-            entries, more, remaining = await self._list_from_store(call, chosen, at, "", limit)
+            snapshot, remaining = await self._list_from_store(call, chosen, at, "", limit)
         else:
             if revision is None:
-                at = await self._feed.caught_up()
+                await self._feed.caught_up()
             else:
                 await self._feed.reach(revision)
-                at = self._feed.revision
+            at = self._feed.revision
             call.objects.check_readable()
-            entries, more, remaining = await _list_from_cache(call, chosen, limit)
-        next_token = encode_continue(at, entries[-1].key) if more and entries else ""
-        return await self._build_list(call, entries, at, next_token, remaining if chosen.is_unfiltered else None)
-
-    async def respond_list(self, call: Call, entries: Sequence[Entry], revision: int) -> Response:
-        """Returns the entries as a List. `revision` is 0 if they are not from the store."""
-        return await self._build_list(call, entries, revision, "", None)
-
-    async def _build_list(
-        self, call: Call, entries: Sequence[Entry], revision: int, token: str, remaining: int | None
-    ) -> Response:
-        metadata: dict[str, object] = {"resourceVersion": str(revision)} if revision else {}
-        if token:
-            metadata["continue"] = token
-            if remaining:
+            snapshot, remaining = await list_from_cache(call, chosen, at, limit)
+        metadata: Object = {"resourceVersion": str(at)}
+        if remaining:
+            metadata["continue"] = encode_continue(at, snapshot.last_key)
+            if chosen.is_unfiltered:
                 metadata["remainingItemCount"] = remaining
-        if not call.is_stored_form:  # the conversion copies the objects
-            responses.require_for_read(call.request, sum(map(Entry.measure, entries)))
+        call.request.require_room(snapshot.measure())
+        await snapshot.convert()
+        return await self.respond_list(call, snapshot, metadata)
+
+    async def respond_list(self, call: Call, snapshot: Snapshot, metadata: Object) -> Response:
+        """Returns the objects as a List in the client's format."""
         if call.output.transform:
             check_form(call, is_list=True)
-            return await self._transformer.convert_list(call, entries, metadata)
-        served = call.served
-        if call.output.media_type == PROTOBUF:
-            items = await map_sized(partial(encode_protobuf, served), entries, Entry.measure)
-        elif served.resource is served.stored:
-            items = [entry.raw for entry in entries]
-        else:
-            items = await map_sized(partial(convert_json, served), [entry.raw for entry in entries], len)
-        head = {"kind": served.resource.list_kind, "apiVersion": served.resource.api_version, "metadata": metadata}
-        return await responses.from_items(head, "items", items, call.output, call.request)
+            return await self._transformer.convert_list(call, snapshot, metadata)
+        resource = call.served.resource
+        head = {"kind": resource.list_kind, "apiVersion": resource.api_version, "metadata": metadata}
+        return await ListEncoder(call, snapshot, head, "items", partial(_encode_items, call)).respond()
 
     async def _list_from_store(
         self, call: Call, chosen: Selection, revision: int, after: str, limit: int
-    ) -> tuple[list[Entry], bool, int]:
-        """Returns objects at an old revision: (entries, whether there are more, how many more at most).
-
-        The entries follow the key `after`.
-        """
-        # The old revision can contain a large object that is gone.
-        responses.require_for_read(call.request, call.objects.measure_page(after, limit) + BODY_BYTES_MAX)
-        key, size = after, min(limit or _STORE_PAGE, _STORE_PAGE) + 1
-        entries: list[Entry] = []
-        pace = Pace()
-        while True:
-            try:
-                candidates, key, count = await call.objects.read_page(key, size, revision)
-            except Compacted as error:
-                gone = errors.Gone(
-                    _EXPIRED if after else f"The resourceVersion for the provided list is too old: {revision}"
-                )
-                gone.next_page = encode_continue(_PRESENT, after) if after else ""
-                raise gone from error
-            except FutureRevision as error:
-                raise errors.Timeout(
-                    f"Too large resource version: {revision}, current: {self._feed.revision}",
-                    details={
-                        "causes": [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}]
-                    },
-                    retry_after_s=1,
-                ) from error
-            except StorageError as error:
-                raise errors.ServiceUnavailable(f"the store cannot be read: {error}", retry_after_s=1) from error
-            for index, entry in enumerate(await call.served.convert_entries(candidates)):
-                if chosen.matches(entry):
-                    if limit and len(entries) == limit:
-                        return entries, True, count - index
-                    entries.append(entry)
-                if pace.is_due():
-                    await pace.pause()
-            if not key:
-                return entries, False, 0
+    ) -> tuple[Snapshot, int]:
+        """Returns the objects after a key at an old revision, and a number as `list_from_cache` does."""
+        try:
+            return await _read_pages(call, chosen, revision, after, limit)
+        except Compacted as error:
+            gone = errors.Gone(
+                _EXPIRED if after else f"The resourceVersion for the provided list is too old: {revision}"
+            )
+            gone.next_page = encode_continue(_PRESENT, after) if after else ""
+            raise gone from error
+        except FutureRevision as error:
+            raise errors.Timeout(
+                f"Too large resource version: {revision}, current: {self._feed.revision}",
+                details={"causes": [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}]},
+                retry_after_s=1,
+            ) from error
+        except StorageError as error:
+            raise errors.ServiceUnavailable(f"the store cannot be read: {error}", retry_after_s=1) from error
 
 
-async def _list_from_cache(call: Call, chosen: Selection, limit: int) -> tuple[list[Entry], bool, int]:
-    """Returns (entries, whether there are more, how many more at most)."""
+async def list_from_cache(call: Call, chosen: Selection, revision: int, limit: int = 0) -> tuple[Snapshot, int]:
+    """Returns the objects, and how many more follow. With a selector, that number is at most 1. Raises NoRoom.
+
+    `revision` is the present one of the cache.
+    """
+    snapshot, remaining = call.objects.list_entries(revision, limit if chosen.is_unfiltered else 0)
+    if chosen.is_unfiltered:
+        return snapshot, remaining
+    # A conversion works on whole parts.
+    call.request.require_room(REFERENCE_BYTES * len(snapshot) if call.served.conversion is None else snapshot.measure())
+    await snapshot.select(chosen.matches, limit + 1 if limit else 0)
+    return snapshot, int(_truncate(snapshot, limit))
+
+
+async def _read_pages(call: Call, chosen: Selection, revision: int, after: str, limit: int) -> tuple[Snapshot, int]:
+    snapshot = call.objects.take_snapshot([], revision)
+    page_size = min(limit or _STORE_PAGE, _STORE_PAGE) + 1
+    while True:
+        page, after, count = await call.objects.read_page(after, page_size, revision)
+        total = len(snapshot) + count
+        if not chosen.is_unfiltered:
+            call.request.require_room(SLOT_BYTES * len(snapshot) + page.measure())
+            await page.select(chosen.matches)
+        snapshot.extend(page)
+        if _truncate(snapshot, limit):
+            return snapshot, total - limit if chosen.is_unfiltered else 1
+        if not after:
+            return snapshot, 0
+
+
+def _truncate(snapshot: Snapshot, limit: int) -> bool:
+    """Removes the objects beyond a limit that is not 0. Returns whether there were any."""
+    has_more = 0 < limit < len(snapshot)
+    if has_more:
+        snapshot.truncate(limit)
+    return has_more
+
+
+async def _encode_items(call: Call, entries: Sequence[Entry]) -> list[bytes]:
     served = call.served
-    if served.conversion is None:
-        return await _select_cached(call, chosen, limit)
-    if chosen.is_unfiltered:
-        entries, more, remaining = await _select_cached(call, chosen, limit)
-        return list(await served.convert_entries(entries)), more, remaining
-    # Selectors apply to the labels and fields of the requested version.
-    matching = await chosen.select(await served.convert_entries(call.objects.list_entries()[0]))
-    return (matching[:limit], len(matching) > limit, 0) if limit else (matching, False, 0)
-
-
-async def _select_cached(call: Call, chosen: Selection, limit: int) -> tuple[list[Entry], bool, int]:
-    # The cache can change during a pause, so take all entries before the first one.
-    entries, remaining = call.objects.list_entries(limit if chosen.is_unfiltered else 0)
-    if chosen.is_unfiltered:
-        return entries, remaining > 0, remaining
-    page: list[Entry] = []
-    pace = Pace()
-    for index, candidate in enumerate(entries):
-        if chosen.matches(candidate):
-            if limit and len(page) == limit:
-                return page, True, len(entries) - index
-            page.append(candidate)
-        if pace.is_due():
-            await pace.pause()
-    return page, False, 0
+    if call.output.media_type == PROTOBUF:
+        return await map_sized(partial(encode_protobuf, served), entries, Entry.measure)
+    if served.resource is served.stored:
+        return [entry.raw for entry in entries]
+    return await map_sized(lambda entry: shrink(convert_json(served, entry.raw)), entries, Entry.measure)
 
 
 def _build_match_error(reason: str, message: str) -> errors.Invalid:

@@ -17,7 +17,7 @@ the next event.
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Sequence
 from functools import partial
 from weakref import WeakValueDictionary
 
@@ -37,7 +37,7 @@ from k8sfromscratch.components.apiserver.requests.responses import compress_stre
 from k8sfromscratch.components.apiserver.requests.selection import Selection, parse_selection
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer
 from k8sfromscratch.components.apiserver.store.conversion import convert_json, encode_protobuf
-from k8sfromscratch.components.apiserver.store.entries import Entry
+from k8sfromscratch.components.apiserver.store.entries import Entry, MessageLimit
 from k8sfromscratch.components.apiserver.store.events import (
     CacheEvent,
     EventType,
@@ -48,7 +48,8 @@ from k8sfromscratch.components.apiserver.store.events import (
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.listeners import Listeners
 from k8sfromscratch.components.apiserver.store.scope import Changes
-from k8sfromscratch.components.apiserver.verbs.reads import parse_revision, parse_seconds
+from k8sfromscratch.components.apiserver.store.snapshot import Snapshot
+from k8sfromscratch.components.apiserver.verbs.reads import list_from_cache, parse_revision, parse_seconds
 
 _TIMEOUT_S_MIN = 1800
 """Without timeoutSeconds, a watch ends after a random time between this and twice as long.
@@ -58,6 +59,8 @@ Upstream has the same limits.
 _BOOKMARK_S = 60.0
 _CHUNK_BYTES = 512 * 1024
 """The size of the objects whose events are sent together. A watch reserves them in the budget of bytes."""
+_UNREAD_S_MAX = 300.0
+"""The time that a client has for one chunk. Some operators handle each event before they read the next one."""
 
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
 
@@ -92,17 +95,22 @@ class Watches:
         elif initial and revision:
             await self._feed.reach(revision)
         stream = _Stream(self, call, chosen, bookmarks)
-        # There is no `await` between reading the cursor and the objects, so that no event is missing.
+        # No other task runs between reading the cursor and the objects, so that no event is missing.
         now = self._feed.revision
         try:
             changes = call.objects.follow(now if initial else revision or now)
         except errors.Gone as gone:
             return Response(200, _yield_once(stream.encode_error(gone)), stream.content_type)
-        entries = call.objects.list_entries()[0] if initial else []
-        chunks = self._stream_events(stream, changes, entries, asyncio.get_running_loop().time() + timeout_s)
+        if initial:
+            if call.served.conversion is None:
+                stream.snapshot, _ = await list_from_cache(call, chosen, now)
+            else:  # a failure of the webhook must be an event
+                stream.snapshot, _ = call.objects.list_entries(now)
+            request.require_room(stream.snapshot.measure())
+        chunks = self._stream_events(stream, changes, asyncio.get_running_loop().time() + timeout_s)
         response = Response(200, chunks, stream.content_type, end=stream.end)
         is_list = initial and bookmarks and request.arg("sendInitialEvents")
-        return compress_stream(response, request) if is_list else response
+        return compress_stream(response, request) if is_list and not request.is_websocket else response
 
     def stop(self, waiting: Iterable[Listeners]) -> None:
         """Ends all streams, with a last bookmark if the client accepts them."""
@@ -122,10 +130,8 @@ class Watches:
             raise _build_match_error(problem, match)
         return send_initial in ("true", "1") if send_initial else not revision
 
-    async def _stream_events(
-        self, stream: "_Stream", changes: Changes, entries: Sequence[Entry], end_s: float
-    ) -> AsyncIterator[bytes]:
-        """Yields the encoded events: first `entries`, then the changes after them."""
+    async def _stream_events(self, stream: "_Stream", changes: Changes, end_s: float) -> AsyncIterator[bytes]:
+        """Yields the encoded events: first those of the stream's snapshot, then the changes after it."""
         feed, loop, after = self._feed, asyncio.get_running_loop(), changes.after
         listener = changes.listen(stream.chosen.find_term(is_converted=stream.call.served.conversion is not None))
         stream.wake = listener.wake
@@ -135,24 +141,22 @@ class Watches:
         try:
             # Sends the headers of the response before the first event.
             yield b""
-            for part in _divide(entries):
-                if account is not None:
-                    await account.reserve(sum(map(Entry.measure, part)))
-                chunk: bytes | None = await stream.encode_initial(await stream.call.served.convert_entries(part))
-                if chunk:
-                    yield chunk
-                del chunk
-                if account is not None:
-                    account.release()
-                if part[-1] is not entries[-1]:
+            for index in range(0 if stream.snapshot is None else stream.snapshot.count_parts()):
+                if index:
                     await Pace().pause()
-            entries = part = ()  # the watch must not keep old states of the objects
+                if account is not None:
+                    account.allow_waiting(_UNREAD_S_MAX)
+                yield await stream.encode_initial(index)
+            stream.snapshot = None
+            if account is not None:
+                account.release()
             if stream.bookmarks and stream.call.request.arg("sendInitialEvents"):
                 yield stream.encode_bookmark(after, {INITIAL_EVENTS_END: "true"})
             bookmark_s = loop.time() + _BOOKMARK_S
             while True:
                 if account is not None and (size_bytes := changes.measure_next(_CHUNK_BYTES)) > SMALL_BYTES:
                     await account.reserve(max(size_bytes, _CHUNK_BYTES))  # more events can arrive meanwhile
+                    account.allow_waiting(_UNREAD_S_MAX)
                 try:
                     chunk = (
                         changes.read_lines(_CHUNK_BYTES) if stream.is_unchanged else await stream.encode_next(changes)
@@ -181,7 +185,7 @@ class Watches:
                 # The stream has just sent all events up to this revision. An ended cache lacks the latest ones.
                 yield stream.encode_bookmark(max(feed.revision, after))
         except errors.ApiError as error:
-            # An object cannot be converted, or the budget of bytes has no room. The client tries again.
+            # An object cannot be converted or read, or the budget of bytes has no room. The client tries again.
             yield stream.encode_error(error)
         finally:
             self.open -= 1
@@ -203,6 +207,9 @@ class _Stream:
         """Whether the client receives all events of its namespace as they are in the log."""
         self._transformer, self._encoding = watches._transformer, watches._encoding
         self._has_sent_columns = False
+        self.snapshot: Snapshot | None = None
+        """The objects of the initial events, until these are sent."""
+        self._message_limit = MessageLimit()
         self.is_ending = False
         self.wake: Callable[[], None] | None = None
 
@@ -227,12 +234,16 @@ class _Stream:
             for event, entry in zip(events, now, strict=True)
         ]
 
-    async def encode_initial(self, entries: Sequence[Entry]) -> bytes:
-        selected = entries if self.chosen.is_unfiltered else await self.chosen.select(entries)
+    async def encode_initial(self, index: int) -> bytes:
+        """Encodes the selected objects in a part of the snapshot. Raises ApiError."""
+        assert self.snapshot is not None
+        entries = await self.snapshot.read_part(index)
+        selected = entries if self.call.served.conversion is None else await self.chosen.select(entries)
         if self._plain:
             return b"".join([encode_event_line("ADDED", entry.raw) for entry in selected])
         events: list[_Selected] = [("ADDED", entry) for entry in selected]
-        return b"".join(await map_sized(self._convert_event, events, lambda event: len(event[1].raw)))
+        with self._message_limit.encoding(selected):
+            return b"".join(await map_sized(self._convert_event, events, lambda event: len(event[1].raw)))
 
     async def encode_next(self, changes: Changes) -> bytes | None:
         """Encodes the selected ones of the next events. Returns None at the end of the log. Raises WindowPassed."""
@@ -291,16 +302,6 @@ class _Stream:
         if self._is_protobuf:
             return encode_event(type, encode(obj))
         return orjson.dumps({"type": type, "object": obj}) + b"\n"
-
-
-def _divide(entries: Sequence[Entry]) -> Iterator[Sequence[Entry]]:
-    """Yields the entries in parts of about _CHUNK_BYTES."""
-    start = size_bytes = 0
-    for end, entry in enumerate(entries, 1):
-        size_bytes += len(entry.raw)
-        if size_bytes >= _CHUNK_BYTES or end == len(entries):
-            yield entries[start:end]
-            start, size_bytes = end, 0
 
 
 def _select_event(event: CacheEvent, chosen: Selection) -> _Selected | None:

@@ -61,6 +61,23 @@ def test_virtual_time_needs_no_thread() -> None:
     assert run_virtual(lambda _: offload(threading.get_ident)) == threading.get_ident()
 
 
+def test_a_privileged_owner_gets_a_thread_while_others_have_all() -> None:
+    async def main() -> None:
+        released = threading.Event()
+
+        async def block(owner: str) -> bool:
+            long_work.set_owner(owner)
+            return await offload(released.wait, _WAIT_S)
+
+        blocked = asyncio.gather(*(block(str(number)) for number in range(long_work.THREADS_MAX)))
+        await asyncio.sleep(0)
+        long_work.set_owner(long_work.PRIVILEGED + "a")
+        await offload(released.set)
+        assert all(await blocked)
+
+    asyncio.run(main())
+
+
 def test_an_owner_keeps_its_one_thread_after_a_cancellation_and_delays_no_other_owner() -> None:
     async def main() -> None:
         started, released = threading.Event(), threading.Event()

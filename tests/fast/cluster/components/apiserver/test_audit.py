@@ -14,8 +14,10 @@ import yaml
 
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.http.budget import Account
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
+from k8sfromscratch.component_base.http.shared import Shared
 from k8sfromscratch.components.apiserver.audit import record
 from k8sfromscratch.components.apiserver.audit.auditor import Auditor, auditor_from_flags
 from k8sfromscratch.components.apiserver.audit.log_file import MB, LogFile, surplus
@@ -94,6 +96,20 @@ def test_level_metadata_logs_upstreams_fields_without_objects(audited: Callable[
             "authorization.k8s.io/reason": complete["annotations"]["authorization.k8s.io/reason"],
         },
     }
+
+
+def test_a_response_in_pieces_is_logged_as_truncated(audited: Callable[..., None], tmp_path: Path) -> None:
+    async def test(api: Api) -> None:
+        for name in "abc":
+            await api.json("POST", CONFIG_MAPS, api.config_map(name, a="x" * 600_000), status=201)
+        account = Account(Shared(api.server.handle, 0).budgets, "", pytest.fail)
+        response = await api.server.handle(Request("GET", CONFIG_MAPS, direct_user=ANN, account=account))
+        assert isinstance(response, Response) and not isinstance(response.body, bytes)
+        assert len([chunk async for chunk in response.body]) > 1
+
+    audited(test, {"level": "RequestResponse", "users": ["ann"]})
+    (event,) = events(tmp_path, stage="ResponseComplete")
+    assert event["annotations"]["audit.k8s.io/truncated"] == "true" and event["responseStatus"]["code"] == 200
 
 
 def test_higher_levels_log_objects(audited: Callable[..., None], tmp_path: Path) -> None:

@@ -12,6 +12,7 @@ import orjson
 import pytest
 
 from k8sfromscratch.api import errors
+from k8sfromscratch.api.encoding import json_indent
 from k8sfromscratch.api.encoding.protobuf_encode import encode
 from k8sfromscratch.api.encoding.yaml_text import to_yaml
 from k8sfromscratch.api.openapi import documents
@@ -60,7 +61,7 @@ def test_each_form_of_a_long_list_takes_many_turns(with_api: RunWithApi, monkeyp
             (transforms.Transformer, "_build_partial", "application/json" + METADATA, {}),
             (entries.Entry, "protobuf", PROTOBUF, {}),
             (orjson, "loads", "application/yaml", {}),
-            (responses, "_indent_item", "application/json", {"pretty": "true"}),
+            (json_indent, "indent_whole", "application/json", {"pretty": "true"}),
             (selection.Selection, "matches", "application/json", {"labelSelector": "a=b"}),
             (selection.Selection, "matches", "application/json", {"labelSelector": "a=b", "limit": "1"}),
         ):

@@ -267,6 +267,16 @@ def test_an_event_with_a_line_separator_is_one_websocket_message(play):
     play(story)
 
 
+def test_initial_events_are_not_compressed_in_websocket_messages(play):
+    async def story(connect):
+        query = "watch=1&sendInitialEvents=true&allowWatchBookmarks=true&resourceVersionMatch=NotOlderThan"
+        watch = connect("a", f"GET {MAPS}?{query}", f"Accept-Encoding: gzip\r\n{WEBSOCKET}")
+        await asyncio.sleep(1)
+        assert b"x" * 100_000 in watch.sent and b"initial-events-end" in watch.sent
+
+    play(story)
+
+
 @pytest.mark.parametrize("encoding", ["", "gzip"])
 def test_the_pages_of_a_proxy_count(monkeypatch, encoding):
     monkeypatch.setattr(budget, "HELD_MAX_BYTES", 1_000_000)

@@ -1,8 +1,12 @@
 """Tests the flow schemas and priority levels of a new cluster, and changes of users to them."""
 
 import pytest
+import yaml
 
+from k8sfromscratch.api.registry import find_kind
 from k8sfromscratch.components.apiserver.bootstrap.flowcontrol import AUTOUPDATE, ensure_flow_control, reconcile
+from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.provisioning.files import render
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 
 pytestmark = pytest.mark.default_objects
@@ -26,6 +30,18 @@ def test_a_new_cluster_has_upstreams_schemas_and_levels(with_api: RunWithApi) ->
         await ensure_flow_control(api.server)
         await api.server.feed.caught_up()
         assert api.server.feed.revision == before, "correct objects are not written again"
+
+    with_api(test)
+
+
+def test_the_administrator_of_a_provisioned_cluster_waits_in_no_queue(with_api: RunWithApi) -> None:
+    async def test(api: Api) -> None:
+        for obj in yaml.safe_load_all(render("manifests/administrators.yaml.j2")):
+            await api.client.create(find_kind(obj["apiVersion"], obj["kind"]), obj)
+        exempt = await api.json("GET", f"{GROUP}/prioritylevelconfigurations/exempt")
+        for path in ("/api/v1/nodes", "/api/v1/namespaces/default/pods", "/version"):
+            response = await api.request("GET", path, user=UserInfo("admin", ("kubeadm:cluster-admins",)))
+            assert response.headers["X-Kubernetes-PF-PriorityLevel-UID"] == exempt["metadata"]["uid"]
 
     with_api(test)
 

@@ -119,6 +119,29 @@ def test_a_writer_of_history_must_wait_and_others_need_not(load: Load) -> None:
     run_virtual(main)
 
 
+def test_a_writer_cannot_store_data_in_the_steps_of_deletions() -> None:
+    finalizers = [f"example.com/{number}" for number in range(8)]
+
+    async def main(env: Env) -> None:
+        async with serve(env) as (api,):
+            names = [f"small-{number}" for number in range(50)]
+            for name in names:
+                await api.json("POST", MAPS, build_map(name, "", finalizers=finalizers), user=TENANT, status=201)
+                await api.json("DELETE", f"{MAPS}/{name}", user=TENANT, status=200)
+            await fill(api)
+            for name, step in itertools.product(names, range(1, len(finalizers))):
+                patch = {"metadata": {"finalizers": finalizers[step:]}, "data": {"a": "x" * 950 * step}}
+                response = await api.request("PATCH", f"{MAPS}/{name}", patch, user=TENANT, headers=MERGE)
+                if response.status != 200:
+                    break
+            assert response.status == 429
+            await require_room(api)
+            patch = {"metadata": {"finalizers": finalizers[1:]}}
+            await api.json("PATCH", f"{MAPS}/{names[-1]}", patch, user=TENANT, headers=MERGE, status=200)
+
+    run_virtual(main)
+
+
 def test_several_apiservers_compact_early_and_their_watches_continue() -> None:
     async def main(env: Env) -> None:
         async with serve(env, 3) as apis:
