@@ -1,12 +1,15 @@
 """Compares our apiserver with upstream's kube-apiserver on this machine. Both alternately do the same work, and the
 medians are compared.
 
-    python benchmarks/bench_apiserver.py [--rounds 3] [--pods 5000] [--short] [--our-etcd]
+    python benchmarks/bench_apiserver.py [--rounds 3] [--pods 5000] [--short] [--our-etcd] [--only-memory]
 
 Upstream's apiserver comes from $KFS_UPSTREAM_APISERVER or PATH (benchmarks/build_upstream.sh builds it), and its etcd
 from PATH. Both apiservers use upstream's etcd, unless ours gets `--our-etcd`. wrk sends the GETs and `http_load` all other
 requests. A second table contains the apiserver's processor time for each request, because other programs on the machine
-influence it least. Exits with 1 if a ratio is missed.
+influence it least. Exits with 1 if a goal is missed.
+
+The last rows show by how much one list of 100 MB raises the peak of our apiserver's memory, with our etcd. Each has the
+larger figure of two runs, with objects of 1 MB and of 5.5 kB. What the apiserver caches for later lists counts too.
 """
 
 import argparse
@@ -17,12 +20,19 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from dataclasses import dataclass
+from contextlib import closing
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from apiserver_peers import CLIENT_TOKEN, Cluster, Peer, running, upstream_apiserver
 from measuring import Figures, children_cpu_s, medians_of
 from reporting.table import Row, fill, format_table, report
+
+from tests.support.response_memory.cases import SHAPES, parse_case
+from tests.support.response_memory.dataset import Dataset
+from tests.support.response_memory.process import WITH_TRIM, reset_peak
+from tests.support.response_memory.trial import STREAMING_MB
+from tests.support.slow_clients.servers import run_apiserver
 
 HERE = Path(__file__).parent
 CONNECTIONS = 32
@@ -40,6 +50,19 @@ ROWS = (
 )
 COSTS = ("create", "patch", "get", "list", "watch", "serial_create", "serial_get")
 """Phases whose processor time is displayed for each request (for `watch`: each event)."""
+LIST_BYTES = 100_000_000
+OBJECT_BYTES = {"strings": 1_000_000, "small": 5_500}
+"""The size of an object, by its shape in `response_memory`."""
+LISTS = {
+    "JSON": "list.json.{shape}.http1.fast.one",
+    "JSON with gzip": "list.json.{shape}.http1.fast.one.gzip",
+    "indented JSON": "list.json.{shape}.http1.fast.one.pretty",
+    "JSON at an old revision": "list-exact.json.{shape}.http1.fast.one",
+    "Table with objects": "list.table-object.{shape}.http1.fast.one",
+    "YAML": "list.yaml.{shape}.http1.fast.one",
+    "protobuf": "list.protobuf.{shape}.http1.fast.one",
+}
+LIST_ROWS = tuple(Row(label, f"memory for a LIST of 100 MB, {label}", "MB", limit=STREAMING_MB) for label in LISTS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +135,38 @@ def _wrk(cluster: Cluster, size: Size) -> tuple[float, int, float]:
     return float(per_s[1]), int(requests[1]), spent_s / int(requests[1]) * 1e6
 
 
+def measure_list_memory(list_bytes: int, checkout: Path | None) -> Figures:
+    """Returns the largest growth in MB for each of LISTS, and prints that of each shape."""
+    figures = dict.fromkeys(LISTS, 0.0)
+    for shape, object_bytes in OBJECT_BYTES.items():
+        with (
+            tempfile.TemporaryDirectory(prefix="kfs-bench-") as folder,
+            run_apiserver(Path(folder), WITH_TRIM, checkout) as server,
+        ):
+            dataset = Dataset(server, replace(SHAPES[shape], count=list_bytes // object_bytes))
+            dataset.prepare()
+            for label, pattern in LISTS.items():
+                grown_mb = _measure_growth_mb(dataset, pattern.format(shape=shape))
+                print(f"objects of {object_bytes:,} bytes, {label}: {grown_mb:.0f} MB", file=sys.stderr, flush=True)
+                figures[label] = max(figures[label], grown_mb)
+    return figures
+
+
+def _measure_growth_mb(dataset: Dataset, case_name: str) -> float:
+    server = dataset.server
+    request = dataset.build_request(parse_case(case_name))
+    before_mb = reset_peak(server)
+    with closing(server.connect()) as connection:
+        connection.timeout = 600  # the apiserver can need a minute before it sends YAML
+        connection.request("GET", request.target, headers={**request.headers, "authorization": "Bearer tenant-0"})
+        response = connection.getresponse()
+        if response.status != 200:
+            raise SystemExit(f"{case_name}: {response.status} {response.read(200)!r}")
+        while response.read(2**20):
+            pass
+    return server.read_mb("VmHWM") - before_mb
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--rounds", type=int, default=3)
@@ -122,7 +177,13 @@ def main() -> None:
     parser.add_argument("--our-etcd", action="store_true", help="run our apiserver with our etcd")
     known = [Peer.OURS, Peer.UPSTREAM]
     parser.add_argument("--only", choices=[peer.name.lower() for peer in known], help="measure only this one")
+    parser.add_argument("--only-memory", action="store_true", help="measure only the memory for large lists")
+    parser.add_argument("--checkout", type=Path, help="with --only-memory: a checkout with its own .venv to measure")
     given = parser.parse_args()
+    list_bytes = LIST_BYTES // 5 if given.short else LIST_BYTES
+    if given.only_memory:
+        figures = measure_list_memory(list_bytes, given.checkout and given.checkout.resolve())
+        raise SystemExit(0 if report(fill(LIST_ROWS, figures)) else 1)
     for program, package in (("wrk", "wrk"), ("etcd", "etcd-server")):
         if shutil.which(program) is None:
             print(f"Skipped: {program} is not installed (apt-get install {package})")
@@ -158,7 +219,9 @@ def main() -> None:
     ours, upstream = medians.get(Peer.OURS, {}), medians.get(Peer.UPSTREAM)
     costs = [Row(f"{cost}_cpu_us", cost.replace("_", " "), "µs") for cost in COSTS]
     print(format_table(fill(costs, ours, upstream), "processor time for each request"))
-    if not report(fill(ROWS, ours, upstream)):
+    if Peer.OURS in peers:
+        ours |= measure_list_memory(list_bytes, None)
+    if not report(fill((*ROWS, *LIST_ROWS), ours, upstream)):
         raise SystemExit(1)
 
 

@@ -33,15 +33,7 @@ _pause = threading.Event().wait
 
 def prepare(server: Apiserver) -> str:
     """Creates the users' rights and 16 MB of objects. Returns the revision in their middle."""
-    binding = {
-        "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
-        "subjects": [{"kind": "Group", "name": "editors"}],
-    }
-    server.send(
-        "POST",
-        "/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings",
-        binding | {"metadata": {"name": "editors"}},
-    )
+    server.grant_namespace("default")
     for number in range(16):
         server.send("POST", MAPS, {"metadata": {"name": f"large-{number}"}, "data": {"a": "x" * 1_000_000}})
     return str(orjson.loads(server.send("GET", f"{MAPS}/large-8"))["metadata"]["resourceVersion"])

@@ -166,6 +166,7 @@ def _plan_models() -> tuple[Group, ...]:
         Group("etcd-faults", (faults,), {"KFS_CHECKER_ROUNDS": "3", "KFS_CHECKER_SEEDS": "5"}),
         Group("leader", (leader,), {"KFS_PAUSES_S": "20,65,300"}),
         Group("churn", churn, {"KFS_CHURN_ROUNDS": "30"}),
+        Group("responses", (run_module("memory of 250 cases", 35, "tests.runners.response_memory", "--count=250"),)),
     )
 
 

@@ -2,15 +2,17 @@
 
 import http.client
 import os
+import re
+import shutil
 import ssl
 import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 import orjson
@@ -22,7 +24,7 @@ from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.nspawn import cgroups
 from k8sfromscratch.provisioning.providers.table import provider_for
 from k8sfromscratch.provisioning.shell import run
-from tests.support.programs.installed import install_master
+from tests.support.programs.installed import Master, install_master
 from tests.support.programs.ports import free_port
 from tests.support.slow_clients.cases import TENANTS
 
@@ -42,22 +44,34 @@ class Apiserver:
     tokens: Mapping[str, str]
     """By the name of the user."""
     read_log: Callable[[], str]
+    store_pids: Sequence[int] = ()
+    """The process of etcd, if the test has started it."""
 
     def __post_init__(self) -> None:
         self.tls = {protocol: ssl.create_default_context(cafile=self.ca_file) for protocol in ("http/1.1", "h2")}
         self.tls["h2"].set_alpn_protocols(["h2"])
 
+    def connect(self) -> http.client.HTTPSConnection:
+        return http.client.HTTPSConnection(self.host, self.port, context=self.tls["http/1.1"], timeout=60)
+
     def send(self, method: str, path: str, body: object = None, user: str = "admin") -> bytes:
         """Sends a request on a new connection. Raises OSError, also for an error status."""
-        with closing(
-            http.client.HTTPSConnection(self.host, self.port, context=self.tls["http/1.1"], timeout=60)
-        ) as connection:
+        with closing(self.connect()) as connection:
             headers = {"Authorization": f"Bearer {self.tokens[user]}", "Content-Type": "application/json"}
             connection.request(method, path, None if body is None else orjson.dumps(body), headers)
             response = connection.getresponse()
             if response.status >= 300:
                 raise OSError(f"{method} {path}: {response.status} {response.read(200)!r}")
             return response.read()
+
+    def grant_namespace(self, namespace: str) -> None:
+        """Allows the neighbor and the tenants everything in a namespace."""
+        binding = {
+            "metadata": {"name": "editors"},
+            "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
+            "subjects": [{"kind": "Group", "name": "editors"}],
+        }
+        self.send("POST", f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/rolebindings", binding)
 
     def read_times_s(self) -> tuple[float, float]:
         """Returns the clock, and the processor time of the apiserver's event loop."""
@@ -68,19 +82,40 @@ class Apiserver:
         return int(Path(f"/proc/{self.pid}/status").read_text().partition(f"{field}:")[2].split()[0]) * 1024 / 1e6
 
 
+@cache
+def _read_known_flags(python: str, checkout: Path) -> list[str]:
+    command = [python, "-m", "k8sfromscratch.components.apiserver", "--help"]
+    return re.findall(r"--[\w-]+", subprocess.check_output(command, cwd=checkout, text=True))
+
+
 @contextmanager
-def run_apiserver(folder: Path) -> Iterator[Apiserver]:
-    master, tokens = install_master(folder / "master"), {name: name for name in ("admin", "node", "neighbor", *TENANTS)}
+def run_apiserver(folder: Path, program: str = WITHOUT_COLLECTOR, checkout: Path | None = None) -> Iterator[Apiserver]:
+    """Runs the Python code `program` as the apiserver, with a new etcd. Later calls with this folder reuse its keys.
+
+    With `checkout`, both run from that folder and its .venv, and the apiserver gets only the flags that it knows.
+    """
+    master = Master(folder / "master")
+    if not master.ca_file.exists():
+        install_master(master.root)
+    tokens = {name: name for name in ("admin", "node", "neighbor", *TENANTS)}
     port, store, peer = free_port(), f"http://{HOST}:{free_port()}", f"http://{HOST}:{free_port()}"
     (folder / "tokens").write_text("\n".join(TOKENS))
     etcd = ["-m", "k8sfromscratch.components.etcd", "--name=a", f"--data-dir={folder}/etcd"]
     etcd += [f"--listen-client-urls={store}", f"--advertise-client-urls={store}", f"--listen-peer-urls={peer}"]
     etcd += [f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=a={peer}"]
+    python = sys.executable
+    flags = master.apiserver_argv(store, port, folder / "tokens")
+    if checkout:
+        python = str(checkout / ".venv/bin/python")
+        flags = [flag for flag in flags if flag.partition("=")[0] in _read_known_flags(python, checkout)]
     with (folder / "log").open("wb") as log, ExitStack() as stack:
-        for argv in (etcd, ["-c", WITHOUT_COLLECTOR, *master.apiserver_argv(store, port, folder / "tokens")]):
-            process = stack.enter_context(subprocess.Popen([sys.executable, *argv], stderr=log))
+        stack.callback(shutil.rmtree, folder / "etcd", ignore_errors=True)
+        pids = []
+        for argv in (etcd, ["-c", program, *flags]):
+            process = stack.enter_context(subprocess.Popen([python, *argv], stderr=log, cwd=checkout))
             stack.callback(process.kill)
-        server = Apiserver(HOST, port, process.pid, master.ca_file, tokens, (folder / "log").read_text)
+            pids.append(process.pid)
+        server = Apiserver(HOST, port, pids[1], master.ca_file, tokens, (folder / "log").read_text, pids[:1])
         for _ in range(600):
             with suppress(OSError):
                 server.send("GET", "/readyz")
