@@ -6,6 +6,7 @@ GET …/pods?watch=true             any                              Each text m
                                                                    binary if the client accepts protobuf.
 """
 
+import asyncio
 import base64
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 
@@ -78,10 +79,15 @@ def _upgrade(
 
 async def _send(chunks: AsyncIterator[bytes], client: Connection, messages: Messages) -> None:
     websocket = WebSocketServer()
+    writing = asyncio.Lock()
 
     async def flush() -> None:
-        client.writer.write(websocket.take())
-        await client.writer.drain()
+        """Writes in slices, because TLS keeps buffers of the size of a write. No other frame may come between them."""
+        async with writing:
+            frames = memoryview(websocket.take())
+            for start in range(0, len(frames), CHUNK_BYTES):
+                client.writer.write(frames[start : start + CHUNK_BYTES])
+                await client.writer.drain()
 
     async def send_messages(chunk: bytes) -> None:
         """Sends a large chunk in steps, because each byte is copied several times on its way."""
