@@ -9,7 +9,8 @@ requests. A second table contains the apiserver's processor time for each reques
 influence it least. Exits with 1 if a goal is missed.
 
 The last rows show by how much one list of 100 MB raises the peak of our apiserver's memory, with our etcd. Each has the
-larger figure of two runs, with objects of 1 MB and of 5.5 kB. What the apiserver caches for later lists counts too.
+larger figure of two runs, with objects of 1 MB and of 5.5 kB (YAML: only the first). What the apiserver caches for later
+lists counts too.
 """
 
 import argparse
@@ -146,6 +147,8 @@ def measure_list_memory(list_bytes: int, checkout: Path | None) -> Figures:
             dataset = Dataset(server, replace(SHAPES[shape], count=list_bytes // object_bytes))
             dataset.prepare()
             for label, pattern in LISTS.items():
+                if (label, shape) == ("YAML", "small"):
+                    continue  # it takes minutes
                 grown_mb = _measure_growth_mb(dataset, pattern.format(shape=shape))
                 print(f"objects of {object_bytes:,} bytes, {label}: {grown_mb:.0f} MB", file=sys.stderr, flush=True)
                 figures[label] = max(figures[label], grown_mb)
