@@ -58,7 +58,10 @@ ip -6 route show default 2>/dev/null | grep -q . && echo ipv6_default=yes
 awk '$1 == "nameserver" { print "name_server=" $2 }' /etc/resolv.conf 2>/dev/null
 ours=$(grep -lasE "/opt/k8sfromscratch|^/usr/local/lib/k8sfromscratch/" /proc/[0-9]*/cmdline)
 ss -H -l -t -n -p 2>/dev/null | while read -r _ _ _ where _ who; do
-    pid=${who#*pid=}; pid=${pid%%,*}
-    case $ours in *"/proc/$pid/"*) ;; *) echo "port=${where##*:} ${who}" ;; esac
+    # A child that a service has just forked has its sockets too, and can be the first of the list.
+    for pid in $(echo "$who" | grep -o 'pid=[0-9]*'); do
+        case $ours in *"/proc/${pid#pid=}/"*) continue 2 ;; esac
+    done
+    echo "port=${where##*:} ${who}"
 done
 true

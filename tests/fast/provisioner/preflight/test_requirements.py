@@ -139,6 +139,18 @@ def test_the_settings_of_a_cluster_are_read_from_its_units(
     }
 
 
+def test_a_port_is_ours_if_any_of_its_processes_is() -> None:
+    """The shell stands for our service, because its command line contains the directory of our programs."""
+    listing = """ss() {
+        echo 'LISTEN 0 9 *:10249 *:* users:(("kube-proxy",pid=0,fd=7),("kube-proxy",pid='$$',fd=7))'
+        echo 'LISTEN 0 9 *:80 *:* users:(("nginx",pid=0,fd=7))'
+    }
+    """
+    script = listing + build_script("machine_facts", MODULES="", PACKAGES="", PYTHONS="")
+    done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, timeout=60, check=True)
+    assert parse_facts(done.stdout.splitlines()).ports == {80: "nginx"}
+
+
 def test_a_route_that_overlaps_a_range_is_reported_once() -> None:
     taken = replace(GOOD, addresses=(*GOOD.addresses, ("10.244.9.9", "eth1")), routes=(("10.244.0.0/16", "eth1"),))
     (problem,) = judged(taken)
