@@ -18,6 +18,11 @@ from k8sfromscratch.provisioning.operations.decorators import role
 from k8sfromscratch.provisioning.operations.services import services
 from k8sfromscratch.provisioning.operations.units import component
 
+LAB_ELECTION_TIMEOUT_MS = 3000
+"""The machines of a lab share the host's processors, so a busy host can pause a leader for longer than etcd's default of
+1 s. Each election loses the writes that the old leader has not sent on.
+"""
+
 
 @role("etcd")
 def etcd(machine: Machine) -> None:
@@ -30,6 +35,7 @@ def etcd(machine: Machine) -> None:
     flags = EtcdFlags(
         name=machine.name,
         data_dir=ETCD_DATA,
+        election_timeout=LAB_ELECTION_TIMEOUT_MS if machine.data.is_lab else EtcdFlags().election_timeout,
         listen_client_urls=["https://127.0.0.1:2379", f"https://{machine.address}:2379"],
         advertise_client_urls=[f"https://{machine.address}:2379"],
         listen_peer_urls=[build_peer_url(machine.address)],

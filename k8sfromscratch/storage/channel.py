@@ -5,7 +5,8 @@ the first endpoint that accepts a connection. If none does, the pause before the
 
 With several endpoints, the channel also changes to the next one after a call fails with Unavailable. A member that is
 cut off from the others accepts connections and keeps watches open, but never sends new events. A client that stayed
-connected to it would work with outdated data.
+connected to it would work with outdated data. Other active calls may still finish there: a new leader fails a read, but
+commits most writes.
 """
 
 import asyncio
@@ -112,6 +113,7 @@ class _Connection(asyncio.Protocol):
         self._streams: dict[int, IncomingStream] = {}
         self._flushing = False
         self._usable = True
+        self._is_draining = False
         self.lost = asyncio.Event()
         self._heard = self._asked = False
         self._timer: asyncio.TimerHandle | None = None
@@ -159,6 +161,7 @@ class _Connection(asyncio.Protocol):
                 self._finished(event.stream, event.code, event.text)
             elif (incoming := self._streams.get(event.stream)) is not None:
                 incoming.put(event.data)
+        self._abort_if_drained()
         if self.rpc.http.has_output and self._ack_timer is None:
             self._ack_timer = asyncio.get_running_loop().call_later(ACK_S, self._flush_acks)
 
@@ -214,11 +217,25 @@ class _Connection(asyncio.Protocol):
         self._streams.pop(stream, None)
         self.rpc.cancel(stream)
         self._flush_soon()
+        self._abort_if_drained()
 
     def close(self) -> None:
         self._usable = False
         if self._transport is not None:
             self._transport.close()
+
+    def drain(self, reason: str) -> None:
+        """Ends the streams now, and closes the connection when the active unary calls have ended."""
+        self._usable = False
+        self._is_draining = True
+        for stream, incoming in list(self._streams.items()):
+            incoming.finish(Unavailable(reason))
+            self.cancel(stream)
+        self._abort_if_drained()
+
+    def _abort_if_drained(self) -> None:
+        if self._is_draining and not self._unary and self._transport is not None:
+            self._transport.abort()
 
     def give_up(self, reason: str) -> None:
         """Fails all calls and closes the connection without waiting for the server."""
@@ -287,7 +304,7 @@ class _Connection(asyncio.Protocol):
 
     def _flush(self) -> None:
         data = self.rpc.http.take_output() if self._transport is not None else b""
-        if data and self._transport is not None:
+        if data and self._transport is not None and not self._transport.is_closing():
             self._transport.write(data)
 
 
@@ -346,10 +363,10 @@ class Channel:
         return (await self._connected()).open(method)
 
     def _leave(self, connection: _Connection, reason: str) -> None:
-        """Closes the connection so that the next call uses another endpoint, if there is one."""
+        """Drains the connection so that the next call uses another endpoint, if there is one."""
         if len(self._endpoints) > 1 and connection is self._connection and connection.usable:
             self._first = (self._place + 1) % len(self._endpoints)
-            connection.give_up(f"left the store at {self._endpoints[self._place].geturl()}: {reason}")
+            connection.drain(f"left the store at {self._endpoints[self._place].geturl()}: {reason}")
 
     async def close(self) -> None:
         self._closed = True

@@ -289,6 +289,42 @@ def test_channel_changes_the_endpoint_if_a_member_is_unavailable() -> None:
     several(scenario, Refusing, EchoServer)
 
 
+class ElectingServer(EchoServer):
+    """Fails a read, as a member does after an election. The response to a write waits for `commit`."""
+
+    write = 0
+
+    def data_received(self, data: bytes) -> None:
+        for event in self.rpc.receive(data):
+            if isinstance(event, grpc.Message) and event.data == b"write":
+                self.write = event.stream
+            elif isinstance(event, grpc.Message):
+                self.rpc.finish(event.stream, grpc.UNAVAILABLE, "etcdserver: leader changed")
+        self.flush()
+
+    def commit(self) -> None:
+        self.rpc.reply(self.write, b"written")
+        self.flush()
+
+
+def test_failed_read_does_not_abort_a_write_on_the_same_connection() -> None:
+    async def scenario(channel: Channel, made: list[list[EchoServer]]) -> None:
+        write = asyncio.create_task(channel.call(METHOD, b"write"))
+        read = asyncio.create_task(channel.call(METHOD, b"read"))
+        with pytest.raises(Exception, match="leader changed"):
+            await read
+        old = channel._connection
+        assert await channel.call(METHOD, b"read") == b"read"
+        (member,) = made[0]
+        assert isinstance(member, ElectingServer)
+        member.commit()
+        assert await write == b"written"
+        assert old is not None
+        await old.lost.wait()
+
+    several(scenario, ElectingServer, EchoServer)
+
+
 def test_connection_to_the_only_endpoint_remains_open_after_an_error() -> None:
     async def scenario(channel: Channel, made: list[list[EchoServer]]) -> None:
         for _ in range(3):

@@ -50,7 +50,7 @@ def _docker(folder: Path) -> list[SimulatedHost]:
         direct_routing=True,
         api_address="api.example.org",
     )
-    return build_hosts(data | {"shares_disk": True})
+    return build_hosts(data | {"shares_disk": True, "is_lab": True})
 
 
 def _dual_stack(folder: Path) -> list[SimulatedHost]:
