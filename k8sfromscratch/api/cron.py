@@ -17,7 +17,7 @@ from itertools import islice, takewhile
 from typing import TypeAlias
 
 from k8sfromscratch.api.records import record
-from k8sfromscratch.api.times import parse_duration_s
+from k8sfromscratch.api.times import parse_signed_duration_s
 
 _DESCRIPTORS = {
     "@hourly": "0 * * * *",
@@ -160,15 +160,14 @@ def parse_schedule(text: str) -> Schedule:
 def _parse_interval(text: str) -> Interval:
     """The period has whole seconds, and at least one. This also holds for a negative duration."""
     duration = text.removeprefix(_EVERY)
-    unsigned = duration[1:] if duration.startswith(("+", "-")) else duration
     error = InvalidSchedule(f'failed to parse duration {text}: time: invalid duration "{duration}"')
     try:
-        period_s = 0.0 if unsigned == "0" else parse_duration_s(unsigned)
+        period_s = parse_signed_duration_s(duration)
     except ValueError as cause:
         raise error from cause
-    if period_s * 1e9 > _INT64_MAX:
+    if abs(period_s) * 1e9 > _INT64_MAX:
         raise error
-    return Interval(timedelta(seconds=1 if duration.startswith("-") else max(int(round(period_s, 9)), 1)))
+    return Interval(timedelta(seconds=max(int(round(period_s, 9)), 1)))
 
 
 def _parse_field(field: _Field, text: str) -> tuple[frozenset[int], bool]:

@@ -45,6 +45,13 @@ def parse_duration_s(text: str) -> float:
     return sum(float(number) * _UNITS_S[unit] for number, unit in _DURATION_PART.findall(text))
 
 
+def parse_signed_duration_s(text: str) -> float:
+    """Like `parse_duration_s`, but also accepts a sign, and 0 without a unit, as Go does. Raises ValueError."""
+    unsigned = text[1:] if text.startswith(("+", "-")) else text
+    seconds = 0.0 if unsigned == "0" else parse_duration_s(unsigned)
+    return -seconds if text.startswith("-") else seconds
+
+
 def format_duration(seconds: float) -> str:
     """Returns a duration in Go's format, without fractions of a millisecond: `250ms`, `1.5s`, `2m5s`."""
     milliseconds = int(seconds * 1000)

@@ -20,6 +20,10 @@ from k8sfromscratch.api.pods.spec import is_sidecar
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.result_cache import ResultCache
 
+DEVICE_CLASS_PREFIX = "deviceclass.resource.kubernetes.io/"
+"""With this prefix, the name of each DeviceClass is a resource."""
+CLAIM_DEVICES_MAX = 32
+"""Maximum number of devices in one ResourceClaim (AllocationResultsMaxSize)."""
 _CPU_AND_MEMORY = ("cpu", "memory")
 
 
@@ -35,6 +39,11 @@ def is_extended(resource: str) -> bool:
     """Returns whether the name of a resource has a domain outside of kubernetes.io, such as `example.com/gpu`."""
     domain, slash, _ = resource.partition("/")
     return bool(slash) and "kubernetes.io" not in domain and not resource.startswith("requests.")
+
+
+def is_device_resource(resource: str) -> bool:
+    """Returns whether a DeviceClass can provide the resource."""
+    return is_extended(resource) or resource.startswith(DEVICE_CLASS_PREFIX)
 
 
 def is_pod_level(resource: str) -> bool:

@@ -10,7 +10,7 @@ from k8sfromscratch.api import names
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
-from k8sfromscratch.api.pods.resources import is_extended
+from k8sfromscratch.api.pods.resources import CLAIM_DEVICES_MAX, is_extended
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.validation.field import (
     check_driver_name,
@@ -30,7 +30,7 @@ from k8sfromscratch.api.validation.field import (
 )
 from k8sfromscratch.api.validation.selectors import validate_node_selector
 
-REQUESTS_MAX = CONSTRAINTS_MAX = CONFIG_MAX = SELECTORS_MAX = RESULTS_MAX = 32
+REQUESTS_MAX = CONSTRAINTS_MAX = CONFIG_MAX = SELECTORS_MAX = 32
 OPTIONS_MAX = 8
 CONSUMERS_MAX = 256
 DEVICES_MAX, DEVICES_WITH_TAINTS_MAX = 128, 64
@@ -75,7 +75,7 @@ def validate_resource_claim_status(new: Object, old: Object) -> list[Cause]:
         return causes + check_immutable("status.allocation", allocation, old_status["allocation"])
     devices, known = (allocation or {}).get("devices") or {}, _list_request_names(spec_of(new))
     path = "status.allocation.devices"
-    causes += _check_size(f"{path}.results", devices.get("results") or (), RESULTS_MAX)
+    causes += _check_size(f"{path}.results", devices.get("results") or (), CLAIM_DEVICES_MAX)
     for at, result in iterate_items(devices, "results", path):
         causes += _check_request_names(f"{at}.request", [result.get("request") or ""], known, is_list=False)
     return causes

@@ -22,7 +22,7 @@ from k8sfromscratch.components.apiserver.requests import info as request_info
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.access import AccessControl, build_starting_error
 from k8sfromscratch.components.apiserver.requests.call import Call
-from k8sfromscratch.components.apiserver.requests.deadlines import Deadlines
+from k8sfromscratch.components.apiserver.requests.deadlines import Deadlines, finish_within, read_timeout_s
 from k8sfromscratch.components.apiserver.requests.flow_control import FlowControl
 from k8sfromscratch.components.apiserver.requests.inflight import Streams, is_long_running, wait_for_room
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
@@ -106,7 +106,9 @@ class RequestHandler:
             request.record = self.auditor.begin(request, info)
         try:
             try:
-                response = await self._process(request, info)
+                timeout_s = None if is_long_running(info) else read_timeout_s(request)
+                processing = self._process(request, info)
+                response = await (processing if timeout_s is None else finish_within(timeout_s, processing))
             except errors.ApiError as error:
                 if isinstance(error, Overloaded | TimeLimitExceeded | NoRoom):
                     self.metrics.requests.terminate(kind, error.http_code)

@@ -164,6 +164,12 @@ class Measurements:
             ["container_type", "code"],
             **more,
         )
+        self.terminated_containers = Counter(
+            "kubelet_terminated_containers",
+            "Containers that have ended.",
+            ["container_type", "exit_code", "reason"],
+            **more,
+        )
         self.rejections = Counter(
             "kubelet_admission_rejections", "Pods that the node has rejected.", ["reason"], **more
         )

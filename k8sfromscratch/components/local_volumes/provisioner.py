@@ -25,6 +25,7 @@ from k8sfromscratch.components.local_volumes.backend import Backend
 from k8sfromscratch.core.volumes.provisioning import (
     FINALIZER,
     Action,
+    build_annotations,
     build_volume,
     decide,
     explain_unsupported,
@@ -139,9 +140,7 @@ class Provisioner:
 
     async def _write_node(self, claim: Object, node: str | None) -> None:
         """Writes the selected node on the claim, or removes it. Raises Conflict if the claim has changed."""
-        annotations = {key: value for key, value in annotations_of(claim).items() if key != volume_fields.SELECTED_NODE}
-        if node is not None:
-            annotations[volume_fields.SELECTED_NODE] = node
+        annotations = build_annotations(claim, node)
         changed = {**claim, "metadata": {**claim["metadata"], "annotations": annotations}}
         await self._client.update(PERSISTENT_VOLUME_CLAIMS, changed)
 

@@ -4,21 +4,38 @@ Admission adds the usage of each new object immediately. This controller counts 
 usage of deleted objects and of objects whose creation failed. Source: pkg/controller/resourcequota.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
-from k8sfromscratch.api.registry import RESOURCE_QUOTAS
+from k8sfromscratch.api.pods.resources import build_reserved_spec
+from k8sfromscratch.api.pods.spec import is_terminal
+from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, RESOURCE_CLAIMS, RESOURCE_QUOTAS, SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.controllers.plan import Plan, Update
 from k8sfromscratch.core.quota.amounts import parse
+from k8sfromscratch.core.quota.scopes import is_terminating, read_attributes_classes
 from k8sfromscratch.core.quota.usage import Measure, find_kind, is_limited, measure_usage, recount
 
 RESYNC_S = 300.0
 """The default of upstream's --resource-quota-sync-period."""
 UNWATCHED_RESYNC_S = 30.0
 """Interval for quotas of kinds that this controller does not watch. Deleted objects of these kinds count until then."""
+
+WATCHED: Mapping[Resource, Callable[[Object], object]] = {
+    PODS: lambda pod: (is_terminal(pod), is_terminating(pod), build_reserved_spec(pod).get("containers")),
+    SERVICES: lambda service: (spec_of(service).get("type"), spec_of(service).get("ports")),
+    PERSISTENT_VOLUME_CLAIMS: lambda claim: (
+        spec_of(claim).get("resources"),
+        status_of(claim).get("allocatedResources"),
+        read_attributes_classes(claim),
+    ),
+    RESOURCE_CLAIMS: lambda claim: None,
+}
+"""The kinds whose usage depends on more than their number. Each function returns the parts of an object that determine
+its usage and its scopes, and that can change.
+"""
 
 
 def limited_kinds(quota: Object) -> frozenset[str]:

@@ -15,6 +15,7 @@ from decimal import Decimal
 from typing import Any, Protocol
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.resources import CLAIM_DEVICES_MAX
 from k8sfromscratch.core.dra.capacity import Amounts, find_consumption, has_room
 from k8sfromscratch.core.dra.effort import STEP, Effort
 from k8sfromscratch.core.dra.pools import Counter, Device, DeviceId, Pool, PoolId, is_reached
@@ -22,8 +23,6 @@ from k8sfromscratch.core.dra.requests import Option, Request, read_requests
 from k8sfromscratch.core.dra.selectors import SelectorError, is_match
 from k8sfromscratch.core.pods.tolerations import find_tolerations
 
-DEVICES_MAX = 32
-"""Maximum number of devices in one claim (AllocationResultsMaxSize)."""
 STEPS_MAX = 100_000
 """Maximum number of devices that the search tries on one node. This takes less than a second."""
 
@@ -128,7 +127,7 @@ class _Search:
     def _fill_option(self, claim: int, request: int, option: Option) -> bool:
         candidates = self._find_candidates(claim, request, option)
         count = len(candidates) if option.count is None else option.count
-        if not count or count > len(candidates) or len(self.picks[claim]) + count > DEVICES_MAX:
+        if not count or count > len(candidates) or len(self.picks[claim]) + count > CLAIM_DEVICES_MAX:
             return False
         return self._add(claim, request, option, candidates, 0, count)
 

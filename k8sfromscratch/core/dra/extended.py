@@ -14,14 +14,12 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, annotations_of, controller_uid_of, status_of
-from k8sfromscratch.api.pods.resources import amounts_of, is_extended
+from k8sfromscratch.api.pods.resources import amounts_of, is_device_resource
 from k8sfromscratch.api.pods.spec import is_sidecar
 from k8sfromscratch.api.quantity import parse_quantity
 from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
 
-CLASS_PREFIX = "deviceclass.resource.kubernetes.io/"
-"""With this prefix, the name of each DeviceClass is a resource."""
 ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
 TEMPORARY_NAME = "<extended-resources>"
 """The name of a claim that is not created yet, for messages."""
@@ -55,11 +53,6 @@ def read_uses(spec: Mapping[str, Any]) -> tuple[ResourceUse, ...]:
                 request = f"container-{index}-request-{position}"
                 uses.append(ResourceUse(container["name"], index, request, resource, count, is_temporary))
     return tuple(uses)
-
-
-def is_device_resource(resource: str) -> bool:
-    """Returns whether a DeviceClass can provide the resource."""
-    return is_extended(resource) or resource.startswith(CLASS_PREFIX)
 
 
 def build_claim(pod: Mapping[str, str], uses: Sequence[ResourceUse], classes: Mapping[str, str]) -> Object:

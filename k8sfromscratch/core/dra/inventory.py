@@ -16,9 +16,10 @@ from decimal import Decimal
 from typing import TypeVar
 
 from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.pods.resources import DEVICE_CLASS_PREFIX
 from k8sfromscratch.core.dra.capacity import Amounts, read_amounts
 from k8sfromscratch.core.dra.effort import Effort
-from k8sfromscratch.core.dra.extended import CLASS_PREFIX, find_pod
+from k8sfromscratch.core.dra.extended import find_pod
 from k8sfromscratch.core.dra.pools import Counter, DeviceId, Pool, PoolId, build_pool
 
 T = TypeVar("T")
@@ -115,7 +116,7 @@ class Inventory:
 
     def find_class(self, resource: str) -> str | None:
         """Returns the DeviceClass that provides an extended resource. Of several ones, the newest has priority."""
-        implied = resource.removeprefix(CLASS_PREFIX)
+        implied = resource.removeprefix(DEVICE_CLASS_PREFIX)
         return implied if implied != resource and implied in self.classes else self._class_of_resource.get(resource)
 
     def pools_of(self, node: str) -> list[Pool]:

@@ -12,9 +12,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from k8sfromscratch.api.objects import Object, labels_of, spec_of, status_of
+from k8sfromscratch.api.pods.resources import is_device_resource
 from k8sfromscratch.api.pods.spec import has_strict_groups
 from k8sfromscratch.api.records import record
-from k8sfromscratch.core.dra.extended import is_device_resource
 from k8sfromscratch.core.kubelet.containers.app_armor import requires_app_armor
 from k8sfromscratch.core.kubelet.containers.sysctls import forbidden_sysctl
 from k8sfromscratch.core.kubelet.pressure.eviction import EVICTED

@@ -36,10 +36,19 @@ def _matches_scope(scope: str, operator: str, values: list[str], resource: Resou
     if resource == PODS and scope == "PriorityClass":
         return _matches_name(spec_of(obj).get("priorityClassName") or "", operator, values)
     if resource == PERSISTENT_VOLUME_CLAIMS and scope == "VolumeAttributesClass":
-        wanted = spec_of(obj).get("volumeAttributesClassName") or ""
-        current = status_of(obj).get("currentVolumeAttributesClassName") or ""
-        return any(_matches_name(name, operator, values) for name in {wanted, current})
+        return any(_matches_name(name, operator, values) for name in read_attributes_classes(obj) or {""})
     return False
+
+
+def read_attributes_classes(claim: Object) -> set[str]:
+    """Returns the VolumeAttributesClasses of a claim: the wanted one, the present one, and that of a running change."""
+    status = status_of(claim)
+    names = (
+        spec_of(claim).get("volumeAttributesClassName"),
+        status.get("currentVolumeAttributesClassName"),
+        (status.get("modifyVolumeStatus") or {}).get("targetVolumeAttributesClassName"),
+    )
+    return {name for name in names if name}
 
 
 def _matches_name(name: str, operator: str, values: list[str]) -> bool:
@@ -54,7 +63,7 @@ def _matches_name(name: str, operator: str, values: list[str]) -> bool:
             return bool(name)
 
 
-def _is_terminating(pod: Object) -> bool:
+def is_terminating(pod: Object) -> bool:
     """Returns whether the pod has a deadline, so that it ends by itself."""
     return spec_of(pod).get("activeDeadlineSeconds") is not None
 
@@ -82,8 +91,8 @@ def _has_cross_namespace_affinity(pod: Object) -> bool:
 
 
 _POD_SCOPES: Mapping[str, Callable[[Object], bool]] = {
-    "Terminating": _is_terminating,
-    "NotTerminating": lambda pod: not _is_terminating(pod),
+    "Terminating": is_terminating,
+    "NotTerminating": lambda pod: not is_terminating(pod),
     "BestEffort": _is_best_effort,
     "NotBestEffort": lambda pod: not _is_best_effort(pod),
     "CrossNamespacePodAffinity": _has_cross_namespace_affinity,

@@ -3,6 +3,7 @@
     pods                pods, cpu, memory, ephemeral-storage, requests.*, limits.*: until the pod has ended
     services            services, services.loadbalancers, services.nodeports
     claims              persistentvolumeclaims, requests.storage. Both also as CLASS.storageclass.storage.k8s.io/…
+    resource claims     CLASS.deviceclass.resource.k8s.io/devices: the most devices that the claim can get
     others              count/PLURAL.GROUP. A few old kinds also have their plural.
 
 Source: pkg/quota/v1/evaluator/core.
@@ -12,13 +13,14 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from k8sfromscratch.api.objects import Object, spec_of, status_of
-from k8sfromscratch.api.pods.resources import add_amounts, build_reserved_spec, is_extended
+from k8sfromscratch.api.pods.resources import CLAIM_DEVICES_MAX, add_amounts, build_reserved_spec, is_device_resource
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import (
     CONFIG_MAPS,
     PERSISTENT_VOLUME_CLAIMS,
     PODS,
     REPLICATION_CONTROLLERS,
+    RESOURCE_CLAIMS,
     RESOURCE_QUOTAS,
     SECRETS,
     SERVICES,
@@ -41,6 +43,7 @@ from k8sfromscratch.core.quota.scopes import matches
 
 COUNT = "count/"
 _CLASS_SUFFIX = ".storageclass.storage.k8s.io/"
+_DEVICES_SUFFIX = ".deviceclass.resource.k8s.io/devices"
 _COUNTED_BY_PLURAL = frozenset(
     {CONFIG_MAPS, PERSISTENT_VOLUME_CLAIMS, REPLICATION_CONTROLLERS, RESOURCE_QUOTAS, SECRETS, SERVICES}
 )
@@ -73,8 +76,10 @@ def find_kind(name: str) -> Resource | str | None:
         return _BY_NAME[name]
     if _CLASS_SUFFIX in name:
         return PERSISTENT_VOLUME_CLAIMS
+    if name.endswith(_DEVICES_SUFFIX):
+        return RESOURCE_CLAIMS
     resource_name = name.removeprefix("requests.")
-    if resource_name.startswith("hugepages-") or (resource_name != name and is_extended(resource_name)):
+    if resource_name.startswith("hugepages-") or (resource_name != name and is_device_resource(resource_name)):
         return PODS
     return None
 
@@ -97,6 +102,8 @@ def measure_usage(resource: Resource, obj: Object, now: datetime) -> Amounts:
         return amounts | _measure_service(spec_of(obj))
     if resource == PERSISTENT_VOLUME_CLAIMS:
         return amounts | _measure_claim(obj)
+    if resource == RESOURCE_CLAIMS:
+        return amounts | add_amounts(*map(_measure_devices, spec_of(obj).get("devices", {}).get("requests") or ()))
     return amounts
 
 
@@ -133,7 +140,7 @@ def _measure_compute(requests: Mapping[str, Amount], limits: Mapping[str, Amount
     for name, amount in requests.items():
         if name in _COMPUTE or name.startswith("hugepages-"):
             used[name] = used[f"requests.{name}"] = amount
-        elif is_extended(name):
+        elif is_device_resource(name):
             used[f"requests.{name}"] = amount
     return used | {f"limits.{name}": amount for name, amount in limits.items() if name in _COMPUTE}
 
@@ -162,6 +169,15 @@ def _measure_claim(claim: Object) -> Amounts:
         used["requests.storage"] = requested["storage"]
         if name:
             used[f"{name}{_CLASS_SUFFIX}requests.storage"] = requested["storage"]
+    return used
+
+
+def _measure_devices(request: Object) -> Amounts:
+    """Measures one request of a ResourceClaim. Of several alternatives with the same class, the largest counts."""
+    used: Amounts = {}
+    for choice in request.get("firstAvailable") or [request["exactly"]]:
+        count = CLAIM_DEVICES_MAX if choice["allocationMode"] == "All" else choice["count"]
+        used = find_maximum(used, {choice["deviceClassName"] + _DEVICES_SUFFIX: _build_amount(count)})
     return used
 
 

@@ -5,6 +5,7 @@ unique name  `kubernetes.io/csi/DRIVER^HANDLE`, in `volumesInUse` and `volumesAt
 attachment   the VolumeAttachment of a volume and a node. Its name is a hash of both.
 """
 
+import re
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from typing import Any
@@ -27,6 +28,11 @@ def unique_name(driver: str, handle: str) -> str:
 
 def attachment_name(driver: str, handle: str, node: str) -> str:
     return "csi-" + sha256(f"{handle}{driver}{node}".encode()).hexdigest()
+
+
+def is_attachment_name(name: str) -> bool:
+    """Returns whether a name has the form that `attachment_name` returns."""
+    return re.fullmatch("csi-[0-9a-f]{64}", name) is not None
 
 
 def ephemeral_handle(pod_uid: str, volume_name: str) -> str:

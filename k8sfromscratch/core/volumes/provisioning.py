@@ -94,6 +94,18 @@ def is_unrequested(volume: Object, claim: Object) -> bool:
     )
 
 
+def build_annotations(claim: Object, node: str | None) -> dict[str, str]:
+    """Returns the annotations of a claim with this selected node. Without a node, the scheduler selects one again.
+
+    The binder's request for a volume is removed with the node, and the binder repeats it later. If the request stayed,
+    the provisioner's admission policy would allow each node to select itself, as for a claim with immediate binding.
+    """
+    if node is not None:
+        return {**annotations_of(claim), volume_fields.SELECTED_NODE: node}
+    removed = (volume_fields.SELECTED_NODE, *volume_fields.PROVISIONERS)
+    return {key: value for key, value in annotations_of(claim).items() if key not in removed}
+
+
 def explain_unsupported(claim: Object, storage_class: Object) -> str:
     """Returns why a directory on one node cannot serve the claim, or an empty string."""
     if claim["spec"].get("volumeMode") == "Block":

@@ -14,7 +14,7 @@ The resourcequota controller counts the objects again and corrects it.
 """
 
 import asyncio
-from collections.abc import Awaitable, Iterable, Sequence
+from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from k8sfromscratch.api import errors
@@ -35,11 +35,10 @@ from k8sfromscratch.core.view import View
 
 @dataclass(slots=True, eq=False)
 class _Charge:
-    """The amounts of one request. `charged` contains the names of the quotas that include them."""
+    """The amounts of one request, by the name of the quota. The quotas in `charged` already include them."""
 
     request: AdmissionRequest
-    more: Amounts
-    quotas: frozenset[str]
+    more: Mapping[str, Amounts]
     error: errors.ApiError | None = None
     done: bool = False
     charged: set[str] = field(default_factory=set)
@@ -75,15 +74,15 @@ class ResourceQuota:
         concerning = await self._find_quotas(request, view)
         if not concerning:
             return
-        more = await run_sized(request.size_bytes, quota.find_increase, request, self._clock.now())
+        more = await run_sized(request.size_bytes, quota.find_increases, request, concerning, self._clock.now())
         if not more:
             return
         if request.dry_run:
             await self._feed.caught_up()
             for one in quota.find_quotas(request, view.list(RESOURCE_QUOTAS, request.namespace)):
-                quota.charge(request, one, more)
+                quota.charge(request, one, more.get(one["metadata"]["name"], {}))
             return
-        await self._enqueue(_Charge(request, more, frozenset(one["metadata"]["name"] for one in concerning)))
+        await self._enqueue(_Charge(request, more))
 
     async def _find_quotas(self, request: AdmissionRequest, view: View) -> Sequence[Object]:
         def find() -> Awaitable[Sequence[Object]]:
@@ -119,11 +118,15 @@ class ResourceQuota:
     async def _charge_quotas(self, namespace: str, queue: _Queue) -> None:
         batch, queue.waiting = queue.waiting, []
         try:
-            for name in sorted(set().union(*(charge.quotas for charge in batch))):
+            for name in sorted(set().union(*(charge.more for charge in batch))):
                 await self._charge_quota(
                     namespace,
                     name,
-                    [charge for charge in batch if charge.error is None and name in charge.quotas - charge.charged],
+                    [
+                        charge
+                        for charge in batch
+                        if charge.error is None and name in charge.more.keys() - charge.charged
+                    ],
                 )
             await self._refund(namespace, [charge for charge in batch if charge.error is not None])
             for charge in batch:
@@ -141,7 +144,7 @@ class ResourceQuota:
                 raise errors.not_found(RESOURCE_QUOTAS.plural, name)
             for charge in charges:
                 try:
-                    present = quota.charge(charge.request, present, charge.more)
+                    present = quota.charge(charge.request, present, charge.more[name])
                 except errors.Forbidden as error:
                     refused[charge] = error
             return Write(present)
@@ -158,7 +161,7 @@ class ResourceQuota:
 
     async def _refund(self, namespace: str, charges: Sequence[_Charge]) -> None:
         for name in sorted({name for charge in charges for name in charge.charged}):
-            refund = add_amounts(*(charge.more for charge in charges if name in charge.charged))
+            refund = add_amounts(*(charge.more[name] for charge in charges if name in charge.charged))
 
             async def step(present: Object | None, name: str = name, refund: Amounts = refund) -> Write | Delete:
                 if present is None:

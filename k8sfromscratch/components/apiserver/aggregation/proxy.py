@@ -18,7 +18,7 @@ from urllib.parse import quote, urlencode
 import orjson
 
 from k8sfromscratch.api.bounded_cache import BoundedCache
-from k8sfromscratch.api.errors import InternalError, ServiceUnavailable
+from k8sfromscratch.api.errors import ServiceUnavailable
 from k8sfromscratch.api.registry import API_SERVICES, RESOURCES
 from k8sfromscratch.api.shapes import API_RESOURCE_LIST, Required, find_mismatch
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
@@ -154,12 +154,9 @@ class Aggregation:
         self, endpoint: Endpoint, method: str, target: str, headers: Mapping[str, str], body: bytes = b""
     ) -> "Fetched":
         """Sends a request to an extension apiserver. Raises ServiceUnavailable."""
-        from k8sfromscratch.components.apiserver.nodes.fetching import fetch
+        from k8sfromscratch.components.apiserver.nodes.fetching import fetch_proxied
 
-        try:
-            return await fetch(endpoint, method, target, headers=headers, body=body)
-        except InternalError as error:
-            raise ServiceUnavailable(f"error trying to reach service: {error.message}") from error
+        return await fetch_proxied(endpoint, method, target, headers, body)
 
     def endpoint(self, remote: Remote) -> Endpoint:
         """Returns the address of an extension apiserver. Raises ServiceUnavailable."""

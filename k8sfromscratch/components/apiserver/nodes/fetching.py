@@ -12,6 +12,7 @@ from typing import Any
 import aiohttp
 from yarl import URL
 
+from k8sfromscratch.api.errors import InternalError, ServiceUnavailable
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.http.sockets import create_tenant_socket, watch_peer
 from k8sfromscratch.components.apiserver.nodes.kubelet import (
@@ -68,6 +69,16 @@ async def fetch(
         await session.close()
         raise
     return Fetched(session, answer)
+
+
+async def fetch_proxied(
+    endpoint: Endpoint, method: str, target: str, headers: Mapping[str, str], body: bytes, *, is_tenants: bool = False
+) -> "Fetched":
+    """Calls `fetch` for a proxy. Raises ServiceUnavailable if the server does not respond, so that clients retry."""
+    try:
+        return await fetch(endpoint, method, target, headers=headers, body=body, is_tenants=is_tenants)
+    except InternalError as error:
+        raise ServiceUnavailable(f"error trying to reach service: {error.message}") from error
 
 
 class Fetched:

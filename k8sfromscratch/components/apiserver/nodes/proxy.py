@@ -27,7 +27,7 @@ from k8sfromscratch.api.registry import NODES, PODS, SERVICES
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.component_base.tls.contexts import client_context
-from k8sfromscratch.components.apiserver.nodes.fetching import fetch
+from k8sfromscratch.components.apiserver.nodes.fetching import fetch_proxied
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, Kubelets, filter_headers
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.info import split_name
@@ -48,7 +48,7 @@ class Proxy:
         self._kubelets, self._rng, self._simulated_pods = kubelets, rng, simulated_pods
 
     async def serve(self, call: Call) -> Response:
-        """Forwards a request. Raises BadRequest, NotFound, ServiceUnavailable, InternalError."""
+        """Forwards a request. Raises BadRequest, NotFound, ServiceUnavailable."""
         request = call.request
         if "upgrade" in request.headers.get("connection", "").lower():
             raise BadRequest("the proxy subresource does not upgrade connections; use exec, attach or portforward")
@@ -120,13 +120,13 @@ class Proxy:
 async def forward(request: Request, endpoint: Endpoint, prefix: str, target: str) -> Response:
     """Sends the request to `target` of the endpoint. `prefix` is the path of the proxy.
 
-    Raises InternalError, and TooManyRequests if the user's budget has no room for a page.
+    Raises ServiceUnavailable, and TooManyRequests if the user's budget has no room for a page.
     """
     headers = filter_headers(request.headers)
     headers["x-forwarded-uri"] = prefix + target.partition("?")[0]
     forwarded = headers.get("x-forwarded-for")
     headers["x-forwarded-for"] = f"{forwarded}, {request.remote}" if forwarded else request.remote
-    fetched = await fetch(endpoint, request.method, target, headers=headers, body=request.body, is_tenants=True)
+    fetched = await fetch_proxied(endpoint, request.method, target, headers, request.body, is_tenants=True)
     hosts = frozenset({endpoint.authority, request.headers.get("host", endpoint.authority)})
     account = request.account
     open_bytes = account.held if account else 0

@@ -1,14 +1,45 @@
 """Limits the duration of requests, with one timer for all of them.
 
-All requests have the same time limit, so they expire in the order in which they started. A dict contains them in this
-order, and the timer is set for the first one. One `asyncio.timeout` for each request would take a tenth of the time of a
-GET.
+By default, requests have the same time limit, so they expire in the order in which they started. A dict contains them
+in this order, and the timer is set for the first one. One `asyncio.timeout` for each request would take a tenth of the
+time of a GET. Only requests with the parameter `timeout` also have a timer of their own.
 """
 
 import asyncio
+from collections.abc import Awaitable
 from types import TracebackType
+from typing import TypeVar
 
+from k8sfromscratch.api.errors import BadRequest
+from k8sfromscratch.api.times import parse_signed_duration_s
+from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests.terminations import TimeLimitExceeded
+
+T = TypeVar("T")
+
+
+def read_timeout_s(request: Request) -> float | None:
+    """Returns the time limit in the parameter `timeout`, or None if it is absent or not positive. Raises BadRequest."""
+    values = request.query.get("timeout")
+    if not values or not values[0]:
+        return None
+    try:
+        timeout_s = parse_signed_duration_s(values[0])
+    except ValueError as error:
+        reason = f'time: invalid duration "{values[0]}"'
+        raise BadRequest(f"invalid timeout specified in the request URL - {reason}") from error
+    return timeout_s if timeout_s > 0 else None
+
+
+async def finish_within(timeout_s: float, work: Awaitable[T]) -> T:
+    """Returns the result of the work. Cancels it and raises TimeLimitExceeded if it takes too long."""
+    try:
+        async with asyncio.timeout(timeout_s) as limit:
+            return await work
+    except TimeoutError as error:
+        if limit.expired():
+            raise TimeLimitExceeded() from error
+        raise
 
 
 class Deadlines:

@@ -15,7 +15,7 @@ class Overloaded(TooManyRequests):
 
 
 class TimeLimitExceeded(Timeout):
-    """The request has run longer than the time limit for all requests."""
+    """The request has run longer than the time limit for all requests, or than its parameter `timeout`."""
 
     def __init__(self) -> None:
         super().__init__("request did not complete within the allotted timeout")

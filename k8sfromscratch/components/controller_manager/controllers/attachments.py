@@ -44,7 +44,8 @@ def attach_detach_controller(context: Context) -> Controller:
     attachments.add_handler(forget_deleted)
 
     async def plan(node_name: str, now: datetime) -> Plan:
-        present = {objects.name(found): found for found in attachments.store.by_index(BY_NODE, node_name)}
+        managed = filter(attach_detach.is_managed, attachments.store.by_index(BY_NODE, node_name))
+        present = {objects.name(found): found for found in managed}
         wanted = caches.find_wanted_volumes(node_name)
         for name in present:
             if name in wanted:
@@ -92,7 +93,7 @@ class _Caches:
     def _describe(self, node_name: str, volume: Object, users_here: list[Object]) -> WantedVolume:
         users = self.pods.store.by_index(BY_CLAIM, _find_claim_key(volume))
         others = [pod for pod in users if _is_elsewhere(pod, node_name) and attach_detach.needs_volumes(pod)]
-        attached = self.attachments.store.by_index(BY_VOLUME, objects.name(volume))
+        attached = filter(attach_detach.is_managed, self.attachments.store.by_index(BY_VOLUME, objects.name(volume)))
         return WantedVolume(volume, users_here, any(_is_elsewhere(found, node_name) for found in attached), others)
 
 

@@ -1,14 +1,11 @@
 """Controller for ResourceQuotas: counts the usage again after objects are deleted, and periodically."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import Any
 
 from k8sfromscratch.api.errors import MethodNotAllowed, NotFound
 from k8sfromscratch.api.objects import Object, key_of, spec_of, status_of
-from k8sfromscratch.api.pods.resources import build_reserved_spec
-from k8sfromscratch.api.pods.spec import is_terminal
-from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, RESOURCE_QUOTAS, RESOURCES, SERVICES
+from k8sfromscratch.api.registry import PODS, RESOURCE_QUOTAS, RESOURCES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Informer
 from k8sfromscratch.component_base.long_work import offload
@@ -27,14 +24,13 @@ from k8sfromscratch.core.controllers import resource_quota
 from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.core.quota.usage import PodUsages
 
-_WATCHED = (PODS, SERVICES, PERSISTENT_VOLUME_CLAIMS)
 _BUILT_IN = {resource.group_resource: resource for resource in RESOURCES}
 
 
 def resourcequota_controller(context: Context) -> Controller:
     """Uses caches for the most common kinds. For all others, it lists the metadata for each count."""
     quotas = context.informer(RESOURCE_QUOTAS)
-    watched = {resource: context.informer(resource) for resource in _WATCHED}
+    watched = {resource: context.informer(resource) for resource in resource_quota.WATCHED}
     last_usages = PodUsages()
 
     async def plan(key: str, now: datetime) -> Plan:
@@ -81,9 +77,11 @@ def _build_triggers(quotas: Informer, watched: Mapping[Resource, Informer]) -> t
             return ()
         return own_key(old, new)
 
-    def released_keys(resource: Resource, uses: Callable[[Object], Any]) -> KeysOf:
+    def changed_keys(resource: Resource) -> KeysOf:
+        uses = resource_quota.WATCHED[resource]
+
         def keys_of(old: Object | None, new: Object | None) -> Iterable[str]:
-            """Returns the keys of the quotas whose usage may have decreased."""
+            """Returns the keys of the quotas whose usage may have changed without admission."""
             if old is None or (new is not None and uses(old) == uses(new)):
                 return ()
             quotas_in_namespace = quotas.store.by_index(BY_NAMESPACE, objects.namespace(old))
@@ -91,27 +89,8 @@ def _build_triggers(quotas: Informer, watched: Mapping[Resource, Informer]) -> t
 
         return keys_of
 
-    return (
-        Trigger(quotas, quota_keys),
-        Trigger(
-            watched[PODS],
-            released_keys(
-                PODS,
-                lambda pod: (
-                    is_terminal(pod),
-                    build_reserved_spec(pod).get("containers"),
-                ),
-            ),
-        ),
-        Trigger(
-            watched[SERVICES],
-            released_keys(SERVICES, lambda service: (spec_of(service).get("type"), spec_of(service).get("ports"))),
-        ),
-        Trigger(
-            watched[PERSISTENT_VOLUME_CLAIMS],
-            released_keys(PERSISTENT_VOLUME_CLAIMS, lambda claim: spec_of(claim).get("resources")),
-        ),
-    )
+    changes = (Trigger(informer, changed_keys(resource)) for resource, informer in watched.items())
+    return (Trigger(quotas, quota_keys), *changes)
 
 
 async def _find_resources(context: Context, kinds: frozenset[str]) -> list[Resource]:

@@ -8,12 +8,12 @@ import asyncio
 import logging
 
 from k8sfromscratch.api.errors import ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object, is_deleting, key_of
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, status_of
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
+from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch, find_terminations
 
 log = logging.getLogger(__name__)
 
@@ -49,6 +49,8 @@ class PodReporter:
         `final` is true if the node has released all resources of the pod, so that it can be deleted.
         """
         if status != self._status or final != self._final:
+            for labels in find_terminations(self._status or status_of(self._pod), status):
+                self._context.measurements.terminated_containers.labels(*labels).inc()
             self._status, self._final = status, final
             self._wake.set()
 

@@ -21,6 +21,7 @@ from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict, NotFound
 from k8sfromscratch.api.objects import Object, annotations_of, controller_of, is_deleting, key_of, status_of
 from k8sfromscratch.api.pods import spec
+from k8sfromscratch.api.pods.resources import is_extended
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.registry import LEASE_NAMESPACE, LEASES, NODES, PODS
 from k8sfromscratch.api.times import format_micro_time, format_time
@@ -173,7 +174,10 @@ class SimulatedNodes:
     # Nodes
 
     async def _sync_node(self, name: str) -> None:
-        """Registers the node. Reports it ready again if the node lifecycle controller has marked it as lost."""
+        """Registers the node. Reports it ready again if the node lifecycle controller has marked it as lost.
+
+        Makes the extended resources allocatable that a user has added to its capacity.
+        """
         if name in self._disconnected:
             return
         node = self._nodes[name]
@@ -190,6 +194,8 @@ class SimulatedNodes:
         if not is_condition_true(present, "Ready"):
             status = node_object(node.name, node.ip, str(node.range), self._env.clock.now())["status"]
             await self._client.patch(NODES, name, {"status": status}, patch_type="strategic", subresource="status")
+        elif changes := _find_extended_changes(status_of(present)):
+            await self._client.patch(NODES, name, {"status": {"allocatable": changes}}, subresource="status")
 
     async def _renew_leases(self, numbered: list[tuple[int, str]]) -> None:
         """Renews the leases of some nodes, each a number and a name, every LEASE_RENEWAL_S. All leases are created at once
@@ -324,6 +330,13 @@ class SimulatedNodes:
             )
         except NotFound:
             log.debug("simulated: %s/%s no longer exists", meta["namespace"], meta["name"])
+
+
+def _find_extended_changes(status: Object) -> dict[str, str | None]:
+    """Returns the merge patch with which `allocatable` has the same extended resources as the node's capacity."""
+    capacity, allocatable = status.get("capacity") or {}, status.get("allocatable") or {}
+    names = filter(is_extended, {**capacity, **allocatable})
+    return {name: capacity.get(name) for name in names if capacity.get(name) != allocatable.get(name)}
 
 
 def _owner_uid(pod: Object) -> str | None:

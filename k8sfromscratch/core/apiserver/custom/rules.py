@@ -93,10 +93,11 @@ class _Evaluation:
     def __init__(self) -> None:
         self._remaining_cost = OBJECT_COST_MAX
 
-    def check(self, node: _Node, value: Any, old: Any, path: str) -> list[Cause]:
+    def check(self, node: _Node, value: Any, old: Any, path: str, *, unchanged: bool = False) -> list[Cause]:
+        """`unchanged` is true below an unchanged value. It also covers items of lists, which have no `old`."""
         if value is None:
             return []
-        unchanged = old is not None and are_equal(old, value)
+        unchanged = unchanged or (old is not None and are_equal(old, value))
         causes = [
             cause for rule in node.rules for cause in self._evaluate(node, rule, value, old, path, unchanged=unchanged)
         ]
@@ -105,8 +106,8 @@ class _Evaluation:
             for name, child_value in value.items():
                 child = node.properties.get(name) or node.additional
                 if child is not None:
-                    inner = (f"{path}.{name}" if path else name)[:PATH_CHARS_MAX]
-                    causes += self.check(child, child_value, before.get(name), inner)
+                    inner = _extend_path(path, name, is_key=name not in node.properties)[:PATH_CHARS_MAX]
+                    causes += self.check(child, child_value, before.get(name), inner, unchanged=unchanged)
         elif isinstance(value, list) and node.items is not None:
             keys = node.map_keys
             olds = (
@@ -120,6 +121,7 @@ class _Evaluation:
                     child_value,
                     olds.get(build_item_key(child_value, keys)) if keys is not None else None,
                     f"{path}[{index}]",
+                    unchanged=unchanged,
                 )
         return causes
 
@@ -167,8 +169,15 @@ class _Evaluation:
         return rule.message or f"failed rule: {' '.join(rule.text.split())}"
 
 
+def _extend_path(path: str, name: str, *, is_key: bool) -> str:
+    """Returns the path of a field for errors: `spec.size` for a property, and `sizes[small]` for the key of a map."""
+    if is_key:
+        return f"{path}[{name}]"
+    return f"{path}.{name}" if path else name
+
+
 def _build_cause(node: _Node, rule: _Rule, path: str, message: str) -> Cause:
-    where = f"{path}{rule.field_path}".removeprefix(".")
+    where = _extend_path(path, rule.field_path, is_key=False) if rule.field_path else path
     match rule.reason:
         case "FieldValueForbidden":
             return forbidden(where, message)
@@ -218,7 +227,7 @@ def _compile_rule(schema: Mapping[str, Any], raw: Mapping[str, Any], *, is_resou
         (raw.get("message") or "").strip(),
         compile_expression(expression, variables, result=STRING) if expression else None,
         raw.get("reason") or "FieldValueInvalid",
-        raw.get("fieldPath") or "",
+        _resolve_field_path(schema, raw.get("fieldPath") or ""),
         program.uses("oldSelf"),
         is_old_optional,
     )
@@ -287,7 +296,7 @@ def _check_rule(
         causes.append(required(f"{path}.message", "message must be specified if rule contains line breaks"))
     if raw.get("reason") is not None and raw["reason"] not in _REASONS:
         causes.append(not_supported(f"{path}.reason", raw["reason"], _REASONS))
-    if raw.get("fieldPath") and not _is_valid_field_path(schema, raw["fieldPath"]):
+    if raw.get("fieldPath") and not _resolve_field_path(schema, raw["fieldPath"]):
         causes.append(
             invalid(
                 f"{path}.fieldPath", raw["fieldPath"], "fieldPath must be a valid path: does not refer to a valid field"
@@ -322,12 +331,14 @@ def _check_rule(
     return causes
 
 
-def _is_valid_field_path(schema: Mapping[str, Any], field_path: str) -> bool:
-    """Returns whether a fieldPath, such as `.spec.replicas` or `['a-b']`, exists in the schema."""
-    names = parse_field_names(field_path)
+def _resolve_field_path(schema: Mapping[str, Any], field_path: str) -> str:
+    """Returns a fieldPath, such as `.spec.replicas` or `['a-b']`, as errors show it, or "" if it does not exist."""
+    path = ""
     node: Any = schema
-    for name in names or ():
-        node = (node.get("properties") or {}).get(name) or node.get("additionalProperties")
+    for name in parse_field_names(field_path) or ():
+        declared = (node.get("properties") or {}).get(name)
+        node = declared or node.get("additionalProperties")
         if not isinstance(node, Mapping):
-            return False
-    return bool(names)
+            return ""
+        path = _extend_path(path, name, is_key=not declared)
+    return path

@@ -11,6 +11,8 @@ the latter list. So neither side acts on an outdated list.
 
 A node that fails cannot release its volumes. They are detached after six minutes, or at once if an administrator sets the
 taint `node.kubernetes.io/out-of-service`.
+
+Other clients can create VolumeAttachments too. The controller ignores them (`is_managed`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -49,7 +51,7 @@ class WantedVolume:
 
 @record
 class NodeVolumes:
-    """The volumes of one node. `node` is None if it was deleted. Keys are the names of VolumeAttachments."""
+    """The volumes of one node. `node` is None if it was deleted. Keys are the names of managed VolumeAttachments."""
 
     name: str
     node: Object | None
@@ -62,6 +64,14 @@ class NodeVolumes:
 def must_attach(volume: Object, csi_driver: Object | None) -> bool:
     """Returns whether a volume must be attached to nodes. `csi_driver` is the CSIDriver of the volume, if it exists."""
     return "csi" in volume["spec"] and csi.is_attach_required(csi_driver)
+
+
+def is_managed(attachment: Object) -> bool:
+    """Returns whether a VolumeAttachment has the form of those that the controller creates.
+
+    Upstream's controller remembers its own in memory. The form is still known after a restart, even without the volume.
+    """
+    return csi.is_attachment_name(objects.name(attachment)) and "persistentVolumeName" in attachment["spec"]["source"]
 
 
 def needs_volumes(pod: Object) -> bool:

@@ -1,5 +1,6 @@
 """Builds the patch that updates a pod's status in the API."""
 
+from collections.abc import Iterator
 from typing import Any
 
 from k8sfromscratch.api.conditions import conditions_by_type
@@ -9,6 +10,21 @@ from k8sfromscratch.core.kubelet.lifecycle.resize import RESIZE_IN_PROGRESS, RES
 
 TEMPORARY = (RESIZE_PENDING, RESIZE_IN_PROGRESS)
 """Conditions that the kubelet removes when they no longer apply."""
+_CONTAINER_TYPES = {
+    "initContainerStatuses": "init_container",
+    "containerStatuses": "container",
+    "ephemeralContainerStatuses": "ephemeral_container",
+}
+
+
+def find_terminations(old: Object, new: Object) -> Iterator[tuple[str, int, str]]:
+    """Yields (type of container, exit code, reason) for containers that are terminated only in the new pod status."""
+    for field, kind in _CONTAINER_TYPES.items():
+        known = {each["name"] for each in old.get(field) or () if "terminated" in (each.get("state") or {})}
+        for container in new.get(field) or ():
+            ended = (container.get("state") or {}).get("terminated")
+            if ended is not None and container["name"] not in known:
+                yield kind, ended["exitCode"], ended.get("reason", "")
 
 
 def build_status_patch(pod: Object, status: Object) -> Object | None:

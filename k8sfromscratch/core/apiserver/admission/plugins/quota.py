@@ -1,6 +1,6 @@
 """ResourceQuota: calculates how much a request increases the use of a quota, and whether the quota allows it.
 
-    request ──find_increase()──► amounts ──find_quotas()──► matching quotas ──charge()──► their status with the new usage, or Forbidden
+    request ──find_quotas()──► quotas ──find_increases()──► amounts ──charge()──► new statuses, or Forbidden
 
 The limits are in `status.hard`. The resourcequota controller copies them from `spec.hard` after it has counted the
 existing objects.
@@ -20,7 +20,7 @@ from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.quota.amounts import ZERO, Amounts, format_amounts, parse, subtract
-from k8sfromscratch.core.quota.scopes import matches
+from k8sfromscratch.core.quota.scopes import is_terminating, matches
 from k8sfromscratch.core.quota.usage import find_kind, find_missing, is_limited, measure_usage
 
 _CHANGING = frozenset({(SERVICES, ""), (PERSISTENT_VOLUME_CLAIMS, ""), (PODS, "resize")})
@@ -32,19 +32,32 @@ def has_usage(request: AdmissionRequest) -> bool:
         return False
     if request.operation == "CREATE":
         return not request.subresource
-    return request.operation == "UPDATE" and (request.resource, request.subresource) in _CHANGING
+    if request.operation != "UPDATE":
+        return False
+    if request.resource == PODS and not request.subresource:  # the only scope that such an update can change
+        return request.old is not None and is_terminating(request.old) != is_terminating(request.obj)
+    return (request.resource, request.subresource) in _CHANGING
 
 
-def find_increase(request: AdmissionRequest, now: datetime) -> Amounts:
-    """Returns the amounts that the request adds. Raises Forbidden if its usage is negative."""
+def find_increases(request: AdmissionRequest, quotas: Iterable[Object], now: datetime) -> dict[str, Amounts]:
+    """Returns the amounts that the request adds, by the names of the quotas that it changes.
+
+    `quotas` match the new object. If an update moves it into the scope of a quota, all of its usage is new there.
+    Raises Forbidden if the usage is negative.
+    """
     assert request.obj is not None
     used = measure_usage(request.resource, request.obj, now)
     negative = sorted(name for name, amount in used.items() if amount.value < 0)
     if negative:
         raise request.forbidden(f"quota usage is negative for resource(s): {','.join(negative)}")
-    if request.old is not None:
-        used = subtract(used, measure_usage(request.resource, request.old, now))
-    return {name: amount for name, amount in used.items() if amount.value}
+    old = request.old
+    change = used if old is None else subtract(used, measure_usage(request.resource, old, now))
+    increases = {}
+    for quota in quotas:
+        amounts = change if old is not None and matches(quota, request.resource, old) else used
+        if more := {name: amount for name, amount in amounts.items() if amount.value}:
+            increases[quota["metadata"]["name"]] = more
+    return increases
 
 
 def find_quotas(request: AdmissionRequest, quotas: Iterable[Object]) -> list[Object]:

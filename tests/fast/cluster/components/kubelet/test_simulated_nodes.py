@@ -76,6 +76,17 @@ def test_nodes_register_with_a_range_and_renew_their_leases():
     simulate(story)
 
 
+def test_extended_resources_of_the_capacity_are_allocatable():
+    async def story(client, env):
+        for amount in ("2", "1", None):
+            patch = {"status": {"capacity": {"example.com/gpu": amount}}}
+            await client.patch(NODES, "node-1", patch, subresource="status")
+            await asyncio.sleep(1)
+            assert (await client.get(NODES, "node-1"))["status"]["allocatable"].get("example.com/gpu") == amount
+
+    simulate(story)
+
+
 def test_a_bound_pod_runs_and_gets_an_address_of_its_node():
     async def story(client, env):
         probed = {"name": "app", "image": "x:1", "readinessProbe": {"httpGet": {"port": 80}}}

@@ -13,9 +13,9 @@ from tests.support.faults.virtual import run_virtual
 QUOTAS, PODS = "/api/v1/namespaces/default/resourcequotas", "/api/v1/namespaces/default/pods"
 
 
-async def quota(api: Api, name, counted=True, used=None, **hard):
+async def quota(api: Api, name, counted=True, used=None, scopes=(), **hard):
     hard = {key.replace("__", "/").replace("_", "."): value for key, value in hard.items()}
-    body = {"metadata": {"name": name}, "spec": {"hard": hard}}
+    body = {"metadata": {"name": name}, "spec": {"hard": hard, "scopes": scopes}}
     created = await api.json("POST", QUOTAS, body, status=201)
     if counted:
         created["status"] = {"hard": hard, "used": {key: (used or {}).get(key, "0") for key in hard}}
@@ -173,5 +173,21 @@ def test_quotas_can_count_objects_of_any_kind(with_api: RunWithApi) -> None:
         assert answer["message"].endswith(
             "exceeded quota: q, requested: count/configmaps=1, used: count/configmaps=1, limited: count/configmaps=1"
         )
+
+    with_api(test)
+
+
+def test_an_update_is_charged_to_the_quota_whose_scope_the_pod_enters(with_api: RunWithApi) -> None:
+    async def test(api: Api) -> None:
+        await quota(api, "all", pods="2")
+        await quota(api, "ending", scopes=["Terminating"], pods="1")
+        patch, headers = {"spec": {"activeDeadlineSeconds": 60}}, {"content-type": "application/merge-patch+json"}
+        for name in ("a", "b"):
+            await api.json("POST", PODS, pod(name), status=201)
+        await api.json("PATCH", f"{PODS}/a", patch, headers=headers, status=200)
+        for query in ({"dryRun": "All"}, {}):
+            refusal = await api.json("PATCH", f"{PODS}/b", patch, headers=headers, status=403, **query)
+            assert "exceeded quota: ending, requested: pods=1, used: pods=1" in refusal["message"]
+        assert (await used(api, "all"), await used(api, "ending")) == ({"pods": "2"}, {"pods": "1"})
 
     with_api(test)

@@ -118,6 +118,22 @@ def test_the_proxy_connects_to_the_address_that_it_has_checked(monkeypatch: pyte
     run(story)
 
 
+def test_a_closed_port_is_reported_as_unavailable(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Clients repeat a request after 503, but not after 500."""
+    monkeypatch.setattr(streaming_proxy, "is_proxyable", lambda host: True)
+
+    async def story(w: World) -> None:
+        await w.pod(podIP="127.0.0.1", podIPs=[{"ip": "127.0.0.1"}])
+        port = w.kubelet_server.port
+        await w.kubelet_server.close(grace_s=0)
+        for target in (f"namespaces/default/pods/web:{port}", "nodes/n1"):
+            status, body = await w.send("GET", f"/api/v1/{target}/proxy/")
+            assert (status, body["reason"]) == (503, "ServiceUnavailable")
+            assert body["message"].startswith("error trying to reach service: ")
+
+    run(story)
+
+
 def test_the_proxy_forwards_requests_to_pods_and_services(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(streaming_proxy, "is_proxyable", lambda host: True)
 

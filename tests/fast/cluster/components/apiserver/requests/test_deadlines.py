@@ -5,8 +5,10 @@ import asyncio
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.apiserver.published.paths import Paths
 from k8sfromscratch.components.apiserver.requests.deadlines import Deadlines
 from k8sfromscratch.components.apiserver.requests.terminations import TimeLimitExceeded
+from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 from tests.support.faults.virtual import run_virtual
 
 
@@ -66,3 +68,31 @@ def test_a_caught_timeout_does_not_affect_the_next_request() -> None:
             await asyncio.sleep(20)
 
     run_virtual(main)
+
+
+@pytest.mark.parametrize(
+    ("timeout", "status"), [("invalid", 400), ("5", 400), ("5s", 200), ("3m", 200), ("0", 200), ("-1s", 200), ("", 200)]
+)
+def test_the_parameter_timeout_must_be_a_duration(with_api: RunWithApi, timeout: str, status: int) -> None:
+    async def test(api: Api) -> None:
+        for path in ("/version", "/api/v1/namespaces/default"):
+            answer = await api.json("GET", path, timeout=timeout, status=status)
+            assert status == 200 or answer["message"].startswith("invalid timeout specified in the request URL")
+        async with api.watch("/api/v1/namespaces", timeout=timeout) as events:
+            assert (await events.next())["type"] == "ADDED"
+
+    with_api(test)
+
+
+@pytest.mark.parametrize(("timeout", "limit_s"), [("1.5s", 1.5), ("0s", 60), ("3m", 60)])
+def test_a_client_can_only_shorten_the_time_limit(
+    with_api: RunWithApi, monkeypatch: pytest.MonkeyPatch, timeout: str, limit_s: float
+) -> None:
+    async def test(api: Api) -> None:
+        monkeypatch.setattr(Paths, "respond", lambda *_: asyncio.sleep(1000))
+        loop = asyncio.get_running_loop()
+        started_s = loop.time()
+        await api.json("GET", "/version", timeout=timeout, status=504)
+        assert loop.time() - started_s == pytest.approx(limit_s, abs=0.1)
+
+    with_api(test)

@@ -1,5 +1,7 @@
 """The attach/detach controller with the real apiserver, as a driver's attacher sees it."""
 
+import asyncio
+
 from k8sfromscratch.api.registry import (
     EVENTS,
     NODES,
@@ -8,7 +10,7 @@ from k8sfromscratch.api.registry import (
     PODS,
     VOLUME_ATTACHMENTS,
 )
-from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT
+from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT, attachment_name
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 from tests.fast.cluster.components.controller_manager.storage.test_storage_controllers import claim_spec
 
@@ -82,5 +84,16 @@ def test_a_volume_moves_to_another_node_with_its_pod(play):
 
     async def is_gone(cluster, name):
         return await cluster.get(PODS, name) is None
+
+    play(story, options=CONTROLLERS)
+
+
+def test_the_attachments_of_other_clients_stay(play):
+    async def story(cluster):
+        spec = {"attacher": "example.com", "nodeName": "n1-1", "source": {"persistentVolumeName": "missing"}}
+        for name in ("foreign", attachment_name("example.com", "handle", "n1-1")):
+            await cluster.apply(VOLUME_ATTACHMENTS, name, spec)
+        await asyncio.sleep(5)
+        assert [found["metadata"]["name"] for found in await cluster.every(VOLUME_ATTACHMENTS, None)] == ["foreign"]
 
     play(story, options=CONTROLLERS)

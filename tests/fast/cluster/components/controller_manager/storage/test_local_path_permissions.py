@@ -15,7 +15,7 @@ from k8sfromscratch.components.local_volumes.backend import SimulatedDirectories
 from k8sfromscratch.components.local_volumes.provisioner import Provisioner
 from k8sfromscratch.core.apiserver.authz.impersonation import NODE_NAME_EXTRA
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.volumes.provisioning import build_node_affinity, build_volume, volume_name
+from k8sfromscratch.core.volumes.provisioning import build_annotations, build_node_affinity, build_volume, volume_name
 from k8sfromscratch.provisioning.files import render
 from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS
 from tests.fast.cluster.components.controller_manager.storage.test_local_path_provisioner import (
@@ -90,7 +90,7 @@ def test_the_policies_allow_the_work_of_the_provisioner(play):
         tasks = await install(cluster, OWN, OTHER)
         assert (await apply_claim(cluster, "early", storageClassName="at-once"))["status"]["phase"] == "Bound"
         unsupported = await apply_claim(cluster, "block", OWN, volumeMode="Block")
-        assert SELECTED_NODE not in unsupported["metadata"]["annotations"]
+        assert SELECTED_NODE not in unsupported["metadata"].get("annotations", {})
         await apply_claim(cluster, "data")
         await apply_pod(cluster, "data")
         await cluster.until(lambda: running(cluster, "data"))
@@ -175,10 +175,12 @@ def test_a_node_only_selects_itself_for_claims_with_immediate_binding(play):
             await apply_claim(cluster, "a", storageClassName="at-once"),
             await apply_claim(cluster, "b", OTHER),
         )
-        await apply_claim(cluster, "returned", OWN)
-        await client.update(
-            PERSISTENT_VOLUME_CLAIMS, change(await cluster.get(PERSISTENT_VOLUME_CLAIMS, "returned"), selected, None)
-        )
+        await cluster.apply(CLASSES, "late", provisioner=LOCAL_PROVISIONER, volumeBindingMode="WaitForFirstConsumer")
+        own = await apply_claim(cluster, "returned", OWN, storageClassName="late")
+        await assert_denied(client.update(PERSISTENT_VOLUME_CLAIMS, change(own, selected, None)))
+        await client.update(PERSISTENT_VOLUME_CLAIMS, change(own, "metadata annotations", build_annotations(own, None)))
+        reset = change(await apply_claim(cluster, "reset-by-user", OTHER), selected, None)
+        reset = await cluster.client.update(PERSISTENT_VOLUME_CLAIMS, reset)
         for wrong in (
             change(early, selected, OTHER),
             change(early, "spec volumeName", "other"),
@@ -186,12 +188,33 @@ def test_a_node_only_selects_itself_for_claims_with_immediate_binding(play):
             change(early, "metadata finalizers", None),
             change(early, "metadata annotations a", "b"),
             change(foreign, selected, OWN),
-            change(foreign, selected, None),
+            change(foreign, "metadata annotations", build_annotations(foreign, None)),
+            change(reset, selected, OWN),
+            change(await apply_claim(cluster, "waiting-late", storageClassName="late"), selected, OWN),
             change(await cluster.get(PERSISTENT_VOLUME_CLAIMS, "returned"), selected, OWN),
             change(await apply_claim(cluster, "waiting"), selected, OWN),
         ):
             await assert_denied(client.update(PERSISTENT_VOLUME_CLAIMS, wrong))
         await client.update(PERSISTENT_VOLUME_CLAIMS, change(early, selected, OWN))
+
+    play(story, options=VOLUME_CONTROLLERS)
+
+
+def test_an_upgrade_removes_the_parameters_of_the_policy(play):
+    """An extension apiserver may not list their kind, and would never become ready. Upgrades are merge patches."""
+    name = "local-path-provisioner-claims"
+    old_fields = {
+        "ValidatingAdmissionPolicy": {"paramKind": {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass"}},
+        "ValidatingAdmissionPolicyBinding": {"paramRef": {"selector": {}, "parameterNotFoundAction": "Deny"}},
+    }
+
+    async def story(cluster):
+        await install(cluster)
+        for manifest in yaml.safe_load_all(render("manifests/local-path.yaml.j2", image="i")):
+            if manifest["metadata"]["name"] == name:
+                resource, old = next(r for r in RESOURCES if r.kind == manifest["kind"]), old_fields[manifest["kind"]]
+                await cluster.client.patch(resource, name, {"spec": old})
+                assert old.keys().isdisjoint((await cluster.client.patch(resource, name, manifest))["spec"])
 
     play(story, options=VOLUME_CONTROLLERS)
 

@@ -1,4 +1,4 @@
-"""The final deletion of a pod, with the real apiserver on virtual time."""
+"""The final deletion of a pod, with the real apiserver on virtual time, and the count of ended containers."""
 
 import asyncio
 from collections.abc import Sequence
@@ -6,12 +6,14 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
+from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
 from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
 from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Op, TxnResult
@@ -64,3 +66,20 @@ def test_the_deletion_is_repeated_until_it_has_succeeded(
         await server.stop()
 
     run_virtual(scenario)
+
+
+def test_each_end_of_a_container_is_counted_once() -> None:
+    registry = CollectorRegistry()
+    context: Any = SimpleNamespace(measurements=Measurements(registry))
+    reporter = PodReporter(context)
+    earlier = {"initContainerStatuses": [{"name": "i", "state": {"terminated": {"exitCode": 0}}}]}
+    reporter.update({"status": earlier})  # it has ended before the kubelet started
+    ended = {"terminated": {"exitCode": 139, "reason": "Error"}}
+    for number, state in enumerate(({"running": {}}, ended, ended, {"running": {}}, ended)):
+        status = {**earlier, "message": str(number), "containerStatuses": [{"name": "c", "state": state}]}
+        reporter.report(status, final=False)
+    samples = [sample for metric in registry.collect() for sample in metric.samples]
+    counts = [
+        (sample.labels, sample.value) for sample in samples if sample.name == "kubelet_terminated_containers_total"
+    ]
+    assert counts == [({"container_type": "container", "exit_code": "139", "reason": "Error"}, 2)]
