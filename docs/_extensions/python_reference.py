@@ -18,6 +18,9 @@ Function: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
 NAMES = (
     *("Cluster", "AsyncCluster", "BlockingCluster", "simulate", "Faults"),
     *("UnknownResource", "NotInTime", "ClusterEnded"),
+    *("ApiError", "BadRequest", "Unauthorized", "Forbidden", "NotFound", "MethodNotAllowed", "AlreadyExists"),
+    *("Conflict", "RequestEntityTooLarge", "UnsupportedMediaType", "Invalid", "TooManyRequests", "InternalError"),
+    *("ServiceUnavailable", "Timeout"),
 )
 """The order on the page. All names of the public API must be here."""
 
@@ -65,9 +68,11 @@ def _parse(module: str) -> ast.Module:
 
 
 def _format_signature(name: str, function: Function) -> str:
-    keyword = "await " if isinstance(function, ast.AsyncFunctionDef) else ""
+    is_manager = any(ast.unparse(each) == "asynccontextmanager" for each in function.decorator_list)
+    keyword = "async with " if is_manager else "await " if isinstance(function, ast.AsyncFunctionDef) else ""
     arguments = re.sub(r"^self(, )?", "", ast.unparse(function.args)).replace("=", " = ")
-    result = f" -> {ast.unparse(function.returns)}" if function.returns and function.name != "__init__" else ""
+    has_result = function.name != "__init__" and not is_manager
+    result = f" -> {ast.unparse(function.returns)}" if function.returns and has_result else ""
     return f"```text\n{keyword}{name}({arguments}){result}\n```".replace("'list[Object]'", "list[Object]")
 
 

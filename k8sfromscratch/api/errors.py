@@ -33,6 +33,8 @@ class Cause:
 
 
 class ApiError(Exception):
+    """An error that the apiserver has returned, with the attributes `http_code`, `message` and `details`."""
+
     code: ClassVar[int] = 500
     reason: ClassVar[str] = "InternalError"
 
@@ -73,22 +75,32 @@ class ApiError(Exception):
 
 
 class BadRequest(ApiError):
+    """400: the request is malformed, or a webhook has denied it without a code."""
+
     code, reason = 400, "BadRequest"
 
 
 class Unauthorized(ApiError):
+    """401: the credentials are missing or invalid."""
+
     code, reason = 401, "Unauthorized"
 
 
 class Forbidden(ApiError):
+    """403: the user lacks a right, or an admission plugin has rejected the request."""
+
     code, reason = 403, "Forbidden"
 
 
 class NotFound(ApiError):
+    """404: the object does not exist."""
+
     code, reason = 404, "NotFound"
 
 
 class MethodNotAllowed(ApiError):
+    """405: the resource does not support the verb."""
+
     code, reason = 405, "MethodNotAllowed"
 
 
@@ -97,10 +109,14 @@ class NotAcceptable(ApiError):
 
 
 class AlreadyExists(ApiError):
+    """409: an object with this name exists."""
+
     code, reason = 409, "AlreadyExists"
 
 
 class Conflict(ApiError):
+    """409: the object has changed since the client has read it."""
+
     code, reason = 409, "Conflict"
 
 
@@ -116,30 +132,44 @@ class Gone(ApiError):
 
 
 class RequestEntityTooLarge(ApiError):
+    """413: the request or the object exceeds a size limit."""
+
     code, reason = 413, "RequestEntityTooLarge"
 
 
 class UnsupportedMediaType(ApiError):
+    """415: the resource does not support the format, for example a strategic merge patch."""
+
     code, reason = 415, "UnsupportedMediaType"
 
 
 class Invalid(ApiError):
+    """422: fields have invalid values. `details["causes"]` lists them."""
+
     code, reason = 422, "Invalid"
 
 
 class TooManyRequests(ApiError):
+    """429: the client must wait and try again."""
+
     code, reason = 429, "TooManyRequests"
 
 
 class InternalError(ApiError):
+    """500: the apiserver has failed, or its call of a webhook."""
+
     code, reason = 500, "InternalError"
 
 
 class ServiceUnavailable(ApiError):
+    """503: a server that the request needs is not available."""
+
     code, reason = 503, "ServiceUnavailable"
 
 
 class Timeout(ApiError):
+    """504: the request has reached its time limit."""
+
     code, reason = 504, "Timeout"
 
 

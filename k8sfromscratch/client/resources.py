@@ -15,7 +15,13 @@ _ACCEPT = ",".join(
     f"application/json;g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList" for version in ("v2", "v2beta1")
 )
 """Kubernetes 1.26 to 1.29 serves only v2beta1, which has the same form."""
-_RESOURCE = {"resource": Required(str), "responseKind": {"kind": str}, "verbs": [str], "shortNames": [str]}
+_RESOURCE = {
+    "resource": Required(str),
+    "responseKind": {"kind": str},
+    "verbs": [str],
+    "shortNames": [str],
+    "subresources": [{"subresource": Required(str)}],
+}
 _DISCOVERY = {
     "items": Required([{"metadata": dict, "versions": [{"version": Required(str), "resources": [_RESOURCE]}]}])
 }
@@ -37,14 +43,15 @@ class Resources:
         self._known: tuple[Resource, ...] = ()
 
     async def by_name(self, name: str) -> Resource:
-        """Returns the resource with a plural, singular, short name or kind, in any case, with or without `.GROUP`.
+        """Returns the resource with a plural, singular, short name or kind, in any case. Raises `error`.
 
-        Raises `error`.
+        The name can end with `.GROUP` or `.VERSION.GROUP`. Without a version, returns the preferred one.
         """
         short, _, group = name.lower().partition(".")
         return await self._find(
             lambda r: (
-                short in {r.plural, r.singular, r.kind.lower(), *r.short_names} and (not group or r.group == group)
+                short in {r.plural, r.singular, r.kind.lower(), *r.short_names}
+                and group in ("", r.group, f"{r.version}.{r.group}")
             ),
             f"no resource with the name {name!r}",
         )
@@ -102,5 +109,6 @@ def _parse(group: str, version: Object) -> Iterable[Resource]:
             namespaced=entry.get("scope") == "Namespaced",
             singular=entry.get("singularResource") or "",
             short_names=tuple(entry.get("shortNames") or ()),
+            subresources=tuple(each["subresource"] for each in entry.get("subresources") or ()),
             verbs=tuple(entry.get("verbs") or ()),
         )

@@ -74,6 +74,8 @@ class Settings:
     scheduler: "SchedulerOptions | None" = None
     authentication_config: str = ""
     context: str = ""
+    adopts_nodes: bool = False
+    """Also simulates the Nodes that clients create."""
 
 
 @asynccontextmanager
@@ -188,6 +190,7 @@ async def _workers(
         signing_ca=keys.ca_files,
         nodes=settings.nodes,
         is_simulated=settings.containers is None,
+        adopts_nodes=settings.adopts_nodes,
         disconnected=disconnected,
         scheduler=settings.scheduler,
     )

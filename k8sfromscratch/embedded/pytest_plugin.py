@@ -7,13 +7,16 @@ pytest loads this module by itself. It imports the cluster only when a test uses
 KUBECONFIG names its kubeconfig, so that clients with default settings reach it and no other cluster.
 """
 
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 if TYPE_CHECKING:
     from k8sfromscratch.embedded.python_api import BlockingCluster
+    from k8sfromscratch.embedded.python_api.manifests import Manifest
+    from k8sfromscratch.embedded.python_api.webhooks import Handlers
 
 
 @pytest.fixture(scope="session")
@@ -33,6 +36,13 @@ def kfs_namespace(kfs_cluster: "BlockingCluster") -> Iterator[str]:
     name: str = kfs_cluster.apply(manifest)[0]["metadata"]["name"]
     yield name
     kfs_cluster.delete(f"namespace/{name}")
+
+
+@pytest.fixture
+def kfs_webhook(kfs_cluster: "BlockingCluster") -> Iterator[Callable[["Manifest", "Handlers"], None]]:
+    """A function with the arguments of `serve_webhook`. It serves the webhooks of a manifest until the test ends."""
+    with ExitStack() as stack:
+        yield lambda manifest, handlers: stack.enter_context(kfs_cluster.serve_webhook(manifest, handlers))
 
 
 @pytest.hookimpl(wrapper=True)

@@ -28,6 +28,7 @@ async def run_workers(
     signing_ca: TlsFiles,
     nodes: int,
     is_simulated: bool = True,
+    adopts_nodes: bool = False,
     disconnected: DisconnectedNodes | None = None,
     scheduler: "SchedulerOptions | None" = None,
 ) -> None:
@@ -35,6 +36,7 @@ async def run_workers(
 
     `handler` is the apiserver's. `root_ca` contains the PEM certificates that pods trust. `signing_ca` signs certificate signing requests.
     If pods are not `is_simulated`, the controllers send requests to them. `scheduler` contains the scheduler's profiles.
+    With `adopts_nodes`, the Nodes that clients create are simulated too.
     """
     from k8sfromscratch.components.controller_manager.app import run_controllers
     from k8sfromscratch.components.controller_manager.options import Options, SlaSettings
@@ -52,10 +54,12 @@ async def run_workers(
     agents = ("kubelet", "kube-controller-manager", "kube-scheduler", LOCAL_PROVISIONER)
     kubelets, controllers, scheduling, provisioner = (direct_client(handler, agent) for agent in agents)
     async with asyncio.TaskGroup() as tasks:
-        simulated = run_simulated_nodes(kubelets, env, count=nodes, disconnected=disconnected)
+        names = set(simulated_node_names(nodes))
+        adopting = names if adopts_nodes else None
+        simulated = run_simulated_nodes(kubelets, env, count=nodes, disconnected=disconnected, names=adopting)
         tasks.create_task(simulated, name="nodes")
         tasks.create_task(run_controllers(controllers, env, options), name="controllers")
         tasks.create_task(run_scheduler(scheduling, env, scheduler), name="scheduler")
-        if nodes:
-            volumes = run_simulated_provisioner(provisioner, env, simulated_node_names(nodes))
+        if nodes or adopts_nodes:
+            volumes = run_simulated_provisioner(provisioner, env, names)
             tasks.create_task(volumes, name="provisioner")

@@ -131,6 +131,9 @@ class Provisioner:
 
     async def _select_node(self, name: str, claim: Object) -> None:
         """Selects a node of this provisioner for a claim with immediate binding, unless the node accepts no pods."""
+        if not self._backend.nodes:  # a test can create simulated nodes later
+            self._worker.queue.add_after(name, RECHECK_S)
+            return
         node = await self._client.get(NODES, min(self._backend.nodes))
         taints = node["spec"].get("taints") or ()
         if node["spec"].get("unschedulable") or any(taint["effect"] != "PreferNoSchedule" for taint in taints):

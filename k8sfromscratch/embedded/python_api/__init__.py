@@ -13,6 +13,23 @@ clients. `simulate(scenario)` runs a cluster together with an asynchronous contr
 The names in `__all__` keep working in later releases. All other modules of this package may change.
 """
 
+from k8sfromscratch.api.errors import (
+    AlreadyExists,
+    ApiError,
+    BadRequest,
+    Conflict,
+    Forbidden,
+    InternalError,
+    Invalid,
+    MethodNotAllowed,
+    NotFound,
+    RequestEntityTooLarge,
+    ServiceUnavailable,
+    Timeout,
+    TooManyRequests,
+    Unauthorized,
+    UnsupportedMediaType,
+)
 from k8sfromscratch.core.kubelet.simulation.faults import Faults
 from k8sfromscratch.embedded.python_api.context import Cluster
 from k8sfromscratch.embedded.python_api.errors import ClusterEnded, NotInTime, UnknownResource
@@ -21,12 +38,27 @@ from k8sfromscratch.embedded.python_api.simulation import simulate
 from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 
 __all__ = [
+    "AlreadyExists",
+    "ApiError",
     "AsyncCluster",
+    "BadRequest",
     "BlockingCluster",
     "Cluster",
     "ClusterEnded",
+    "Conflict",
     "Faults",
+    "Forbidden",
+    "InternalError",
+    "Invalid",
+    "MethodNotAllowed",
+    "NotFound",
     "NotInTime",
+    "RequestEntityTooLarge",
+    "ServiceUnavailable",
+    "Timeout",
+    "TooManyRequests",
+    "Unauthorized",
     "UnknownResource",
+    "UnsupportedMediaType",
     "simulate",
 ]

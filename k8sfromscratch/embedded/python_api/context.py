@@ -27,7 +27,7 @@ class Cluster:
     thread and returns a BlockingCluster. The block begins when all nodes accept pods, and the cluster ends with it. A
     `Cluster` can be used for several blocks, one after the other.
 
-    nodes       number of simulated nodes
+    nodes       number of simulated nodes at the start; a Node that a client creates is simulated too
     data_dir    keeps the cluster's data for the next start; by default the data is in memory
     port        port of the apiserver on 127.0.0.1; by default a free one
     token       bearer token of the administrator; by default a random one
@@ -82,6 +82,7 @@ class Cluster:
                 durable=self._data_dir is not None,
                 port=self._port,
                 nodes=self._nodes,
+                adopts_nodes=True,
             )
             async with cluster(settings, Env(AdjustableClock())) as running:
                 started = AsyncCluster(running)

@@ -5,7 +5,7 @@
     ├── NotInTime          an object did not reach the expected state within the time limit; also a TimeoutError
     └── ClusterEnded       the cluster has stopped
 
-Errors that the apiserver returns are `k8sfromscratch.api.errors.ApiError`.
+Errors that the apiserver returns are ApiError and its subclasses, which this package also exports.
 """
 
 

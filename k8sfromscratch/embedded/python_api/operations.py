@@ -1,21 +1,23 @@
 """The operations on a running cluster that tests need most. Other clients use `kubeconfig`."""
 
 import asyncio
-from collections.abc import Callable
-from contextlib import AbstractContextManager
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, AsyncExitStack, asynccontextmanager, suppress
 from datetime import datetime, timedelta
 from pathlib import Path
+from typing import Literal
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.errors import Forbidden, Gone
+from k8sfromscratch.api.errors import Forbidden, Gone, NotFound
 from k8sfromscratch.api.objects import Object, metadata_of
-from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, NODES
+from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, NODES, RESOURCES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.resources import Resources
 from k8sfromscratch.core.kubelet.simulation.faults import Faults
 from k8sfromscratch.embedded.python_api.errors import NotInTime, UnknownResource
 from k8sfromscratch.embedded.python_api.manifests import Manifest, read_manifest
 from k8sfromscratch.embedded.python_api.report import describe_namespace, describe_object
+from k8sfromscratch.embedded.python_api.webhooks import Handlers, serve_handlers
 from k8sfromscratch.embedded.running import Running
 
 FIELD_MANAGER = "kfs"
@@ -23,7 +25,9 @@ CRD_READY_S = 30.0
 ACCOUNT_READY_S = 120.0
 """On a slow machine, the controllers start long after the apiserver."""
 _NO_DEFAULT_ACCOUNT = 'serviceaccount "default" not found'
+_BUILT_IN = frozenset(resource.group_resource for resource in RESOURCES)
 
+PatchType = Literal["merge", "strategic", "json"]
 Condition = str | Callable[[Object], bool]
 
 
@@ -45,13 +49,16 @@ class AsyncCluster:
         `manifest` is the path of a file or folder, YAML or JSON text, a dict, or an iterable of dicts. `namespace` is
         for objects that name none. Objects with `generateName` are always created. After a CustomResourceDefinition,
         `apply` waits until its resource is served, so that the next object may use it. A pod waits for the default
-        service account of a new namespace.
+        service account of a new namespace. The `status` of an object is written too.
         Raises ApiError, UnknownResource, OSError and ValueError.
         """
         return [await self._apply(obj, namespace) for obj in read_manifest(manifest)]
 
     async def get(self, target: str, *, namespace: str = "default") -> Object:
-        """Returns the object with the name `target`, for example `deployment/web`. Raises NotFound."""
+        """Returns the object with the name `target`, for example `deployment/web`. Raises NotFound.
+
+        A resource can have a version, as for kubectl: `boats.v1beta1.example.com/ada`. This works in all methods.
+        """
         resource, name = await self._resolve(target)
         return await self._client.get(resource, name, _scope(resource, namespace))
 
@@ -60,6 +67,38 @@ class AsyncCluster:
         found = await self._resources.by_name(resource)
         items: list[Object] = (await self._client.list(found, namespace, label_selector=selector))["items"]
         return items
+
+    async def patch(
+        self,
+        target: str,
+        patch: Object | Sequence[Object],
+        *,
+        namespace: str = "default",
+        patch_type: PatchType = "merge",
+        subresource: str | None = None,
+    ) -> Object:
+        """Changes some fields of an object, or of a subresource such as `scale`. Returns the result.
+
+        `patch_type` is `merge`, `strategic` or `json`, as for kubectl. Raises ApiError. Raises ValueError if the patch
+        changes a status that the apiserver would ignore; use `patch_status` for it.
+        """
+        resource, name = await self._resolve(target)
+        if subresource is None and "status" in resource.subresources and _has_status(patch):
+            raise ValueError(f"the apiserver ignores the status in a patch of {target}; use `patch_status`")
+        scope = _scope(resource, namespace)
+        return await self._client.patch(
+            resource, name, patch, scope, patch_type=patch_type, subresource=subresource, field_manager=FIELD_MANAGER
+        )
+
+    async def patch_status(self, target: str, status: Object, *, namespace: str = "default") -> Object:
+        """Merges `status` into the status of an object, and returns the object. Raises ApiError.
+
+        A list replaces the whole list, and None removes a field. The cluster's controllers and nodes write their own
+        fields again.
+        """
+        resource, _ = await self._resolve(target)
+        subresource = "status" if "status" in resource.subresources else None
+        return await self.patch(target, {"status": status}, namespace=namespace, subresource=subresource)
 
     async def delete(self, target: str, *, namespace: str = "default") -> None:
         """Starts the deletion of an object and its dependents, like kubectl. Raises NotFound.
@@ -127,6 +166,29 @@ class AsyncCluster:
         """
         return self._running.injector.inject(faults)
 
+    @asynccontextmanager
+    async def serve_webhook(self, manifest: Manifest, handlers: Handlers) -> AsyncIterator[None]:
+        """Returns a context manager that serves Python functions as webhooks while its block runs.
+
+        `manifest` contains webhook configurations, or CustomResourceDefinitions with a conversion webhook. They are
+        applied with the URL and the certificate of a new HTTPS server, and deleted after the block. `handlers` is one
+        function, or a dict with a function for each path of the manifest. A function receives an AdmissionReview or
+        a ConversionReview as a dict, and returns the review with its `response`. It can be asynchronous. If it raises,
+        the error is logged and the call of the webhook fails. Raises ApiError and ValueError.
+        """
+        async with serve_handlers(read_manifest(manifest), handlers) as objects, AsyncExitStack() as stack:
+            for obj in objects:
+                (stored,) = await self.apply(obj)
+                target = f"{stored['kind']}/{stored['metadata']['name']}"
+                stack.push_async_callback(self._remove, target)
+                await self.wait_for(target)  # the apiserver's cache has it afterwards
+            yield
+
+    async def _remove(self, target: str) -> None:
+        with suppress(NotFound):
+            await self.delete(target)
+        await self.wait_for(target, "deleted")
+
     async def _apply(self, obj: Object, namespace: str) -> Object:
         resource = await self._resources.by_kind(str(obj["apiVersion"]), str(obj["kind"]))
         metadata = dict(metadata_of(obj))
@@ -144,15 +206,22 @@ class AsyncCluster:
     async def _write(self, resource: Resource, obj: Object) -> Object:
         metadata = obj["metadata"]
         if not metadata.get("name") and metadata.get("generateName"):
-            return await self._client.create(resource, obj)
-        if not metadata.get("name"):
+            stored = await self._client.create(resource, obj)
+        elif metadata.get("name"):
+            stored = await self._client.apply(resource, obj, field_manager=FIELD_MANAGER, force=True)
+        else:
             raise ValueError(f"an object of the kind {obj['kind']} has no metadata.name")
-        applied = await self._client.apply(resource, obj, field_manager=FIELD_MANAGER, force=True)
-        if resource.group_resource == CUSTOM_RESOURCE_DEFINITIONS.group_resource:
-            return await self.wait_for(
-                f"{resource.group_resource}/{metadata['name']}", "Established", timeout_s=CRD_READY_S
+        name = stored["metadata"]["name"]
+        if status := _read_status(resource, obj):
+            identity = {"name": name, "namespace": stored["metadata"].get("namespace")}
+            body = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": identity, "status": status}
+            stored = await self._client.apply(
+                resource, body, field_manager=FIELD_MANAGER, force=True, subresource="status"
             )
-        return applied
+        if resource.group_resource == CUSTOM_RESOURCE_DEFINITIONS.group_resource:
+            stored = await self.wait_for(f"{resource.group_resource}/{name}", "Established", timeout_s=CRD_READY_S)
+            await self._resources.all()  # the definition can replace one with other versions or subresources
+        return stored
 
     async def _resolve(self, target: str) -> tuple[Resource, str]:
         kind, slash, name = target.partition("/")
@@ -186,6 +255,29 @@ class AsyncCluster:
 
 def _scope(resource: Resource, namespace: str) -> str | None:
     return namespace if resource.namespaced else None
+
+
+def _read_status(resource: Resource, obj: Object) -> Object | None:
+    """Returns the status of a manifest, if it needs a request to the subresource."""
+    status: Object | None = obj.get("status")
+    if "status" not in resource.subresources or not status:
+        return None
+    if resource.group_resource in _BUILT_IN and _is_blank(status):
+        return None
+    if resource.group_resource == NODES.group_resource and status.get("capacity"):
+        return {**status, "allocatable": status["capacity"] | (status.get("allocatable") or {})}
+    return status
+
+
+def _is_blank(value: object) -> bool:
+    """Returns whether a value has only empty fields. Generators such as controller-gen write such a status."""
+    return all(map(_is_blank, value.values())) if isinstance(value, Mapping) else not value
+
+
+def _has_status(patch: Object | Sequence[Object]) -> bool:
+    if isinstance(patch, Mapping):
+        return "status" in patch
+    return any(step.get("op") != "test" and f"{step.get('path')}/".startswith("/status/") for step in patch)
 
 
 def _predicate(condition: Condition) -> Callable[[Object | None], bool]:

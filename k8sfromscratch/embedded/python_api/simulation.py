@@ -74,7 +74,7 @@ def simulate(
 async def _run(scenario: Scenario, seed: int, faults: Faults | None, timeout_s: float, *, nodes: int) -> None:
     env = Env(LoopClock(EPOCH), random.Random(seed))
     with temporary_folder() as folder:
-        hosted = Hosted(cluster(Settings(folder, "administrator", nodes=nodes), env))
+        hosted = Hosted(cluster(Settings(folder, "administrator", nodes=nodes, adopts_nodes=True), env))
         running = await hosted.start()
         try:
             simulated = AsyncCluster(running)

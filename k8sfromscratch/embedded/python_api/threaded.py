@@ -5,9 +5,9 @@ The thread is a daemon: if the process is killed or exits without leaving the bl
 
 import asyncio
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from concurrent.futures import CancelledError, Future
-from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, contextmanager
 from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
@@ -18,7 +18,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.kubelet.simulation.faults import Faults
 from k8sfromscratch.embedded.python_api.errors import ClusterEnded
 from k8sfromscratch.embedded.python_api.manifests import Manifest
-from k8sfromscratch.embedded.python_api.operations import AsyncCluster, Condition
+from k8sfromscratch.embedded.python_api.operations import AsyncCluster, Condition, PatchType
+from k8sfromscratch.embedded.python_api.webhooks import Handlers
 
 T = TypeVar("T")
 
@@ -51,6 +52,24 @@ class BlockingCluster:
     def list(self, resource: str, *, namespace: str | None = "default", selector: str = "") -> "list[Object]":
         return self.call(lambda cluster: cluster.list(resource, namespace=namespace, selector=selector))
 
+    def patch(
+        self,
+        target: str,
+        patch: Object | Sequence[Object],
+        *,
+        namespace: str = "default",
+        patch_type: PatchType = "merge",
+        subresource: str | None = None,
+    ) -> Object:
+        return self.call(
+            lambda cluster: cluster.patch(
+                target, patch, namespace=namespace, patch_type=patch_type, subresource=subresource
+            )
+        )
+
+    def patch_status(self, target: str, status: Object, *, namespace: str = "default") -> Object:
+        return self.call(lambda cluster: cluster.patch_status(target, status, namespace=namespace))
+
     def delete(self, target: str, *, namespace: str = "default") -> None:
         self.call(lambda cluster: cluster.delete(target, namespace=namespace))
 
@@ -73,6 +92,15 @@ class BlockingCluster:
 
     def inject(self, faults: Faults) -> AbstractContextManager[None]:
         return self._started.result().inject(faults)
+
+    @contextmanager
+    def serve_webhook(self, manifest: Manifest, handlers: Handlers) -> Iterator[None]:
+        stack = AsyncExitStack()
+        self.call(lambda cluster: stack.enter_async_context(cluster.serve_webhook(manifest, handlers)))
+        try:
+            yield
+        finally:
+            self.call(lambda _: stack.aclose())
 
     def call(self, operation: Callable[[AsyncCluster], Coroutine[Any, Any, T]]) -> T:
         """Runs a coroutine on the cluster's event loop and returns its result. Raises ClusterEnded."""

@@ -6,6 +6,9 @@ On a virtual-time loop, a run is deterministic.
     informer ─► queue ─► core.kubelet.simulation.SimulatedPod.step ─► status patch; the next step is due at its `wake_at`
 
 Annotations of a pod set its behavior (`core.kubelet.simulation.behavior`).
+
+The Python API also adopts the Nodes that clients create. Such a node gets the labels and the status that it lacks, and
+runs pods until it is deleted.
 """
 
 import asyncio
@@ -13,13 +16,23 @@ import heapq
 import ipaddress
 import logging
 import math
+from contextlib import suppress
 from dataclasses import field, replace
 from datetime import datetime
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object, annotations_of, controller_of, is_deleting, key_of, status_of
+from k8sfromscratch.api.objects import (
+    Object,
+    annotations_of,
+    controller_of,
+    is_deleting,
+    key_of,
+    labels_of,
+    spec_of,
+    status_of,
+)
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import is_extended
 from k8sfromscratch.api.records import mutable_record
@@ -36,13 +49,15 @@ from k8sfromscratch.core.kubelet.lifecycle.report import Report
 from k8sfromscratch.core.kubelet.lifecycle.resize import desired_resources
 from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
 from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
-from k8sfromscratch.core.kubelet.simulation.addresses import list_pod_ranges
+from k8sfromscratch.core.kubelet.simulation.addresses import build_node_address, list_pod_ranges, list_spare_ranges
 from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
 from k8sfromscratch.core.kubelet.simulation.pod import SimulatedPod
 
 log = logging.getLogger(__name__)
 
 FAILURES = f"{PREFIX}failures"
+SIMULATED = "k8sfromscratch.io/simulated"
+"""The label of simulated nodes. With the value `false`, a Node is not adopted."""
 
 LEASE_DURATION_S = 40
 LEASE_RENEWAL_S = 10.0
@@ -68,17 +83,19 @@ async def run_simulated_nodes(
     name_prefix: str = "node",
     pod_cidr: str | None = None,
     disconnected: DisconnectedNodes | None = None,
+    names: set[str] | None = None,
 ) -> None:
     """Runs the nodes PREFIX-1 to PREFIX-count until canceled. Raises ValueError if their addresses do not suffice.
 
     Each gets a /24 for its pods, from `pod_cidr` or from `core.kubelet.simulation.addresses.find_pod_network`.
+    With `names`, also adopts the Nodes that clients create, and keeps their names in this set while they exist.
     """
     ranges = list_pod_ranges(count, None if pod_cidr is None else ipaddress.IPv4Network(pod_cidr))
     nodes = [
-        _Node(name, f"172.18.{i // 250}.{i % 250 + 2}", pod_range)
+        _Node(name, build_node_address(i), pod_range)
         for i, (name, pod_range) in enumerate(zip(simulated_node_names(count, name_prefix), ranges, strict=True))
     ]
-    await SimulatedNodes(client, env, nodes, disconnected or DisconnectedNodes(env.clock)).run()
+    await SimulatedNodes(client, env, nodes, disconnected or DisconnectedNodes(env.clock), names).run()
 
 
 @mutable_record
@@ -109,12 +126,21 @@ class _Node:
 
 
 class SimulatedNodes:
-    def __init__(self, client: Client, env: Env, nodes: list[_Node], disconnected: DisconnectedNodes) -> None:
+    def __init__(
+        self, client: Client, env: Env, nodes: list[_Node], disconnected: DisconnectedNodes, names: set[str] | None
+    ) -> None:
         self._client = client
-        self._lease_client = client.with_own_slots(math.ceil(len(nodes) / LEASES_PER_TASK))
+        self._lease_client = client.with_own_slots(max(math.ceil(len(nodes) / LEASES_PER_TASK), 1))
         """Each task has a slot. Real nodes also renew their leases on time, however busy the apiserver is."""
         self._env = env
         self._nodes = {node.name: node for node in nodes}
+        self._own = tuple(self._nodes)
+        """The nodes that this class registers. All others are adopted."""
+        self._names = names
+        self._spare_ranges: dict[str, int] | None = None
+        self._renewals: dict[str, asyncio.Task[None]] = {}
+        """The tasks that renew the leases of adopted nodes."""
+        self._tasks = asyncio.TaskGroup()
         self._simulated: dict[str, SimulatedPod] = {}
         self._disconnected = disconnected
         disconnected.on_return = self._on_return
@@ -130,11 +156,11 @@ class SimulatedNodes:
         for node in self._nodes.values():
             self._node_worker.queue.add(node.name)
         self._node_objects.add_handler(self._on_node)
-        async with asyncio.TaskGroup() as tasks:
+        async with self._tasks as tasks:
             tasks.create_task(self._informers.run())
             tasks.create_task(self._events.run())
             tasks.create_task(self._node_worker.run())
-            numbered, task_count = list(enumerate(self._nodes)), math.ceil(len(self._nodes) / LEASES_PER_TASK)
+            numbered, task_count = list(enumerate(self._own)), math.ceil(len(self._own) / LEASES_PER_TASK)
             for first in range(task_count):
                 tasks.create_task(self._renew_leases(numbered[first::task_count]))
             await self._informers.wait_synced()
@@ -143,8 +169,45 @@ class SimulatedNodes:
             tasks.create_task(self._pod_worker.run())
 
     def _on_node(self, old: Object | None, new: Object | None) -> None:
-        if new is not None and new["metadata"]["name"] in self._nodes:
-            self._node_worker.queue.add(new["metadata"]["name"])
+        name = (new or old or {})["metadata"]["name"]
+        if name in self._renewals and (new is None or labels_of(new).get(SIMULATED) == "false"):
+            self._release(name)
+        elif name in self._nodes:
+            if new is not None:
+                self._node_worker.queue.add(name)
+        elif self._names is not None and new is not None and _is_adoptable(new):
+            self._adopt(new, self._names)
+
+    def _adopt(self, present: Object, names: set[str]) -> None:
+        """Starts to simulate a Node that a client has created.
+
+        It keeps its range if that is free. Otherwise it gets the last one, which a start with more nodes does not need.
+        """
+        name = present["metadata"]["name"]
+        if self._spare_ranges is None:
+            self._spare_ranges = list_spare_ranges(len(self._own))
+        taken = {str(self._nodes[other].range) for other in self._renewals}
+        choices = (spec_of(present).get("podCIDR"), *reversed(self._spare_ranges))
+        pod_range = next((each for each in choices if each in self._spare_ranges and each not in taken), None)
+        if pod_range is None:
+            log.error("simulated: the node %s does not run, because no address range is left for its pods", name)
+            return
+        addresses = status_of(present).get("addresses") or ()
+        own_address = build_node_address(self._spare_ranges[pod_range])
+        address = next((each["address"] for each in addresses if each["type"] == "InternalIP"), own_address)
+        self._nodes[name] = _Node(name, address, ipaddress.IPv4Network(pod_range))
+        names.add(name)
+        self._renewals[name] = self._tasks.create_task(self._renew_leases([(0, name)]))
+        self._on_return(name)
+
+    def _release(self, name: str) -> None:
+        """Ends the simulation of an adopted node. `_sync_node` deletes its lease."""
+        assert self._names is not None
+        self._renewals.pop(name).cancel()
+        self._names.remove(name)
+        del self._nodes[name]
+        self._simulated = {key: each for key, each in self._simulated.items() if each.pod["spec"]["nodeName"] != name}
+        self._node_worker.queue.add(name)
 
     def _on_return(self, name: str) -> None:
         """Reports what has happened on a node while it was disconnected."""
@@ -178,31 +241,38 @@ class SimulatedNodes:
 
         Makes the extended resources allocatable that a user has added to its capacity.
         """
+        node = self._nodes.get(name)
+        if node is None:
+            with suppress(NotFound):
+                await self._client.delete(LEASES, name, LEASE_NAMESPACE)
+            return
         if name in self._disconnected:
             return
-        node = self._nodes[name]
         present = self._node_objects.store.get(name)
         if present is None:
             try:
-                await self._client.create(
-                    NODES, node_object(node.name, node.ip, str(node.range), self._env.clock.now())
-                )
+                await self._client.create(NODES, self._build_node(node))
             except AlreadyExists:
                 present = await self._client.get(NODES, name)
             else:
                 return
-        if not is_condition_true(present, "Ready"):
-            status = node_object(node.name, node.ip, str(node.range), self._env.clock.now())["status"]
-            await self._client.patch(NODES, name, {"status": status}, patch_type="strategic", subresource="status")
+        if name in self._renewals and SIMULATED not in labels_of(present):
+            await self._client.patch(NODES, name, _build_registration(present, self._build_node(node)))
+        elif not is_condition_true(present, "Ready") or not _has_kubelet(present):
+            patch = _build_report(present, self._build_node(node))
+            await self._client.patch(NODES, name, patch, patch_type="strategic", subresource="status")
         elif changes := _find_extended_changes(status_of(present)):
             await self._client.patch(NODES, name, {"status": {"allocatable": changes}}, subresource="status")
+
+    def _build_node(self, node: _Node) -> Object:
+        return node_object(node.name, node.ip, str(node.range), self._env.clock.now())
 
     async def _renew_leases(self, numbered: list[tuple[int, str]]) -> None:
         """Renews the leases of some nodes, each a number and a name, every LEASE_RENEWAL_S. All leases are created at once
         and later renewed at evenly spread times.
         """
         held: dict[str, Object] = {}
-        clock, spread_s = self._env.clock, LEASE_RENEWAL_S / len(self._nodes)
+        clock, spread_s = self._env.clock, LEASE_RENEWAL_S / max(len(self._own), 1)
         due = [(0.0, number, name) for number, name in numbered]
         while True:
             due_s, number, name = due[0]
@@ -247,8 +317,8 @@ class SimulatedNodes:
         if pod is None:
             self._simulated.pop(key, None)
             return
-        node = self._nodes[pod["spec"]["nodeName"]]
-        if node.name in self._disconnected:
+        node = self._nodes.get(pod["spec"]["nodeName"])
+        if node is None or node.name in self._disconnected:
             return
         if spec.is_terminal(pod) and not is_deleting(pod):
             self._forget(pod, node)
@@ -291,9 +361,7 @@ class SimulatedNodes:
         """Allocates the changed resources of the node's pods, as far as there is room."""
         on_node = (p for p in self._pods.store.list() if p["spec"].get("nodeName") == node.name)
         pods = [p for p in on_node if p["metadata"]["uid"] in node.allocations and not spec.is_terminal(p)]
-        present = self._node_objects.store.get(node.name) or node_object(
-            node.name, node.ip, str(node.range), self._env.clock.now()
-        )
+        present = self._node_objects.store.get(node.name) or self._build_node(node)
         for event in node.allocations.resize(present, pods):
             self._events.event(event.pod, event.type, event.reason, event.message)
             self._pod_worker.queue.add(key_of(event.pod))
@@ -330,6 +398,36 @@ class SimulatedNodes:
             )
         except NotFound:
             log.debug("simulated: %s/%s no longer exists", meta["namespace"], meta["name"])
+
+
+def _is_adoptable(node: Object) -> bool:
+    """Returns whether a Node should be simulated. Without the label, it must not have been registered by a kubelet."""
+    label = labels_of(node).get(SIMULATED)
+    return not _has_kubelet(node) if label is None else label != "false"
+
+
+def _build_registration(present: Object, default: Object) -> Object:
+    """Returns the merge patch that adds the missing labels and the range of pods to an adopted Node."""
+    labels = default["metadata"]["labels"] | labels_of(present)
+    metadata = {"resourceVersion": present["metadata"]["resourceVersion"], "labels": labels}
+    return {"metadata": metadata, "spec": {} if spec_of(present).get("podCIDR") else default["spec"]}
+
+
+def _has_kubelet(node: Object) -> bool:
+    return bool(status_of(node).get("daemonEndpoints", {}).get("kubeletEndpoint", {}).get("Port"))
+
+
+def _build_report(present: Object, default: Object) -> Object:
+    """Returns the strategic merge patch with which a node reports that it is ready. Values that a user has set stay."""
+    own, status = status_of(present), default["status"]
+    capacity = status["capacity"] | (own.get("capacity") or {})
+    kept = {
+        "capacity": capacity,
+        "allocatable": capacity | (own.get("allocatable") or {}),
+        "addresses": own.get("addresses") or status["addresses"],
+        "nodeInfo": status["nodeInfo"] | {key: value for key, value in (own.get("nodeInfo") or {}).items() if value},
+    }
+    return {"metadata": {"resourceVersion": present["metadata"]["resourceVersion"]}, "status": status | kept}
 
 
 def _find_extended_changes(status: Object) -> dict[str, str | None]:
@@ -370,7 +468,7 @@ def node_object(name: str, ip: str, pod_cidr: str, now: datetime) -> Object:
         "kubernetes.io/arch": "amd64",
         "beta.kubernetes.io/os": "linux",
         "beta.kubernetes.io/arch": "amd64",
-        "k8sfromscratch.io/simulated": "true",
+        SIMULATED: "true",
     }
     info = {
         "machineID": "", "systemUUID": "", "bootID": "", "kernelVersion": "simulated", "osImage": "simulated", "containerRuntimeVersion": "simulated://1",

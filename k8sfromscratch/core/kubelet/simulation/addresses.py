@@ -32,3 +32,14 @@ def list_pod_ranges(nodes: int, network: IPv4Network | None = None) -> list[IPv4
     if len(ranges) < nodes:
         raise ValueError(f"{network} holds {len(ranges)} ranges of 256 addresses, too few for {nodes} nodes")
     return ranges
+
+
+def list_spare_ranges(nodes: int) -> dict[str, int]:
+    """Returns the ranges of the pods' network that so many nodes leave free, each with its number among all ranges."""
+    ranges = list_pod_ranges(2 ** (_NODE_PREFIX - find_pod_network(nodes).prefixlen))
+    return {str(pod_range): number for number, pod_range in enumerate(ranges) if number >= nodes}
+
+
+def build_node_address(number: int) -> str:
+    """Returns the address of the node that has the range with this number."""
+    return f"172.18.{number // 250}.{number % 250 + 2}"

@@ -33,7 +33,8 @@ def test_status_and_check_have_one_report(tmp_path: Path, monkeypatch: pytest.Mo
         assert text.endswith("is healthy, as far as its API shows.\n")
 
         failed_backup = json.dumps(backup_status.BackupStatus(error="no space")._asdict())
-        metadata = {"name": "master-9", "annotations": {backup_status.ANNOTATION: failed_backup}}
+        labels = {"k8sfromscratch.io/simulated": "false"}
+        metadata = {"name": "master-9", "labels": labels, "annotations": {backup_status.ANNOTATION: failed_backup}}
         cluster.apply({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
         assert main([*status, "--json", f"--junit={tmp_path / 'report.xml'}"]) == 1
         of_status = json.loads(capsys.readouterr().out)
