@@ -39,6 +39,7 @@ from k8sfromscratch.core.cel.values import (
 
 _LISTS = list_of(A)
 _FLATTEN_DEPTH_MAX = 32
+"""Each level copies the whole list, but the cost counts it only once."""
 
 
 def _is_sorted(items: list[Any]) -> bool:
@@ -91,9 +92,11 @@ def _slice(items: list[Any], start: int, end: int) -> list[Any]:
 def _flatten(items: list[Any], depth: int = 1) -> list[Any]:
     if depth < 0:
         raise CelEvaluationError("level must be non-negative")
-    for _ in range(min(depth, _FLATTEN_DEPTH_MAX)):
+    for level in range(depth):
         if not any(item.__class__ is list for item in items):
             break
+        if level == _FLATTEN_DEPTH_MAX:
+            raise CelEvaluationError(f"flatten supports at most {_FLATTEN_DEPTH_MAX} levels")
         items = [child for item in items for child in (item if item.__class__ is list else [item])]
     return items
 

@@ -334,3 +334,12 @@ def test_compilation_fails_with_the_expected_error(text: str, position: tuple[in
     line, column = position
     assert raised.value.position[0] == line
     assert column is None or raised.value.position[1] == column
+
+
+def test_flatten_rejects_more_levels_than_it_supports() -> None:
+    def flatten(levels: int) -> object:
+        return compile_expression(f"{'[' * levels}[1]{']' * levels}.flatten(100)", {}).evaluate({})
+
+    assert flatten(32) == [1]
+    with pytest.raises(CelEvaluationError, match="at most 32 levels"):
+        flatten(33)
