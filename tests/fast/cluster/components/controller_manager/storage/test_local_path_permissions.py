@@ -203,7 +203,7 @@ def test_a_node_only_selects_itself_for_claims_with_immediate_binding(play):
 def test_an_upgrade_removes_the_parameters_of_the_policy(play):
     """An extension apiserver may not list their kind, and would never become ready. Upgrades are merge patches."""
     name = "local-path-provisioner-claims"
-    old_fields = {
+    old_fields: dict[str, dict[str, object]] = {
         "ValidatingAdmissionPolicy": {"paramKind": {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass"}},
         "ValidatingAdmissionPolicyBinding": {"paramRef": {"selector": {}, "parameterNotFoundAction": "Deny"}},
     }
