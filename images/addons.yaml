@@ -16,19 +16,24 @@ drop:
   - usr/lib/*/libdb-*
   - usr/lib/*/libsqlite3*
   - usr/bin/perl*
-  - usr/lib/python3.11/__phello__
-  - usr/lib/python3.11/curses
-  - usr/lib/python3.11/dbm
-  - usr/lib/python3.11/pydoc_data
-  - usr/lib/python3.11/sqlite3
-  - usr/lib/python3.11/test
-  - usr/lib/python3.11/venv
-  - usr/lib/python3.11/turtle.py
-bytecode: usr/lib/python3.11
+  - usr/lib/python3.13/__phello__
+  - usr/lib/python3.13/curses
+  - usr/lib/python3.13/dbm
+  - usr/lib/python3.13/pydoc_data
+  - usr/lib/python3.13/sqlite3
+  - usr/lib/python3.13/test
+  - usr/lib/python3.13/venv
+  - usr/lib/python3.13/turtle.py
+bytecode: usr/lib/python3.13
 directories: [tmp, proc, sys, dev, etc, root]
 files:
   etc/passwd: "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n"
   etc/group: "root:x:0:\nnogroup:x:65534:\n"
+  opt/k8sfromscratch/pyvenv.cfg: "home = /usr/bin\n"
+links:
+  program: /usr/bin/python3.13
+  names: python python3
+  into: opt/k8sfromscratch/bin
 wheels: true
 without: ["grpc*", "cryptography*", "cffi*", "_cffi*", "lmdb*", "google", "protobuf*", "hpack*", "jwt*", "pyjwt*", "wsproto*", "docker*", "requests*", "urllib3*", "charset_normalizer*"]
 entrypoint: [/opt/k8sfromscratch/bin/python, -m]

@@ -2,8 +2,6 @@
 reference: localhost/kfs-busybox:1
 # Published examples then run in a lab without a registry.
 lab_reference: docker.io/library/busybox:latest
-# The wget of Debian 12 crashes with a timeout (-T).
-debian: trixie
 packages: [busybox-static]
 keep: [bin/busybox]
 directories: [tmp, proc, sys, dev, etc, root, var/www]

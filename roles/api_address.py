@@ -28,7 +28,9 @@ def api_address(machine: Machine) -> None:
     if not address:
         removed_services("No address that moves", "api-address.service")
         return
-    if not host.get_fact(CommandSucceeds, check=f"ip route show scope link match {address} | grep -v ^default"):
+    # A new machine may lack the program. A wrong address then fails the service's health check instead.
+    is_in_network = f"ip route show scope link match {address} | grep -v ^default || ! command -v ip"
+    if not host.get_fact(CommandSucceeds, check=is_in_network):
         raise StepFailed(
             f"api_virtual_address {address} is in no network of {machine.name}: choose a free address of a network that"
             " all masters share, or set api_address to a load balancer",

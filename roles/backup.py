@@ -64,11 +64,9 @@ def backup(machine: Machine) -> None:
         **paths,
     )
     # Each backup reads the files again, so they are no inputs of the unit.
-    writing = replace(
-        service(NAME, python=PYTHON, argv=flags.argv(), report=_build_report(machine, setting.schedule)),
-        files=[*inputs.values()],
-    )
-    timer("Timer", writing, schedule=setting.schedule)
+    report = _build_report(machine, setting.schedule)
+    writing = service(NAME, python=PYTHON, argv=flags.argv(), report=report, ca_file=machine.ca_file)
+    timer("Timer", replace(writing, files=[*inputs.values()]), schedule=setting.schedule)
     _reported("The time of the next backup", setting.schedule)
 
 

@@ -18,6 +18,7 @@ from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.machine_tool.layout import (
     API_PORT,
     BALANCER_PORT,
+    CNI_PLUGINS,
     KUBERNETES,
     PKI,
 )
@@ -156,6 +157,7 @@ def _flannel(machine: Machine) -> Part:
         public_ipv6=machine.find_ip(6),
         cluster_cidr=[*map(str, machine.settings.pod_ranges)],
         backend=machine.settings.backend,
+        cni_bin_dir=CNI_PLUGINS,
         direct_routing=machine.settings.direct_routing,
         # A check after a change starts about 15 programs.
         iptables_resync=FlannelFlags.iptables_resync * max(machine.data.timeout_factor, 1),
@@ -166,8 +168,9 @@ def _flannel(machine: Machine) -> Part:
 
 def _select_runtime(machine: Machine) -> dict[str, Any]:
     """Docker has no CRI socket, but cri-dockerd has one."""
-    endpoint = {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint}
-    return endpoint if machine.settings.runtime == "docker" else {}
+    if machine.settings.runtime == "docker" or not machine.containerd:
+        return {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint}
+    return {"container_runtime_endpoint": f"unix://{machine.containerd.socket}"}
 
 
 def _balancer(machine: Machine) -> Service:

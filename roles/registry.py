@@ -15,11 +15,13 @@ from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import http_check
 from k8sfromscratch.provisioning.files import File, render
 from k8sfromscratch.provisioning.operations.decorators import role
-from k8sfromscratch.provisioning.operations.packages import packages
+from k8sfromscratch.provisioning.operations.files import files
+from k8sfromscratch.provisioning.operations.node_bundle import bundle_layers
 from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
 from k8sfromscratch.provisioning.operations.units import service
+from k8sfromscratch.provisioning.operations.users import build_users_file, users
 
-NAME = "docker-registry"
+NAME = system.REGISTRY_USER
 """The name of the service and of its user."""
 
 
@@ -31,9 +33,13 @@ def registry(machine: Machine) -> None:
     if not machine.settings.registry:
         removed_services("No registry", f"{NAME}.service")
         return
-    packages("The registry's package", system.REGISTRY_PACKAGE)
+    layer = machine.artifacts.registry
+    assert layer is not None
+    bundle_layers("The registry's program", layer)
+    files("The file of its user", [build_users_file("k8sfromscratch-registry", [NAME])])
+    users("Its user", [NAME])
     text = render("registry.yaml.j2", address=machine.address, port=REGISTRY_PORT, pki=PKI)
     inputs = [File("/etc/docker/registry/config.yml", text, owner=NAME), *machine.pki.certificate("registry", NAME)]
-    services("Registry", service(NAME, inputs, user=NAME))
+    services("Registry", service(NAME, inputs, user=NAME, layer=layer.root))
     url = f"https://{machine.address}:{REGISTRY_PORT}/v2/"
     healthy("The registry is healthy", http_check(NAME, url, ca=machine.pki.authority().path))

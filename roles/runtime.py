@@ -1,40 +1,41 @@
 """Role for the container runtime, and for the container images that no registry provides.
 
 The runtime is containerd with its CRI plugin, or Docker with cri-dockerd, which uses containerd too.
+`cluster.runtimes` decides how it shares the machine with an existing one.
 
 containerd reads the mirrors and certificates of registries from a directory whose name depends on its content. A machine
 therefore never uses a file that the user has removed. /etc/containerd/certs.d remains for files that others put there.
 """
 
 import hashlib
+import posixpath
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from pyinfra.api import FactBase
 
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
-from k8sfromscratch.machine_tool.layout import (
-    PYTHON,
-    REGISTRY_PORT,
-)
+from k8sfromscratch.machine_tool.layout import CNI_PLUGINS, PYTHON, REGISTRY_PORT, RUNTIME, SERVICE_PATH
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.cluster import http_proxy
+from k8sfromscratch.provisioning.cluster.decisions.containerd_places import USUAL, Containerd
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import select_checks
 from k8sfromscratch.provisioning.cluster.registries import convert_for_docker, read_registries
+from k8sfromscratch.provisioning.cluster.runtimes import manages_docker
 from k8sfromscratch.provisioning.cluster.sections.containerd import merge_config
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
-from k8sfromscratch.provisioning.operations.facts import IncompleteCopies, read_fact
-from k8sfromscratch.provisioning.operations.files import files
+from k8sfromscratch.provisioning.operations.facts import read_fact
+from k8sfromscratch.provisioning.operations.files import Steps, files
 from k8sfromscratch.provisioning.operations.images import containerd_images, docker_images
-from k8sfromscratch.provisioning.operations.packages import packages
 from k8sfromscratch.provisioning.operations.services import healthy, services
-from k8sfromscratch.provisioning.operations.units import component, find_start_s, service
+from k8sfromscratch.provisioning.operations.units import Service, component, find_start_s, service
 
-PACKAGED_PLUGINS = "/usr/lib/cni"
-"""The directory of the distribution's CNI plugins."""
-USERS_PLUGINS = "/opt/cni/bin"
-"""The published manifests of network plugins install their programs here."""
+EARLIER_PLUGINS = "/usr/lib/cni"
+"""Release 0.37.1 has linked to Debian's plugins here, and needs them again after a rollback."""
 CERTIFICATES = "/etc/containerd/certs.d"
 PAUSE_IMAGE = "registry.k8s.io/pause:3.10"
 
@@ -42,65 +43,76 @@ PAUSE_IMAGE = "registry.k8s.io/pause:3.10"
 @role("Runtime")
 def runtime(machine: Machine) -> None:
     """Runs the container runtime and loads the project's images. Call it on all machines, after `base`."""
-    settings = machine.settings
     proxy = http_proxy.build_environment_files(machine)
     registries = _read_registries(machine)
-    packages("The runtime's packages", *system.list_runtime_packages(settings.runtime, machine.facts.release))
+    files("The proxy", proxy, unwanted=[] if proxy else [http_proxy.ENVIRONMENT_FILE])
     _provide_plugins("The reference plugins of CNI")
-    directory = (
-        f"/etc/containerd/registries-{hashlib.sha256(repr(sorted(registries.items())).encode()).hexdigest()[:12]}"
-    )
-    files(
-        "containerd's registries",
-        [File(f"{directory}/{name}", text) for name, text in registries.items()],
-        unwanted=[] if proxy else [http_proxy.ENVIRONMENT_FILE],
-    )
-    text = render(
-        "containerd/config.toml.j2",
-        pause_image=PAUSE_IMAGE,
-        timeout_factor=machine.data.timeout_factor,
-        registries=f"{directory}:{CERTIFICATES}" if registries else CERTIFICATES,
-        cgroup_driver=settings.cgroup_driver,
-        plugins=USERS_PLUGINS,
-        uses_crun=_can_use_crun(machine),
-    )
-    try:
-        text = merge_config(text, machine.containerd_configs)
-    except ValueError as error:
-        raise StepFailed(f"containerd_config of {machine.name}: {error}", code=Code.INVALID_SETTING) from None
-    config = File("/etc/containerd/config.toml", text)
-    services("containerd", service("containerd", [config, *proxy], proxy=proxy, start_s=find_start_s(machine)))
-    healthy("containerd is healthy", *select_checks(machine, "containerd"))
-    if settings.runtime == "docker":
+    if machine.containerd:
+        _containerd(machine, machine.containerd, registries, proxy)
+    if machine.settings.runtime == "docker":
         _docker(machine, registries, proxy)
     else:
         containerd_images("Images", machine.artifacts.images)
 
 
-def _can_use_crun(machine: Machine) -> bool:
-    """crun starts containers faster than runc, but works on fewer machines.
+def _containerd(machine: Machine, place: Containerd, registries: Mapping[str, str], proxy: Sequence[File]) -> None:
+    settings = machine.settings
+    digest = hashlib.sha256(repr(sorted(registries.items())).encode()).hexdigest()[:12]
+    directory = f"{posixpath.dirname(place.config)}/registries-{digest}"
+    files("containerd's registries", [File(f"{directory}/{name}", text) for name, text in registries.items()])
+    is_bundled = settings.runtime == "containerd" and settings.containerd_program == "bundled"
+    # Not through the link RUNTIME: a pod keeps these paths, also if an upgrade changes the link.
+    programs = f"{machine.artifacts.environment.runtime.root}/bin"
+    text = render(
+        "containerd/config.toml.j2",
+        beside=place if place != USUAL else None,
+        pause_image=PAUSE_IMAGE,
+        timeout_factor=machine.data.timeout_factor,
+        registries=f"{directory}:{CERTIFICATES}" if registries else CERTIFICATES,
+        cgroup_driver=settings.cgroup_driver,
+        plugins=CNI_PLUGINS,
+        crun=f"{programs}/crun" if is_bundled and _can_use_crun(machine) else "",
+    )
+    try:
+        text = merge_config(text, machine.containerd_configs)
+    except ValueError as error:
+        raise StepFailed(f"containerd_config of {machine.name}: {error}", code=Code.INVALID_SETTING) from None
+    wanted = service(
+        "containerd",
+        [File(place.config, text), *proxy],
+        program=f"{programs}/containerd" if is_bundled else machine.facts.containerd,
+        config=place.config,
+        path=f"{programs}:{SERVICE_PATH}" if is_bundled else SERVICE_PATH,
+        ca_file=machine.ca_file,
+        proxy=proxy,
+        start_s=find_start_s(machine),
+    )
+    services("containerd", replace(wanted, unit=place.unit))
+    healthy("containerd is healthy", *select_checks(machine, "containerd"))
 
-    Before 1.14.3 it rejects the containers of a newer containerd (crun's NEWS), so both must be from one release of
-    Debian. It also rejects split controllers. We have not tested it with systemd's cgroup driver.
+
+def _can_use_crun(machine: Machine) -> bool:
+    """crun starts containers faster than runc, but rejects split controllers. We have not tested it with systemd's cgroup
+    driver, or with the machine's own containerd.
     """
-    facts = machine.facts
-    is_debians_pair = facts.has_crun and facts.release.startswith("debian ") and not facts.has_other_containerd
-    return is_debians_pair and not facts.has_split_controllers and machine.settings.cgroup_driver == "cgroupfs"
+    return not machine.facts.has_split_controllers and machine.settings.cgroup_driver == "cgroupfs"
 
 
 def _docker(machine: Machine, registries: Mapping[str, str], proxy: Sequence[File]) -> None:
+    flags = DockerFlags(pod_infra_container_image=PAUSE_IMAGE, cni_bin_dir=CNI_PLUGINS)
+    daemon = [_configure_docker(machine, registries, proxy)] if manages_docker(machine.facts) else []
+    services("Docker", *daemon, component(machine, "cri-dockerd", "CRI server for Docker", flags, []))
+    healthy("Docker is healthy", *select_checks(machine, "docker", "cri-dockerd"))
+    docker_images("Images", machine.artifacts.images)
+
+
+def _configure_docker(machine: Machine, registries: Mapping[str, str], proxy: Sequence[File]) -> Service:
     found = convert_for_docker(registries)
     files("Docker's registries", [File(f"/etc/docker/certs.d/{name}", text) for name, text in found.files.items()])
     driver = machine.settings.cgroup_driver
     text = render("docker/daemon.json.j2", python=PYTHON, mirrors=list(found.mirrors), cgroup_driver=driver)
-    flags = DockerFlags(pod_infra_container_image=PAUSE_IMAGE, cni_bin_dir=USERS_PLUGINS)
-    services(
-        "Docker",
-        service("docker", [File("/etc/docker/daemon.json", text), *proxy], proxy=proxy, start_s=find_start_s(machine)),
-        component(machine, "cri-dockerd", "CRI server for Docker", flags, []),
-    )
-    healthy("Docker is healthy", *select_checks(machine, "docker", "cri-dockerd"))
-    docker_images("Images", machine.artifacts.images)
+    inputs = [File("/etc/docker/daemon.json", text), *proxy]
+    return service("docker", inputs, program=machine.facts.dockerd, proxy=proxy, start_s=find_start_s(machine))
 
 
 def _read_registries(machine: Machine) -> dict[str, str]:
@@ -110,14 +122,27 @@ def _read_registries(machine: Machine) -> dict[str, str]:
     return found | ({own: machine.pki.authority().content} if machine.settings.registry else {})
 
 
-@machine_operation(lambda: {IncompleteCopies: [(PACKAGED_PLUGINS, USERS_PLUGINS)]})
-def _provide_plugins(machine: Machine) -> Commands:
-    """Adds the plugins that are missing. Links get the package's updates, and `/./` marks them as ours for the reset.
+class MissingPlugins(FactBase[list[str]]):
+    """The plugins that containerd would not find, and those that are links of release 0.37.1."""
 
-    Without flannel they are copies, because a network plugin would write through a link into the package's file.
-    """
-    add = "ln -sf" if machine.settings.cni == "flannel" else "cp"
-    for_missing = f'for plugin in {PACKAGED_PLUGINS}/./*; do copy="{USERS_PLUGINS}/${{plugin##*/}}"; test -e "$copy" ||'
-    if USERS_PLUGINS in read_fact(machine, IncompleteCopies, [(PACKAGED_PLUGINS, USERS_PLUGINS)]):
-        machine.announce("create", USERS_PLUGINS, "the reference plugins")
-        yield f'mkdir -p {USERS_PLUGINS} && {for_missing} {{ {add} "$plugin" "$copy.new" && mv "$copy.new" "$copy"; }} || exit 1; done'
+    default = list
+
+    def command(self, items: Sequence[str]) -> str:
+        file = f"{CNI_PLUGINS}/$name"
+        is_earlier = f'[ -L {file} ] && [ "$(readlink {file})" = {EARLIER_PLUGINS}/./$name ]'
+        return f"for name in {' '.join(items)}; do if [ ! -e {file} ] || {{ {is_earlier}; }}; then echo $name; fi; done"
+
+    def process(self, output: list[str]) -> list[str]:
+        return output
+
+
+@machine_operation(lambda: {MissingPlugins: system.PLUGINS})
+def _provide_plugins(machine: Machine) -> Commands:
+    """Adds a script for each missing plugin. A network plugin may replace it; through a link, it would change the layer."""
+    if missing := read_fact(machine, MissingPlugins, system.PLUGINS):
+        machine.announce("create", CNI_PLUGINS, "the reference plugins")
+        folders = f"{RUNTIME}/usr/lib/cni {EARLIER_PLUGINS}"
+        scripts = [render("scripts/cni_plugin.sh.j2", name=name, folders=folders) for name in missing]
+        yield Steps(
+            files=[File(f"{CNI_PLUGINS}/{name}", text, "755") for name, text in zip(missing, scripts, strict=True)]
+        )

@@ -1,6 +1,5 @@
-# Prometheus with its web pages, for the add-on `monitoring`. Debian 12 has a version without discovery by the API.
+# Prometheus with its web pages, for the add-on `monitoring`.
 reference: localhost/kfs-prometheus:{hash}
-debian: trixie
 packages: [prometheus, busybox-static]
 drop:
   - usr/bin/[!bp]*

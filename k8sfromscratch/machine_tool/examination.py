@@ -118,7 +118,7 @@ def _read_services(required: set[str], timeout_s: float) -> tuple[dict[str, tupl
         elif log:
             state = "crashing"
         services[name] = state, unit.get("UnitFileState") == "enabled", log
-        if f"ExecStart={layout.VENV}" in _read(Path(layout.UNITS, name)):
+        if f"ExecStart={layout.VENV}/" in _read(Path(layout.UNITS, name)):
             drop_ins += [path for path in unit.get("DropInPaths", "").split() if f"/{name}.d/" in path]
     return services, drop_ins
 

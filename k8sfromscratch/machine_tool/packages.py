@@ -1,4 +1,4 @@
-"""Lists the software of a machine and of its container images, as package URLs (ECMA-427).
+"""Lists our software on a machine, and that of its container images, as package URLs (ECMA-427).
 
     pkg:pypi/aiohttp@3.12.0
     pkg:deb/debian/libssl3@3.0.17-1?arch=amd64&distro=debian-12&upstream=openssl%403.0.17-1
@@ -8,7 +8,6 @@ field `comment` of their configuration; a label would be copied to each containe
 """
 
 import json
-import platform
 import re
 import subprocess
 from collections.abc import Iterable, Iterator
@@ -66,22 +65,19 @@ def read() -> dict[str, Any]:
     wheels = list_wheels(folder for site in sites for folder in site.glob("*.dist-info"))
     images = read_docker() if Path(layout.UNITS, "cri-dockerd.service").exists() else _read_containerd()
     return {
-        "packages": [build_project_url(code["version"], code["identity"].split()[-1]), *wheels, *list_installed()],
+        "packages": [build_project_url(code["version"], code["identity"].split()[-1]), *wheels, *_list_bundled()],
         "images": [
             {"name": name, "digest": digest, "packages": parse_comment(comment)} for name, digest, comment in images
         ],
     }
 
 
-def list_installed() -> list[str]:
-    """Returns the URLs of the system's packages, without those of which only the configuration remains."""
-    system = platform.freedesktop_os_release()
-    fields = "${db:Status-Status} ${Package} ${Version} ${Architecture} ${source:Package} ${source:Version}\n"
-    return [
-        DebianPackage(*words).build_url(system["ID"], system["VERSION_ID"])
-        for status, *words in map(str.split, _run("dpkg-query", "--show", f"--showformat={fields}").splitlines())
-        if status not in ("not-installed", "config-files")
-    ]
+def _list_bundled() -> list[str]:
+    """Returns the URLs of the packages in the layers that the services use. The system's own are left to its tools."""
+    units = "\n".join(file.read_text() for file in Path(layout.UNITS).glob("docker-registry.service"))
+    layers = [layout.SYSTEM, layout.RUNTIME, *re.findall(rf"{re.escape(layout.LAYERS)}/[\w-]+", units)]
+    urls = (url for layer in layers for url in releases.read_layer(Path(layer))["packages"])
+    return sorted(set(filter(_URL.fullmatch, urls)))
 
 
 def _read_containerd() -> Iterator[tuple[str, str, object]]:

@@ -4,6 +4,7 @@
     STATE/good/                    units, settings and add-ons at the end of the last successful deployment
     STATE/undo/, ….undo            the units and the code that an unfinished deployment has replaced
     STATE/previous/, ….previous    `good` and the code before the last upgrade
+    /opt/k8sfromscratch.layers/    the node bundle. Each venv has links to its layers.
 
 Keys, certificates and data never go back. Each command can be repeated, and continues if the connection breaks.
 """
@@ -16,7 +17,7 @@ import shutil
 import signal
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +28,9 @@ VENV = ROOT / "opt/k8sfromscratch"
 NEXT = VENV.with_suffix(".next")
 UNDO_CODE = VENV.with_suffix(".undo")
 PREVIOUS_CODE = VENV.with_suffix(".previous")
+LAYERS = VENV.with_suffix(".layers")
+LAYER_LINKS = ("system", "runtime")
+PROCESSES = ROOT / "proc"
 STATE = ROOT / "var/lib/k8sfromscratch/release"
 GOOD = STATE / "good"
 UNDO = STATE / "undo"
@@ -43,6 +47,7 @@ SETTINGS = (
     "etc/docker/registry/config.yml",
     "etc/kubernetes/audit-policy.yaml",
     "etc/kubernetes/authentication.yaml",
+    "etc/kubernetes/containerd.toml",
     "etc/kubernetes/kubelet.yaml",
     "etc/kubernetes/proxy.env",
     "etc/kubernetes/scheduler.yaml",
@@ -209,14 +214,39 @@ def find_changed_code() -> str:
     return "".join(subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()[-1:])
 
 
+def read_layer(layer: Path) -> dict[str, Any]:
+    """Returns the `date` and the `packages` of a layer. Both are empty if it is missing or damaged."""
+    with suppress(OSError, ValueError, KeyError, TypeError):
+        contents = json.loads((layer / "contents.json").read_text())
+        return {"date": str(contents["date"]), "packages": [*map(str, contents["packages"])]}
+    return {"date": "", "packages": []}
+
+
+def remove_unused_layers() -> None:
+    """Keeps those of the present and the previous release, and those of running programs, such as the shims of pods."""
+    links = [venv / name for venv in (VENV, PREVIOUS_CODE) for name in LAYER_LINKS]
+    links += [process / "exe" for process in PROCESSES.glob("[0-9]*")]
+    references = [(root / name).read_text(errors="replace") for root in (ROOT, PREVIOUS) for name in list_files(root)]
+    for link in links:
+        with suppress(OSError):
+            references.append(os.readlink(link))
+    for layer in sorted(LAYERS.glob("*")):
+        if not any(f"{LAYERS.name}/{layer.name}" in reference for reference in references):
+            (layer / "stamp").unlink(missing_ok=True)
+            shutil.rmtree(layer)
+
+
 def describe() -> dict[str, Any]:
     """Returns the fields of `provisioning.connections.installation.Installed`."""
     journal = read_json(UNDO / "journal.json")
     current = read_code(VENV)
     has_upgrade = (PREVIOUS / "after").exists()
     earlier_code = UNDO_CODE if journal else PREVIOUS_CODE
+    system, runtime = (read_layer(VENV / name) for name in LAYER_LINKS)
     return {
         "current": current,
+        "packages": system["packages"] + runtime["packages"],
+        "bundle_date": system["date"],
         "changed_file": find_changed_code() if current else "",
         "has_master_packages": MASTERS_STAMP.exists() and MASTERS_STAMP.with_suffix("").exists(),
         "next": read_code(NEXT),
@@ -374,3 +404,4 @@ def commit() -> None:
         remove(directory)
     if not GOOD.exists() or list_differences(ROOT, GOOD):
         save(GOOD)
+    remove_unused_layers()

@@ -34,8 +34,11 @@ class Code(Enum):
     PODS_REMAIN = "A reset cannot end the processes of pods."
 
     # Requirements for a machine
-    UNSUPPORTED_SYSTEM = "A machine has an unsupported release, architecture, init system or mount option."
-    PACKAGES_MISSING = "A machine cannot install a package that it needs."
+    UNSUPPORTED_SYSTEM = (
+        "A machine has an unsupported architecture, kernel, init system, security policy or mount option."
+    )
+    PROGRAM_MISSING = "A machine lacks a standard program, or the runtime that the settings name."
+    EARLIER_CLUSTER = "A machine has files of an earlier cluster that would break this one."
     MEMORY_LOW = "A machine has too little memory."
     DISK_LOW = "A machine has too little free disk space."
     SWAP_ON = "A machine uses swap, and the settings do not allow that."
@@ -86,7 +89,7 @@ class Code(Enum):
     VERSION_PINNED = "The setting `kfs_version` names another version than that of the control host."
     VERSION_UNSUPPORTED = "The installed version or the version of a backup is too far from this one."
     DATA_FORMAT_NEWER = "The wanted version cannot read the data that the cluster has stored."
-    DOWNGRADE = "The control host has an older version than the cluster."
+    DOWNGRADE = "The control host has an older version, or older programs, than the cluster."
     ROLE_CHANGE_IN_UPGRADE = "A worker would become a master during an upgrade."
     SERVICE_UNHEALTHY = "A service has not become healthy."
     ADDONS_UNAVAILABLE = "The pods of an add-on have not become available."
@@ -125,7 +128,7 @@ class Code(Enum):
 
     # Files that the control host builds
     BUNDLE_DAMAGED = "The file is damaged, or is not a bundle of this release."
-    BUNDLE_MISMATCH = "The bundle is for another version or system, or lacks a package."
+    BUNDLE_MISMATCH = "The bundle is for another version or architecture."
     DOWNLOAD_FAILED = "The control host cannot download a file from Debian's mirror."
     DOWNLOAD_UNTRUSTED = "A file from Debian's mirror has no valid signature, or differs from the signed one."
     MIRROR_OUTDATED = "Debian's mirror has expired, or lacks a package or its required version."

@@ -21,6 +21,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.core.lifecycle import renewal
+from k8sfromscratch.machine_tool.layout import SERVICE_PATH, SYSTEM
 from k8sfromscratch.provisioning.paths import PACKAGE
 
 FRESH = ".new"
@@ -139,6 +140,7 @@ TEMPLATES = Environment(
     keep_trailing_newline=True,
     auto_reload=False,
 )
+TEMPLATES.globals |= {"SERVICE_PATH": SERVICE_PATH, "SYSTEM": SYSTEM}
 TEMPLATES.filters |= {"systemd_word": quote_for_systemd, "yaml_name": quote_for_yaml}
 
 

@@ -10,13 +10,11 @@ from pathlib import Path
 
 from pyinfra.api import FileUploadCommand
 
-from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, NEXT_VENV, PROGRAM_NAMES, VENV
+from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, NEXT_VENV, VENV
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.files import Steps
-
-_LINK = f"for name in {' '.join(PROGRAM_NAMES)}; do link={{venv}}/bin/$name; [ -L $link ] || ln -sf python $link || exit; done"
 
 
 @machine_operation()
@@ -31,7 +29,7 @@ def environment(machine: Machine) -> Commands:
     if is_in_use and not installed.has_checkpoint and machine.deployment.is_executing:
         # An interrupted first deployment has left no copy of the settings, which the next roles overwrite.
         machine.remote.checkpoint()
-    has_dependencies = current is not None and current.identity.split()[0] == wanted.dependencies_hash
+    has_dependencies = current is not None and current.has_dependencies(wanted.dependencies_hash)
     is_master = machine.is_master or machine.installation.has_control_plane  # it may lose that role later in this run
     if is_master and has_dependencies and not installed.has_master_packages:
         machine.announce("install", MASTER_PACKAGES, "the Python packages of masters")
@@ -52,17 +50,25 @@ def environment(machine: Machine) -> Commands:
     if has_dependencies and not installed.changed_file:
         before = [f"rm -rf {place} && mkdir -p {site} && cp {VENV}/dependencies.stamp {place}"] if is_in_use else []
     else:
-        fresh = f"rm -rf {place} && {wanted.interpreter} -m venv --without-pip {place}"
         stamp = f"echo {wanted.dependencies_hash} > {place}/dependencies.stamp"
-        # A member of etcd that gets another address starts with its new unit before the rollout.
-        links = [_LINK.format(venv=venv) for venv in sorted({place, VENV})]
-        yield from _unpack(wanted.dependencies, wanted, site, site, before=[fresh, *links], after=stamp)
+        yield from _unpack(wanted.dependencies, wanted, site, site, before=_create_venv(wanted, place), after=stamp)
         if is_master:
             yield from _unpack_for_masters(wanted, place)
         before = []
     before.append(f"rm -rf {place}/project.stamp {site}/k8sfromscratch {site}/k8sfromscratch-*")
     stamp = f"echo {wanted.project_hash} > {place}/project.stamp"
     yield from _unpack(wanted.project, wanted, site, f"{site}/k8sfromscratch", before=before, after=stamp)
+
+
+def _create_venv(wanted: Environment, venv: str) -> list[str]:
+    """Returns the commands. The last one fails if this machine cannot run our Python, which a rollback would need."""
+    return [
+        f"rm -rf {venv}",
+        f"mkdir -p {venv}/bin {wanted.site.replace(VENV, venv, 1)}",
+        *(f"ln -s {target} {venv}/{path}" for path, target in wanted.links.items()),
+        f"echo '{wanted.configuration}' >{venv}/pyvenv.cfg",
+        f"{venv}/bin/python -I -c 'import ssl'",
+    ]
 
 
 def _unpack_for_masters(wanted: Environment, venv: str) -> Commands:

@@ -1,8 +1,7 @@
-"""Operations for the kernel's modules, settings and limits, and for the components' users.
+"""Operations for the kernel's modules, settings and limits.
 
-pyinfra's own operations run only for what differs: `server.sysctl` needs a round trip for each setting, and
-`server.modprobe` knows neither built-in modules nor containers. `server.user` reads all users of the machine for each
-one, which took 500 ms of processor time on a lab machine.
+pyinfra's `server.modprobe` runs only for missing modules, because it knows neither built-in ones nor containers.
+`server.sysctl` needs the program sysctl, which a machine may lack.
 """
 
 from collections.abc import Mapping, Sequence
@@ -56,16 +55,6 @@ class MissingModules(FactBase[list[str]]):
         return output
 
 
-class MissingUsers(FactBase[list[str]]):
-    default = list
-
-    def command(self, items: Sequence[str]) -> str:
-        return f"for u in {' '.join(items)}; do getent passwd $u >/dev/null || echo $u; done; true"
-
-    def process(self, output: list[str]) -> list[str]:
-        return output
-
-
 @machine_operation(lambda: {WritableSysctls: LIMITS})
 def raised_limits(machine: Machine) -> Commands:
     """Raises each limit that is below its minimum, and records the earlier value for a reset. It never lowers one."""
@@ -89,14 +78,4 @@ def kernel(machine: Machine, modules: Sequence[str], sysctls: Mapping[str, str])
     for module in missing:
         yield from server.modprobe._inner(module)
     for key, value in differing.items():
-        yield from server.sysctl._inner(key, value)
-
-
-@machine_operation(lambda wanted: {MissingUsers: wanted})
-def users(machine: Machine, wanted: Sequence[str]) -> Commands:
-    """Creates the users of /etc/sysusers.d."""
-    missing = read_fact(machine, MissingUsers, wanted)
-    for user in missing:
-        machine.announce("create", user, "user")
-    if missing:
-        yield "systemd-sysusers"
+        yield f"echo {value} >{_locate(key)}"

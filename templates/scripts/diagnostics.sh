@@ -4,12 +4,12 @@
 limit=$1 lines=5000
 units=$(cd "$UNITS" && grep -ls KFS_INPUTS *.service)
 get='import sys, urllib.request as u; print(u.build_opener(u.ProxyHandler({})).open(sys.argv[1]).read().decode())'
-export PYTHON PKI UNITS VENV lines units get
+export PYTHON PKI UNITS VENV LAYERS lines units get
 
 part() { echo "@@@ $1"; timeout "$limit" sh -c "$2" 2>&1 </dev/null | base64 -w 8000; echo; }
 
 part system.txt 'date -u; uname -a; uptime; free -m; df -h; df -i; cat /etc/os-release /proc/pressure/*'
-part versions.txt '$PYTHON -c "import k8sfromscratch as k; print(k.__version__)"; head $VENV*/*.stamp
+part versions.txt '$PYTHON -c "import k8sfromscratch as k; print(k.__version__)"; head $VENV*/*.stamp; ls $LAYERS
     containerd --version; runc --version; crun --version 2>/dev/null; systemctl --version'
 part processes.txt 'ps -eo pid,ppid,user,stat,etime,time,rss,comm'
 part services.txt 'systemctl --failed; systemctl list-timers; for u in $units; do echo

@@ -1,14 +1,19 @@
 # Prints what the preflight checks, for `provisioning.connections.machine_facts`. Changes nothing.
 # Ports of our own components and flanneld's routes (`proto 98`) are left out.
 
-. /etc/os-release; echo "release=$ID $VERSION_ID"
+for f in /etc/os-release /usr/lib/os-release; do [ -e $f ] && (. $f; echo "release=$ID $VERSION_ID") && break; done
+for p in awk find grep gzip sed tar xargs; do command -v $p >/dev/null || echo "no_program=$p"; done
 echo "architecture=$(uname -m)"
 echo "uid=$(id -u)"
 echo "systemd=$(cat /proc/1/comm)"
+systemctl --version | sed -n '1s/^/systemd_version=/p'
+echo "kernel=$(uname -r)"
+sed -n '/^KernelPageSize:/{s/^/page_size=/p;q}' /proc/self/smaps 2>/dev/null
+[ -e /sys/fs/selinux/enforce ] && echo "selinux=$(cat /sys/fs/selinux/enforce)"
 echo "memory_kb=$(awk '$1 == "MemTotal:" { print $2 }' /proc/meminfo)"
 cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null | sed -n 's/^[0-9]/memory_limit=&/p'
 [ -s /opt/k8sfromscratch/project.stamp ] && echo "deployed=yes"
-for d in /opt /var/lib; do echo "disk=$d $(df -Pk $d | awk 'NR == 2 { print $4 }')"; done
+for d in /opt /var/lib; do [ -d $d ] || d=/; echo "disk=$d $(df -Pk $d | awk 'NR == 2 { print $4 }')"; done
 echo "clock=$(date +%s.%N)"
 if ! systemd-detect-virt --quiet --container; then
     [ "$(wc -l </proc/swaps)" -gt 1 ] && echo "swap=on"
@@ -22,7 +27,7 @@ fi
 for f in /etc/sysctl.d/9[1-9]*.conf /usr/lib/sysctl.d/9[1-9]*.conf /etc/sysctl.d/[a-z]*.conf; do
     [ -f "$f" ] && sed 's/[[:space:]]//g' "$f" | awk -v f="$f" -F= '!/^[#;]/ && NF == 2 { print "sysctl=" f " " $1 " " $2 }'
 done
-findmnt --noheadings --output OPTIONS --target /opt | tail -n 1 | grep -qw noexec && echo "opt_noexec=yes"
+{ findmnt --noheadings --output OPTIONS --target /opt || findmnt --noheadings --output OPTIONS /; } | tail -n 1 | grep -qw noexec && echo "opt_noexec=yes"
 nft list ruleset 2>/dev/null | awk '
     $1 == "table" { table = $2 " " $3 }
     $1 == "chain" { chain = $2; drops = 0 }
@@ -36,19 +41,28 @@ for c in cpu memory pids; do
     [ -d /sys/fs/cgroup/$c ] || grep -qsw $c /sys/fs/cgroup/cgroup.controllers || echo "no_controller=$c"
 done
 grep -qs . /sys/fs/cgroup/unified/cgroup.controllers && echo "split_controllers=yes"
-[ -x /usr/bin/crun ] && echo "crun=yes"
-grep -qsx /usr/bin/containerd /var/lib/dpkg/info/containerd.io.list && echo "other_containerd=yes"
-if command -v apt-get >/dev/null; then
-    missing= python=
-    for pair in $PYTHONS; do [ "${pair%=*}" != "$ID-$VERSION_ID" ] || python=python${pair#*=}; done
-    states=$(dpkg-query -W -f '<${Package} ${db:Status-Status}>' $python $PACKAGES 2>/dev/null)
-    for p in $python $PACKAGES; do case $states in *"<$p installed>"*) ;; *) missing="$missing $p" ;; esac; done
-    if ls /var/lib/apt/lists/*_Packages* >/dev/null 2>&1; then
-        for p in $missing; do apt-cache policy "$p" 2>/dev/null | grep -q 'Candidate: [^(]' || echo "no_package=$p"; done
-    fi
-else
-    echo "no_apt=yes"
-fi
+systemctl list-units --state=active --plain --no-legend containerd.service docker.service firewalld.service \
+    NetworkManager.service systemd-networkd.service | sed 's/^/active=/; s/ .*//'
+(cd "$UNITS" && grep -ls KFS_INPUTS kubelet.service containerd.service kfs-containerd.service docker.service) | sed 's/^/own=/'
+for p in dockerd containerd; do
+    for f in /usr/local/sbin/$p /usr/local/bin/$p /usr/sbin/$p /usr/bin/$p; do
+        [ -x $f ] || continue
+        echo "$p=$f"
+        if grep -qs "^ExecStart=$f" "$UNITS/containerd.service" "$UNITS/kfs-containerd.service"; then
+            echo "runs_own_containerd=yes"
+            $f --version | awk '{ print "containerd_version=" $3 }'
+        fi
+        break
+    done
+done
+for f in /etc/docker/daemon.json "$UNITS"/*.wants/docker.s*; do [ -e "$f" ] && echo "docker_configured=yes"; done
+for f in /etc/cni/net.d/*.conf /etc/cni/net.d/*.conflist /etc/cni/net.d/*.json; do [ -e "$f" ] && echo "cni=$f"; done
+for f in "$KUBERNETES"/manifests/etcd.yaml "$KUBERNETES"/manifests/kube-apiserver.yaml; do [ -e "$f" ] && echo "static_pod=$f"; done
+set -- /etc/ssl/certs/*.0; [ -e "$1" ] || echo "no_ca_directory=yes"
+for f in /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt /etc/ssl/ca-bundle.pem \
+    /etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem /etc/ssl/cert.pem; do
+    [ -s $f ] && echo "ca_file=$f" && break
+done
 for i in -4 -6; do
 ip $i -o address show 2>/dev/null | awk '{ split($4, a, "/"); print "address=" a[1] " " $2 }'
 ip $i route show table main 2>/dev/null | awk '$1 != "default" && !/ proto 98 / { for (i = 2; i < NF; i++) if ($i == "dev") print "route=" $1 " " $(i + 1) }'
@@ -57,6 +71,9 @@ ip -4 route show table all 2>/dev/null | grep -q ^default || echo no_default_rou
 ip -6 route show default 2>/dev/null | grep -q . && echo ipv6_default=yes
 awk '$1 == "nameserver" { print "name_server=" $2 }' /etc/resolv.conf 2>/dev/null
 ours=$(grep -lasE "/opt/k8sfromscratch|^/usr/local/lib/k8sfromscratch/" /proc/[0-9]*/cmdline)
+command -v ss >/dev/null || cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r _ where _ state _; do
+    [ "$state" != 0A ] || echo "port=$((0x${where##*:})) unknown"
+done
 ss -H -l -t -n -p 2>/dev/null | while read -r _ _ _ where _ who; do
     # A child that a service has just forked has its sockets too, and can be the first of the list.
     for pid in $(echo "$who" | grep -o 'pid=[0-9]*'); do

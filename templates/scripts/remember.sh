@@ -1,24 +1,24 @@
 # Saves what a machine has before the first deployment. `provisioning.system.RESET` has the lists.
 #
-#   files/       copies of units, CONFIGURATION and empty DATA  packages   the installed packages
-#   data         `used PATH` or `empty PATH` for DATA           active     the running services
+#   files/       copies of units, CONFIGURATION and empty DATA
+#   data         `used PATH` or `empty PATH` for DATA
+#   active       the running services
 #   sysctls, links, tables, iptables                            the kernel's state
 #   absent       the PARENTS that do not exist
 #   partial      exists if our software was there without a record; the other files are then empty
 
 set -fu
-export LC_ALL=C PATH=/usr/sbin:/usr/bin:/sbin:/bin
+export LC_ALL=C
 RECORD=$ORIGINAL_STATE
 
 has() { command -v "$1" >/dev/null; }
 
 list_own_units() { grep -rls --include='*.service' ^Environment=KFS_INPUTS= $UNITS | sed -n "s|^$UNITS/\([^/]*\)$|\1|p"; }
 
-list_packages() { dpkg-query --show --showformat='${db:Status-Status} ${Package}\n' | sed -n '/^not-installed /!s/.* //p' | sort -u; }
-
 is_installed() { [ -n "$(list_own_units)" ] || [ -e /etc/sysusers.d/k8sfromscratch.conf ]; }
 
-save() { mkdir -p "files${1%/*}" && cp -aT "$1" "files$1"; }
+# Rust's cp fails with -T: findings/uutils_cp_no_target_directory.sh.
+save() { mkdir -p "files${1%/*}" && cp -a "$1" "files${1%/*}/"; }
 
 remember() (
     set -e
@@ -44,7 +44,6 @@ remember() (
             else echo "empty $path" && save "$path"; fi
         done >data
         for path in $PARENTS; do [ -e "$path" ] || echo "$path"; done >absent
-        list_packages >packages
         systemctl list-units --type=service --state=active --plain --no-legend | cut -d ' ' -f 1 >active
         for key in $SYSCTLS; do
             file=/proc/sys/$(echo "$key" | tr . /)
@@ -56,7 +55,7 @@ remember() (
             if has $program; then $program 2>/dev/null || :; fi
         done >iptables
     fi
-    [ -e partial ] || sync packages data
+    [ -e partial ] || sync data
     find files -type f -exec sync {} +
     mv "$fresh" "$RECORD"
 )

@@ -1,6 +1,8 @@
 # Removes our software from a machine. Each step can be repeated. Lines that begin with `kept:` are for the user.
 #
-#   services ─► pods ─► mounts ─► network ─► data ─► configuration and units ─► users ─► packages ─► the record
+#   services ─► pods ─► mounts ─► network ─► data ─► configuration and units ─► users ─► the record
+
+RUNTIMES='(kfs-)?containerd.service|docker.service'
 
 reset() {
     set -e
@@ -11,17 +13,19 @@ reset() {
     { cat "$RECORD/units" 2>/dev/null || :; list_own_units; } | sort -u >"$RECORD/units.new"
     mv "$RECORD/units.new" "$RECORD/units"
     if [ ! -e "$RECORD/restored" ]; then
-        stop_units $(grep -vxE 'containerd.service|docker.service' "$RECORD/units" || :)
+        stop_units $(grep -vxE "$RUNTIMES" "$RECORD/units" || :)
         remove_pods
-        stop_units $(grep -xE 'containerd.service|docker.service' "$RECORD/units" || :)
+        stop_units $(grep -xE "$RUNTIMES" "$RECORD/units" || :)
         unmount
         reset_network
         restore_limits
+        [ ! -e /etc/firewalld/zones/k8sfromscratch.xml ] || touch "$RECORD/firewalld"
         remove_data
         restore_files
         touch "$RECORD/restored"
     fi
     systemctl daemon-reload
+    reload_network_managers
     for unit in $(cat "$RECORD/units"); do
         systemctl reset-failed "$unit" 2>/dev/null || :
         if grep -qxF "$unit" "$RECORD/active"; then systemctl start "$unit"; fi
@@ -32,7 +36,7 @@ reset() {
             ! getent group "$user" >/dev/null || groupdel "$user"
         fi
     done
-    remove_packages
+    name_remains
     xargs -r rmdir <"$RECORD/absent" 2>/dev/null || :
     mv "$RECORD" "$RECORD.new"
     rm -rf "$RECORD.new"
@@ -50,17 +54,15 @@ stop_units() {
 
 # Removes the containers and images of Kubernetes. Those of other programs remain, and so does the runtime's data then.
 remove_pods() {
-    if is_ours docker.service && systemctl start docker.service 2>/dev/null; then
+    if { is_ours docker.service || is_ours cri-dockerd.service; } && systemctl start docker.service 2>/dev/null; then
         docker ps --all --quiet --filter label=io.kubernetes.docker.type | xargs -r docker rm --force --volumes >/dev/null
         [ -z "$(docker ps --all --quiet; docker volume ls --quiet; list_other_images)" ] || keep_data /var/lib/docker /run/docker
     fi
+    if is_ours kfs-containerd.service && systemctl start kfs-containerd.service 2>/dev/null; then
+        empty_containerd /run/k8sfromscratch-containerd
+    fi
     if is_ours containerd.service && systemctl start containerd.service 2>/dev/null; then
-        ctr='ctr --namespace k8s.io'
-        # containerd itself deletes a task that has ended, so some commands find nothing.
-        $ctr tasks list --quiet | xargs -r -n 1 -P 8 $ctr tasks delete --force >/dev/null 2>&1 || :
-        $ctr containers list --quiet | xargs -r $ctr containers delete >/dev/null 2>&1 || :
-        $ctr leases list --quiet | xargs -r $ctr leases delete >/dev/null 2>&1 || :
-        $ctr images list --quiet | xargs -r $ctr images delete --sync >/dev/null 2>&1 || :
+        empty_containerd /run/containerd
         for namespace in $(ctr namespaces list --quiet | grep -vx k8s.io); do
             [ -z "$(ctr --namespace "$namespace" containers list --quiet; ctr --namespace "$namespace" images list --quiet)" ] ||
                 keep_data /var/lib/containerd /run/containerd
@@ -77,6 +79,17 @@ remove_pods() {
     echo "processes of pods do not end in $groups: restart the machine, then run the command again [PODS_REMAIN]" >&2
     return 1
 }
+
+# Deletes all that Kubernetes has in the containerd whose socket is in the directory $1.
+empty_containerd() (
+    export CONTAINERD_ADDRESS=$1/containerd.sock
+    ctr='ctr --namespace k8s.io'
+    # containerd itself deletes a task that has ended, so some commands find nothing.
+    $ctr tasks list --quiet | xargs -r -n 1 -P 8 $ctr tasks delete --force >/dev/null 2>&1 || :
+    $ctr containers list --quiet | xargs -r $ctr containers delete >/dev/null 2>&1 || :
+    $ctr leases list --quiet | xargs -r $ctr leases delete >/dev/null 2>&1 || :
+    $ctr images list --quiet | xargs -r $ctr images delete --sync >/dev/null 2>&1 || :
+)
 
 # Prints Docker's images that are not ours. Docker does not record whether a pod or the user has pulled one.
 list_other_images() {
@@ -107,8 +120,11 @@ unmount() {
     is_ours kubelet.service || return 0
     {
         list_mounts /var/lib/kubelet
-        list_mounts /run/containerd/io.containerd.grpc.v1.cri
-        list_mounts /run/containerd/io.containerd.runtime.v2.task/k8s.io
+        list_mounts /run/k8sfromscratch-containerd
+        if is_ours containerd.service; then
+            list_mounts /run/containerd/io.containerd.grpc.v1.cri
+            list_mounts /run/containerd/io.containerd.runtime.v2.task/k8s.io
+        fi
         grep -q CNI- "$RECORD/iptables" || list_mounts /run/netns | grep /cni- || :
     } | while read -r escaped; do
         point=$(printf %b "$(printf %s "$escaped" | sed 's/\\/\\0/g')")
@@ -147,7 +163,10 @@ remove_beside_volumes() {
 }
 
 remove_data() {
-    [ ! -d /opt/cni/bin ] || find /opt/cni/bin/ -maxdepth 1 -lname '/usr/lib/cni/./*' -delete
+    if [ -d "$CNI_PLUGINS" ]; then
+        find "$CNI_PLUGINS/" -maxdepth 1 -lname '/usr/lib/cni/./*' -delete
+        find "$CNI_PLUGINS/" -maxdepth 1 -type f -size 1 -exec grep -q '^# Written by k8sfromscratch' {} \; -delete
+    fi
     for entry in $DATA; do
         path=${entry#*:}
         is_ours "${entry%%:*}" || continue
@@ -174,7 +193,7 @@ restore() {
     remove "$1"
     if [ -e "$RECORD/files$1" ] || [ -L "$RECORD/files$1" ]; then
         mkdir -p "${1%/*}"
-        cp -aT "$RECORD/files$1" "$1"
+        cp -a "$RECORD/files$1" "${1%/*}/"
     fi
 }
 
@@ -192,26 +211,12 @@ restore_files() {
     done
 }
 
-# apt decides which of the new packages nothing needs. Packages that the user has installed since then remain.
-remove_packages() {
-    if [ -e "$RECORD/partial" ]; then
-        echo "kept: its packages and kernel settings, because the record of their original state was lost"
-        return 0
-    fi
-    export DEBIAN_FRONTEND=noninteractive
-    list_packages | comm -13 "$RECORD/packages" - >"$RECORD/added"
-    if grep -qxF docker.io "$RECORD/added" && [ -n "$(find /var/lib/docker/ ! -type d -print -quit 2>/dev/null)" ]; then
-        sed -i '/^docker\.io$/d; /^docker-cli$/d' "$RECORD/added"
-        echo "kept: the package docker.io, because purging it deletes /var/lib/docker"
-    fi
-    ours=$(for package in $(cat "$RECORD/added"); do
-        for pattern in $PACKAGES; do
-            case $package in $pattern) echo "$package" ;; esac
-        done
-    done)
-    [ -z "$ours" ] || apt-mark auto $ours >/dev/null
-    [ -s "$RECORD/added" ] || return 0
-    weak='-o APT::AutoRemove::RecommendsImportant=false -o APT::AutoRemove::SuggestsImportant=false'
-    unused=$(apt-get --simulate $weak autoremove | sed -n 's/^\(Remv\|Purg\) \([^ :]*\).*/\2/p' | sort -u | comm -12 "$RECORD/added" -)
-    [ -z "$unused" ] || apt-get -qq -y -o DPkg::Lock::Timeout=120 purge $unused >/dev/null
+# The other network managers ignore devices that no longer exist.
+reload_network_managers() {
+    if [ -e "$RECORD/firewalld" ] && systemctl --quiet is-active firewalld.service; then firewall-cmd --quiet --reload; fi
+}
+
+name_remains() {
+    [ ! -e "$RECORD/partial" ] || echo "kept: its kernel settings, because the record of their original state was lost"
+    [ ! -e "$RECORD/packages" ] || echo "kept: the packages that release 0.37.1 has installed, such as containerd"
 }

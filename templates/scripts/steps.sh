@@ -75,12 +75,50 @@ probe_ports() {
     wait
 }
 
-# Keeps changed configuration files. A new kernel is a new package. apt continues if the connection breaks.
-update_system() {
+# Runs a command again while its error names a lock, for at most 15 minutes. Timers also install updates.
+outwait_lock() {
+    for _ in $(seq 450); do
+        output=$(LC_ALL=C "$@" 2>&1 </dev/null) && return
+        status=$?
+        case $output in *"Could not get lock"* | *"lock was locked"* | *"is locked"* | *"locked by"*) sleep 2 ;; *) break ;; esac
+    done
+    echo "$output" | tail -n 20 >&2
+    return $status
+}
+
+# Sets `manager`. The package manager gets the cluster's proxy, and continues if the connection breaks.
+find_package_manager() {
     trap '' HUP PIPE
     export DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l
-    apt='apt-get -qq -y -o DPkg::Lock::Timeout=120 -o DPkg::Options::=--force-confdef -o DPkg::Options::=--force-confold'
-    { dpkg --force-confold --configure -a && $apt --error-on=any update && $apt --with-new-pkgs upgrade; } >/dev/null </dev/null
+    if [ -e "$KUBERNETES/proxy.env" ]; then
+        . "$KUBERNETES/proxy.env"
+        export http_proxy="$HTTP_PROXY" https_proxy="$HTTPS_PROXY" no_proxy="$NO_PROXY"
+    fi
+    for manager in apt-get dnf zypper; do ! command -v $manager >/dev/null || return 0; done
+    echo "the machine has none of apt-get, dnf and zypper: update it yourself, and reboot without --update" >&2
+    exit 1
+}
+
+# dnf waits for its lock by itself. apt refuses to work after an interrupted dpkg.
+prepare_update() {
+    find_package_manager
+    case $manager in
+    apt-get) outwait_lock dpkg --force-confold --configure -a && outwait_lock apt-get -qq --error-on=any update ;;
+    dnf) outwait_lock dnf --assumeyes --refresh makecache ;;
+    zypper) outwait_lock zypper --non-interactive refresh ;;
+    esac
+}
+
+# Keeps changed configuration files. A new kernel is a new package. zypper ends with 102 if a reboot must follow, and
+# with 103 if it has updated only itself.
+update_system() {
+    find_package_manager
+    keep='-o DPkg::Options::=--force-confdef -o DPkg::Options::=--force-confold'
+    case $manager in
+    apt-get) outwait_lock apt-get -qq -y $keep --with-new-pkgs upgrade ;;
+    dnf) outwait_lock dnf --assumeyes upgrade ;;
+    zypper) outwait_lock zypper --non-interactive update || case $? in 102) ;; 103) update_system ;; *) exit 1 ;; esac ;;
+    esac
 }
 
 # A container has the boot ID of its host, but its own process 1.

@@ -31,7 +31,7 @@ begin_transfer() {
     end_transfer
     mkdir -m 700 $SPOOL && cd $SPOOL || exit
     printf '%s\n' "set -f -o pipefail; $AWAIT" "( $1 ) 2>errors" 'echo $? >status.new; mv status.new status' >script
-    systemd-run --quiet --collect --unit=$UNIT --working-directory=$SPOOL --setenv=LC_ALL=C bash script
+    systemd-run --quiet --collect --unit=$UNIT --working-directory=$SPOOL --setenv=LC_ALL=C "$(command -v bash)" script
 }
 
 # Waits for the condition, or for the end of the transfer. Fails with the errors of tar.

@@ -56,7 +56,7 @@ def plan(driver: str) -> Parts:
         "networks": (
             _plan_lab("dual", 80, LAB_IP_FAMILIES="ipv4,ipv6"),
             _plan_lab("ipv6", 79, LAB_IP_FAMILIES="ipv6"),
-            _plan_lab("trixie", 74, LAB_DEBIAN="trixie"),
+            _plan_lab("bookworm", 74, LAB_DEBIAN="bookworm"),
             _plan_lab_on_libvirt(driver),
         ),
         "fakes": _plan_fake_machines(),

@@ -1,16 +1,16 @@
 """A bundle: one file with everything that a deployment sends to machines, for networks without internet access.
 
-    build.ensure, debian.Archive, the user's images ─► write_bundle ─► FILE ─► open_bundle ─► the cache ─► roles
+    build.ensure, the user's images ─► write_bundle ─► FILE ─► open_bundle ─► the cache ─► roles
 
-The file is a tar archive. Its first member `bundle.json` describes the content for each *system*, which is a release
-with an architecture, and has the SHA-256 of all other members. These find damage. A bundle is not signed, so it must
+The file is a tar archive. Its first member `bundle.json` describes the content for each architecture,
+and has the SHA-256 of all other members. These find damage. A bundle is not signed, so it must
 come from a trusted host.
 """
 
 import hashlib
 import shutil
 import tarfile
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Annotated, Literal
@@ -20,7 +20,8 @@ from pydantic import BaseModel, Field, ValidationError
 from k8sfromscratch import __version__
 from k8sfromscratch.provisioning.artifacts.build import OPTIONAL_IMAGES, Artifacts
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory, new_file
-from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, compare_versions
+from k8sfromscratch.provisioning.artifacts.images import Image
+from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.oci import add_file
 from k8sfromscratch.provisioning.artifacts.project import read_project
 from k8sfromscratch.provisioning.codes import Code
@@ -29,7 +30,7 @@ from k8sfromscratch.provisioning.paths import CACHE_DIR
 
 MANIFEST = "bundle.json"
 MANIFEST_BYTES_MAX = 1 << 25
-"""The description of one system has about 200 KB."""
+"""The description of one architecture has about 20 KB."""
 CHUNK_BYTES = 1 << 20
 
 MemberName = Annotated[str, Field(pattern=r"^[0-9A-Za-z][0-9A-Za-z.+~_-]*$")]
@@ -37,66 +38,46 @@ MemberName = Annotated[str, Field(pattern=r"^[0-9A-Za-z][0-9A-Za-z.+~_-]*$")]
 
 @dataclass(frozen=True)
 class BundledSystem:
-    """The files for one system. `packages` has the paragraph of Debian's index and the file of each package."""
+    """The files for the machines of one architecture."""
 
-    release: str
     artifacts: Artifacts
-    packages: Sequence[tuple[Fields, Path]]
     downloads: Sequence[Path] = ()
     """Manifests and charts, see `procedures.manifests.downloads`."""
 
     @property
     def name(self) -> str:
-        return f"{self.release} {self.artifacts.environment.architecture}"
+        return self.artifacts.environment.architecture
 
     def list_files(self) -> list[Path]:
         environment = self.artifacts.environment
-        images = self.artifacts.images
-        archives = [*environment.archives, *(image.archive for image in images)]
-        return [*archives, *(deb for _, deb in self.packages), *self.downloads]
+        parts: list[Layer | Image | None] = [environment.system, environment.runtime, self.artifacts.registry]
+        parts += self.artifacts.images
+        return [*environment.archives, *(part.archive for part in parts if part), *self.downloads]
 
     def relocate(self, directory: Path) -> "BundledSystem":
         """Returns a copy whose files have the same names in another directory."""
+
+        def move(layer: Layer) -> Layer:
+            return replace(layer, archive=directory / layer.archive.name)
+
         old = self.artifacts.environment
         project, dependencies, for_masters = (directory / archive.name for archive in old.archives)
         environment = replace(old, project=project, dependencies=dependencies, for_masters=for_masters, trees=())
+        environment = replace(environment, system=move(old.system), runtime=move(old.runtime))
         images = tuple(replace(image, archive=directory / image.archive.name) for image in self.artifacts.images)
-        packages = [(fields | {"Filename": deb.name}, directory / deb.name) for fields, deb in self.packages]
+        registry = self.artifacts.registry and move(self.artifacts.registry)
         downloads = [directory / file.name for file in self.downloads]
-        return BundledSystem(self.release, Artifacts(environment, images), packages, downloads)
+        return BundledSystem(Artifacts(environment, images, registry), downloads)
 
     def get_artifacts(self, *, monitoring: bool) -> Artifacts:
         images = (image for image in self.artifacts.images if monitoring or image.name not in OPTIONAL_IMAGES)
         return replace(self.artifacts, images=tuple(images))
 
-    def select_packages(self, names: Iterable[str], installed: Mapping[str, Collection[str]]) -> tuple[list[Path], str]:
-        """Returns the files and the text of `Packages` for the packages and their dependencies, without those that are
-        installed in the same or a later version. `installed` has the versions by name. Raises ProvisioningError.
-        """
-        index = Index(_format_fields(fields) for fields, _ in self.packages)
-        if absent := [name for name in names if index.find(name) is None]:
-            raise ProvisioningError(
-                f"the bundle does not contain {', '.join(absent)}: write it with --package", code=Code.BUNDLE_MISMATCH
-            )
-        needed = [
-            package
-            for package in index.resolve(names)
-            if all(
-                compare_versions(version, package["Version"]) < 0 for version in installed.get(package["Package"], ())
-            )
-        ]
-        files = {deb.name: deb for _, deb in self.packages}
-        return [files[package["Filename"]] for package in needed], "\n".join(map(_format_fields, needed))
-
-
-def _format_fields(fields: Fields) -> str:
-    return "".join(f"{name}: {value}\n" for name, value in fields.items())
-
 
 class _Manifest(BaseModel, defer_build=True):
     """The paths in `systems` are names of members."""
 
-    format: Literal[2] = 2
+    format: Literal[3] = 3
     version: str
     project_hash: str
     systems: list[BundledSystem]
@@ -141,15 +122,15 @@ class Bundle:
     file: Path
     systems: Mapping[str, BundledSystem]
 
-    def select(self, release: str, architecture: str) -> BundledSystem:
-        """Returns the part for a release such as `debian 13`. Raises ProvisioningError."""
-        if (name := f"{release} {architecture}") not in self.systems:
+    def select(self, architecture: str) -> BundledSystem:
+        """Raises ProvisioningError."""
+        if architecture not in self.systems:
             raise ProvisioningError(
-                f"{self.file} is for {', '.join(self.systems)}, but the machine has {name}:"
-                " see --debian and --architecture of `kfs cluster bundle`",
+                f"{self.file} is for {', '.join(self.systems)}, but the machine has {architecture}:"
+                " see --architecture of `kfs cluster bundle`",
                 code=Code.BUNDLE_MISMATCH,
             )
-        return self.systems[name]
+        return self.systems[architecture]
 
 
 def open_bundle(file: Path) -> Bundle:

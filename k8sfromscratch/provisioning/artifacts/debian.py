@@ -15,12 +15,13 @@ import urllib.request
 from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from email.utils import parsedate_to_datetime
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 
+from k8sfromscratch.machine_tool.packages import DebianPackage
 from k8sfromscratch.provisioning.artifacts import signatures
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
-from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, parse_fields, unpack
+from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, describe_package, parse_fields, unpack
 from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
 from k8sfromscratch.provisioning.artifacts.mirror import find_mirror
 from k8sfromscratch.provisioning.artifacts.tree import Tree
@@ -29,21 +30,26 @@ from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import attempt
 
+SUITE = "trixie"
+"""The release of the node bundle and of our images."""
+RELEASES = {"bookworm": "12", "trixie": "13"}
 KEYS = PACKAGE / "images" / "keys"
 """Debian's public keys, from its package debian-archive-keyring."""
 TIMEOUT_S = 60
 ATTEMPTS = 3
 PARALLEL_DOWNLOADS = 4
 FILE_BYTES_MAX = 1 << 30
-"""Limits the memory for a mirror's response. Our largest package has 30 MB."""
+"""Limits the memory for a mirror's response. Our largest package has 32 MB."""
 
 
 class Archive:
-    """The packages of a release (`bookworm`) for an architecture (`arm64`). Methods raise ProvisioningError."""
+    """The packages of a release (`trixie`) for an architecture (`arm64`). Methods raise ProvisioningError."""
 
     def __init__(self, suite: str, architecture: str) -> None:
         self.suite = suite
         self.architecture = architecture
+        self.date = ""
+        """The day of the newest index that it has read, such as `2027-01-02`."""
 
     @cached_property
     def index(self) -> Index:
@@ -78,9 +84,18 @@ class Archive:
             unpack(package["Package"], file.read_bytes(), tree)
         return tree
 
+    def list_sources(self, names: Iterable[str], tree: Tree) -> list[DebianPackage]:
+        """Returns those of the packages and their dependencies of which the tree has a file."""
+        remaining = {entry.package for entry in tree.entries.values()}
+        return [describe_package(package) for package in self.index.resolve(names) if package["Package"] in remaining]
+
+    def build_url(self, package: DebianPackage) -> str:
+        return package.build_url("debian", RELEASES[self.suite])
+
     def _read_packages(self, mirror: str, suite: str) -> str:
         url = f"{mirror}/dists/{suite}"
         release = verify_release(_fetch(f"{url}/InRelease"), suite, url)
+        self.date = max(self.date, parsedate_to_datetime(release["Date"]).date().isoformat())
         name = f"main/binary-{self.architecture}/Packages.xz"
         digests = {words[2]: words[0] for words in map(str.split, release["SHA256"].splitlines()) if words}
         if name not in digests:
@@ -89,6 +104,10 @@ class Archive:
             )
         text = lzma.decompress(_fetch_checked(f"{url}/{name}", digests[name]).read_bytes()).decode()
         return text.replace("\nFilename: ", f"\nFilename: {mirror}/")
+
+
+open_archive = cache(Archive)
+"""Lets the layers and images of a process share one index, which takes seconds to read."""
 
 
 def verify_release(signed: bytes, suite: str, url: str) -> Fields:

@@ -7,13 +7,14 @@
 
 Installing on the machines took longer than all other steps, and minutes on a virtual machine without KVM. If this host
 can run the nodes' Python version, the bytecode is also compiled here. It depends only on that version. Modification times
-do not matter, because the directories are always replaced as a whole. There is one environment for each Python version
-and architecture of the machines. Its archives have the same bytes in each build.
+do not matter, because the directories are always replaced as a whole. There is one environment for each architecture. Its
+archives have the same bytes in each build. Its Python is that of the node bundle.
 """
 
 import gzip
 import hashlib
 import os
+import posixpath
 import shutil
 import sys
 import tarfile
@@ -24,11 +25,12 @@ from pathlib import Path
 
 from k8sfromscratch import __version__
 from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, PROGRAM_NAMES, VENV
-from k8sfromscratch.provisioning.artifacts import elf, layers
+from k8sfromscratch.provisioning.artifacts import elf, layers, node_bundle
 from k8sfromscratch.provisioning.artifacts.bytecode import OPTIONS, Compiler, compile_files, find_compiler
-from k8sfromscratch.provisioning.artifacts.cache_lock import UNFINISHED, new_directory, new_file
+from k8sfromscratch.provisioning.artifacts.cache_lock import UNFINISHED, cache_lock, new_directory, new_file
+from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.project import Project
-from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
+from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON, Wheelhouse
 from k8sfromscratch.provisioning.paths import CACHE_DIR, SHIPPED
 from k8sfromscratch.provisioning.shell import run
 
@@ -52,11 +54,12 @@ UNUSED = (
 
 @dataclass(frozen=True)
 class Environment:
-    """Three archives with packages for the Python version `python` ("3.11"): the dependencies of all machines, those
-    that only masters have, and the project. The hashes identify their sources.
+    """Three archives with Python packages: the dependencies of all machines, those that only masters have, and the
+    project. The hashes identify their sources. That of the dependencies also covers the two layers of the node bundle.
     """
 
-    python: str
+    system: Layer
+    runtime: Layer
     dependencies: Path
     for_masters: Path
     dependencies_hash: str
@@ -65,23 +68,29 @@ class Environment:
     compiled: bool
     """False if the machines must compile the bytecode."""
     trees: tuple[Path, ...] = ()
-    """The project, the dependencies and those for masters as directory trees, with their stamps and with paths
-    relative to a machine's root.
-    """
+    """The project, the dependencies and those for masters as directory trees, with paths relative to a machine's root."""
     version: str = __version__
     """The project's version."""
     architecture: str = "amd64"
 
     @property
     def interpreter(self) -> str:
-        """Path of the distribution's Python. The complete name is used, because `python3` can be another version on the
-        user's machines.
-        """
-        return f"/usr/bin/python{self.python}"
+        return f"{self.system.root}/usr/bin/python{NODE_PYTHON}"
+
+    @property
+    def links(self) -> dict[str, str]:
+        """The links of the venv, by their relative paths. With `configuration`, they replace `python -m venv`."""
+        names = {f"bin/{name}": "python" for name in ("python3", *PROGRAM_NAMES)}
+        return {"bin/python": self.interpreter, **names, "system": self.system.root, "runtime": self.runtime.root}
+
+    @property
+    def configuration(self) -> str:
+        """The one line of pyvenv.cfg."""
+        return f"home = {posixpath.dirname(self.interpreter)}"
 
     @property
     def site(self) -> str:
-        return f"{VENV}/lib/python{self.python}/site-packages"
+        return f"{VENV}/lib/python{NODE_PYTHON}/site-packages"
 
     @property
     def archives(self) -> tuple[Path, ...]:
@@ -89,31 +98,28 @@ class Environment:
         return self.project, self.dependencies, self.for_masters
 
     @property
-    def worker_trees(self) -> tuple[Path, ...]:
-        return self.trees[:-1]
-
-    @property
     def identity(self) -> str:
         """Identifies the code that a service runs. The service restarts if it changes."""
         return f"{self.dependencies_hash} {self.project_hash}"
 
 
-def ensure(wheels: Wheelhouse, code: Project) -> Environment:
+def ensure(wheels: Wheelhouse, code: Project, system: Layer, runtime: Layer) -> Environment:
     """Builds the parts that do not exist, and removes earlier ones that no machine uses."""
-    compiler = find_compiler(wheels.python)
+    compiler = find_compiler()
     directory = CACHE_DIR / "environment"
     # The name states whether a part has bytecode, because the user can install the machines' Python later.
-    label = wheels.python if compiler else f"source-{wheels.python}"
+    label = NODE_PYTHON if compiler else f"source-{NODE_PYTHON}"
     architecture = "" if wheels.architecture == "amd64" else f"{wheels.architecture}-"
-    digest = hashlib.sha256(repr((wheels.hash, FOR_MASTERS, UNUSED, PROGRAM_NAMES, OPTIONS)).encode()).hexdigest()[:16]
+    digest = hashlib.sha256(repr((wheels.hash, FOR_MASTERS, UNUSED, OPTIONS)).encode()).hexdigest()[:16]
     dependencies = directory / f"dependencies-{architecture}{label}-{digest}"
     for_masters = directory / f"masters-{architecture}{label}-{digest}"
     project = directory / f"project-{label}-{code.hash}"
     environment = Environment(
-        wheels.python,
+        system,
+        runtime,
         SHIPPED / f"{dependencies.name}.tar.gz",
         SHIPPED / f"{for_masters.name}.tar.gz",
-        digest,
+        hashlib.sha256(repr((digest, system.name, runtime.name, PROGRAM_NAMES)).encode()).hexdigest()[:16],
         SHIPPED / f"{project.name}.tar.gz",
         code.hash,
         compiler is not None,
@@ -123,7 +129,7 @@ def ensure(wheels: Wheelhouse, code: Project) -> Environment:
     if not dependencies.exists():
         _build_dependencies(wheels, environment, dependencies, compiler)
     if not for_masters.exists():
-        _build_for_masters(wheels, environment, for_masters, compiler)
+        _build_for_masters(wheels, for_masters, compiler)
     if not project.exists():
         _build_project(code, environment, project, compiler)
     for tree, archive in zip(environment.trees, environment.archives, strict=True):
@@ -132,6 +138,28 @@ def ensure(wheels: Wheelhouse, code: Project) -> Environment:
         layers.prune(directory, (tree,), _match_siblings(tree))
         layers.prune_files(archive, _match_siblings(tree))
     return environment
+
+
+def list_machine_trees(environment: Environment, *, is_master: bool) -> list[Path]:
+    """Returns directories that together contain what the role `base` would install. Needs Linux.
+
+    Returns no directory without bytecode, because each machine would write its own.
+    """
+    if not environment.compiled or environment.system.uncompiled:
+        return []
+    project, dependencies, for_masters = environment.trees
+    venv = dependencies.with_name(f"venv-{environment.architecture}-{environment.dependencies_hash}")
+    with cache_lock("environment"):
+        if not venv.exists():
+            with _new_tree(venv, f"{VENV}/bin") as (_, programs):
+                for path, target in environment.links.items():
+                    (programs.parent / path).symlink_to(target)
+                (programs.parent / "pyvenv.cfg").write_text(f"{environment.configuration}\n")
+                (programs.parent / "dependencies.stamp").write_text(f"{environment.dependencies_hash}\n")
+            layers.prune(venv.parent, (venv,), _match_siblings(venv))
+        layers.hold([venv])
+    bundle = [node_bundle.unpack(layer) for layer in (environment.system, environment.runtime)]
+    return [project, venv, dependencies, *([for_masters] if is_master else []), *bundle]
 
 
 def _match_siblings(tree: Path) -> str:
@@ -158,14 +186,12 @@ def _build_dependencies(wheels: Wheelhouse, environment: Environment, tree: Path
         files = [file for name, file in wheels.ensure().items() if name not in FOR_MASTERS]
         _install(files, wheels, root, site, compiler)
         (site / "masters.pth").write_text(f"{os.path.relpath(MASTER_PACKAGES, environment.site)}\n")
-        _make_venv(environment, root)
-        (root / VENV[1:] / "dependencies.stamp").write_text(f"{environment.dependencies_hash}\n")
 
 
-def _build_for_masters(wheels: Wheelhouse, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
+def _build_for_masters(wheels: Wheelhouse, tree: Path, compiler: Compiler | None) -> None:
     with _new_tree(tree, MASTER_PACKAGES) as (root, site):
         _install([file for name, file in wheels.ensure().items() if name in FOR_MASTERS], wheels, root, site, compiler)
-        site.with_suffix(".stamp").write_text(f"{environment.dependencies_hash}\n")
+        site.with_suffix(".stamp").write_text(f"{wheels.hash}\n")
 
 
 def _install(files: Sequence[Path], wheels: Wheelhouse, root: Path, site: Path, compiler: Compiler | None) -> None:
@@ -207,9 +233,7 @@ def _build_project(code: Project, environment: Environment, tree: Path, compiler
             (site / path.parent).mkdir(parents=True, exist_ok=True)
             (site / path).write_bytes(content)
             if path.suffix == ".py":
-                bytecode = (
-                    path.parent / "__pycache__" / f"{path.stem}.cpython-{environment.python.replace('.', '')}.pyc"
-                )
+                bytecode = path.parent / "__pycache__" / f"{path.stem}.cpython-{NODE_PYTHON.replace('.', '')}.pyc"
                 if os.path.exists(newest / bytecode) and (newest / path).read_bytes() == content:
                     (site / bytecode.parent).mkdir(exist_ok=True)
                     shutil.copyfile(newest / bytecode, site / bytecode)
@@ -218,19 +242,6 @@ def _build_project(code: Project, environment: Environment, tree: Path, compiler
         if compiler is not None:
             compile_files(compiler, root, changed)
         (root / VENV[1:] / "project.stamp").write_text(f"{environment.project_hash}\n")
-
-
-def _make_venv(environment: Environment, root: Path) -> None:
-    """Creates the files that `python3 -m venv --without-pip` would create on a machine, and our names of Python."""
-    venv = root / VENV[1:]
-    (venv / "bin").mkdir()
-    (venv / "bin/python").symlink_to(environment.interpreter)
-    for name in ("python3", f"python{environment.python}", *PROGRAM_NAMES):
-        (venv / "bin" / name).symlink_to("python")
-    (venv / "lib64").symlink_to("lib")
-    (venv / "pyvenv.cfg").write_text(
-        f"home = /usr/bin\ninclude-system-site-packages = false\nversion = {environment.python}\n"
-    )
 
 
 def _write_archive(site: Path, archive: Path) -> None:

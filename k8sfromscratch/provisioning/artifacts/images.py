@@ -10,8 +10,7 @@ An archive is cached under a hash of all its inputs. `:{hash}` in the image's re
 changed image therefore has a new name, and nodes load only changed images again. The name is the same for all
 architectures, so that a cluster can have nodes of several.
 
-One input is `images/debian.lock`, so a security fix in it gives a new image. It has the lowest version of each source package.
-An exact one would fail after some weeks, because Debian's mirrors keep only the latest.
+One input is `images/debian.lock`, so a security fix in it gives a new image.
 """
 
 import hashlib
@@ -19,7 +18,6 @@ import json
 import tempfile
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
-from functools import cache, partial
 from pathlib import Path
 
 import yaml
@@ -27,22 +25,16 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.machine_tool.packages import DebianPackage, build_project_url, list_wheels
-from k8sfromscratch.provisioning.artifacts import oci
-from k8sfromscratch.provisioning.artifacts.bytecode import OPTIONS, Compiler, compile_files, find_compiler
-from k8sfromscratch.provisioning.artifacts.debian import Archive
-from k8sfromscratch.provisioning.artifacts.debian_formats import compare_versions, describe_package
+from k8sfromscratch.provisioning.artifacts import debian_lock, oci
+from k8sfromscratch.provisioning.artifacts.bytecode import OPTIONS, Compiler, add_bytecode, find_compiler
+from k8sfromscratch.provisioning.artifacts.debian import SUITE, Archive, open_archive
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.layers import prune_files
-from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Tree, make_file, make_link
-from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE, SHIPPED
-from k8sfromscratch.provisioning.system import SUITES
 
 RECIPES = PACKAGE / "images"
-LOCK = RECIPES / "debian.lock"
-"""JSON: the name of an image → the name of a source package → its lowest version."""
 
 
 class Links(BaseModel):
@@ -61,7 +53,7 @@ class Recipe(BaseModel):
     reference: str
     lab_reference: str = ""
     """Another name that it has instead in labs."""
-    debian: str = "bookworm"
+    debian: str = SUITE
     packages: list[str]
     keep: list[str] = Field(default_factory=list)
     """Files to keep. An empty list keeps all."""
@@ -103,13 +95,10 @@ def ensure(environment: Environment, optional: Iterable[str] = (), *, is_lab: bo
     whose archive does not exist.
     """
     images = []
-    lock = json.loads(LOCK.read_text())
-    debian = cache(partial(Archive, architecture=environment.architecture))
     for file in (*sorted(RECIPES.glob("*.yaml")), *(RECIPES / "optional" / f"{name}.yaml" for name in optional)):
         recipe = load_recipe(file)
-        if file.stem not in lock:
-            raise SpecError(f"{LOCK} lacks the image {file.stem}: run `make lock UPGRADE=images`")
-        inputs = [file.read_bytes(), json.dumps(lock[file.stem]).encode()]
+        lowest = debian_lock.read_lowest(file.stem)
+        inputs = [file.read_bytes(), json.dumps(lowest).encode()]
         if recipe.wheels:
             inputs.append(environment.project_hash.encode())  # it covers the lock of the wheels
         digest = hashlib.sha256(b"\0".join(inputs)).hexdigest()[:12]
@@ -120,7 +109,9 @@ def ensure(environment: Environment, optional: Iterable[str] = (), *, is_lab: bo
             prefix = f"lab-{prefix}"
         archive = SHIPPED / f"{prefix}-{digest}{'' if environment.compiled else '-source'}.tar"
         if not archive.exists():
-            _build(recipe, reference, archive, environment, debian(recipe.debian), lock[file.stem])
+            _build(
+                recipe, reference, archive, environment, open_archive(recipe.debian, environment.architecture), lowest
+            )
             prune_files(archive, f"{prefix}-*.tar")
         images.append(Image(file.stem, reference, archive, oci.manifest_digest(archive)))
     return images
@@ -136,12 +127,12 @@ def load_recipe(file: Path) -> Recipe:
 def _build(
     recipe: Recipe, reference: str, archive: Path, environment: Environment, debian: Archive, lowest: Mapping[str, str]
 ) -> None:
-    base, urls = _ensure_base(recipe, debian, find_compiler(environment.python) if recipe.bytecode else None, lowest)
+    base, urls = _ensure_base(recipe, debian, find_compiler() if recipe.bytecode else None, lowest)
     layers = [base]
     with tempfile.TemporaryDirectory() as work:
         if recipe.wheels:
             # Two layers, so that a change of our source changes only the small one.
-            project, dependencies = environment.worker_trees
+            project, dependencies, _ = environment.trees
             without = [f"{environment.site[1:]}/{pattern}" for pattern in recipe.without]
             layers.append(oci.make_layer(dependencies, _name_layer(dependencies.name, *without), without))
             layers.append(oci.make_layer(project, Path(work, "project.tar.gz"), without))
@@ -163,17 +154,9 @@ def _ensure_base(
 
     def build() -> Tree:
         tree, packages = build_base(recipe, debian, compiler)
-        for package in packages:
-            if package.source in lowest and compare_versions(package.source_version, lowest[package.source]) < 0:
-                raise ProvisioningError(
-                    f"the mirror has {package.source} {package.source_version}, but {LOCK} requires"
-                    f" {lowest[package.source]}: try again later, or set {MIRROR_VARIABLE} to a mirror that is up to"
-                    " date",
-                    code=Code.MIRROR_OUTDATED,
-                )
-        release = {suite: number for number, suite in SUITES.items()}[recipe.debian]
+        debian_lock.require_lowest(packages, lowest)
         listing.parent.mkdir(parents=True, exist_ok=True)
-        listing.write_text("\n".join(package.build_url("debian", release) for package in packages))
+        listing.write_text("\n".join(debian.build_url(package) for package in packages))
         return tree
 
     return oci.ensure_layer(file, build), listing.read_text().split()
@@ -201,25 +184,8 @@ def build_base(recipe: Recipe, debian: Archive, compiler: Compiler | None = None
     for name, text in recipe.files.items():
         tree.add(name, make_file(text.encode(), 0o755 if text.startswith("#!") else 0o644))
     if compiler is not None:
-        _add_bytecode(tree, recipe.bytecode, compiler)
+        add_bytecode(tree, recipe.bytecode, compiler)
     if recipe.links is not None:
         for name in recipe.links.names.split():
             tree.add(f"{recipe.links.into}/{name}", make_link(recipe.links.program))
-    remaining = {entry.package for entry in tree.entries.values()}
-    return tree, [
-        describe_package(package)
-        for package in debian.index.resolve(recipe.packages)
-        if package["Package"] in remaining
-    ]
-
-
-def _add_bytecode(tree: Tree, directory: str, compiler: Compiler) -> None:
-    with tempfile.TemporaryDirectory() as name:
-        root = Path(name)
-        for path, entry in tree.entries.items():
-            if path.startswith(f"{directory}/") and path.endswith(".py") and not entry.target:
-                (root / path).parent.mkdir(parents=True, exist_ok=True)
-                (root / path).write_bytes(entry.content)
-        compile_files(compiler, root, root.rglob("*.py"))
-        for file in root.rglob("*.pyc"):
-            tree.add(file.relative_to(root).as_posix(), make_file(file.read_bytes()))
+    return tree, debian.list_sources(recipe.packages, tree)

@@ -1,4 +1,4 @@
-"""A directory tree in memory, from which container images are made.
+"""A directory tree in memory, from which container images and the node bundle are made.
 
 The files never touch the control host's file system. Building therefore needs no root, ignores the umask, and works if
 the file system does not distinguish upper and lower case.
@@ -66,17 +66,28 @@ class Tree:
             self.add(parent, DIRECTORY)
         self.entries[path] = entry
 
+    def select(self, patterns: Iterable[str]) -> "Tree":
+        """Returns the paths that match one of the globs, and everything below them. `*` does not match a slash."""
+        selected = Tree()
+        for path in self._match(patterns):
+            selected.add(path, self.entries[path])
+        return selected
+
     def drop(self, patterns: Iterable[str]) -> None:
-        """Removes the paths that match one of the globs, and everything below them. `*` does not match a slash."""
+        """Removes the paths that `select` would return."""
+        for path in self._match(patterns):
+            del self.entries[path]
+
+    def _match(self, patterns: Iterable[str]) -> list[str]:
         globs = [pattern.split("/") for pattern in patterns]
-        dropped: set[str] = set()
+        matched: set[str] = set()
         for path in sorted(self.entries):
             parts = path.split("/")
-            if posixpath.dirname(path) in dropped or any(
+            if posixpath.dirname(path) in matched or any(
                 len(glob) == len(parts) and all(map(fnmatchcase, parts, glob)) for glob in globs
             ):
-                dropped.add(path)
-                del self.entries[path]
+                matched.add(path)
+        return sorted(matched)
 
     def pack(self) -> bytes:
         """Returns a tar archive. Names are sorted and times are zero, so that it depends only on the content."""

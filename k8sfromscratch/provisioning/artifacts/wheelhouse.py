@@ -1,6 +1,6 @@
 """Collects the wheels of the project's dependencies once on the control host, so that nodes need no network access.
 
-    pyproject.toml ─► make lock ─► nodes.lock ─► the pins for one Python and architecture ─► pip download ─► the cache
+    pyproject.toml ─► make lock ─► nodes.lock ─► the pins for one architecture ─► pip download ─► the cache
 
 The lock has the release and the hashes of each package, so all control hosts install the same files. It is a file of the
 package: a changed pin is new code for the machines, which a plan shows and a rollback takes back.
@@ -22,13 +22,13 @@ from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import run
 
 LOCK = PACKAGE / "nodes.lock"
-NODE_PYTHON = "3.11"
-"""Python of Debian 12, which the container images use."""
+NODE_PYTHON = "3.13"
+"""The Python of the node bundle and of our images."""
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 """The supported architectures: their names in Debian and Kubernetes → their names in wheels and in `uname -m`."""
 ARCHITECTURES = {machine: name for name, machine in MACHINES.items()}
 GLIBC_MINORS = (35, 34, 31, 28, 27, 24, 17)
-"""Up to the glibc of the oldest supported release, Ubuntu 22.04."""
+"""The tags of wheels that we accept. The node bundle has a later glibc."""
 
 
 @dataclass(frozen=True)
@@ -46,9 +46,8 @@ class Pin:
 
 @dataclass(frozen=True)
 class Wheelhouse:
-    """The wheels for one Python version, such as "3.11", and one architecture."""
+    """The wheels for the nodes' Python and one architecture."""
 
-    python: str = NODE_PYTHON
     architecture: str = "amd64"
 
     @property
@@ -63,8 +62,8 @@ class Wheelhouse:
         Raises ProvisioningError for an entry without a release or a hash.
         """
         nodes = {
-            "python_version": self.python,
-            "python_full_version": f"{self.python}.0",
+            "python_version": NODE_PYTHON,
+            "python_full_version": f"{NODE_PYTHON}.0",
             "platform_machine": MACHINES[self.architecture],
             "platform_system": "Linux",
             "sys_platform": "linux",
@@ -91,7 +90,7 @@ class Wheelhouse:
     @cached_property
     def hash(self) -> str:
         """Identifies the content of the wheels."""
-        inputs = (self.python, *self.platforms, *map(str, self.pins))
+        inputs = (NODE_PYTHON, *self.platforms, *map(str, self.pins))
         return hashlib.sha256("\n".join(inputs).encode()).hexdigest()[:16]
 
     @property
@@ -102,8 +101,8 @@ class Wheelhouse:
     def pip_options(self) -> list[str]:
         """pip's options that select wheels for the nodes, independent of the Python that runs pip."""
         return [
-            *("--only-binary=:all:", "--implementation=cp", f"--python-version={self.python}"),
-            *(f"--abi={abi}" for abi in (f"cp{self.python.replace('.', '')}", "abi3", "none")),
+            *("--only-binary=:all:", "--implementation=cp", f"--python-version={NODE_PYTHON}"),
+            *(f"--abi={abi}" for abi in (f"cp{NODE_PYTHON.replace('.', '')}", "abi3", "none")),
             *(f"--platform={platform}" for platform in self.platforms),
         ]
 

@@ -105,13 +105,13 @@ def observe_machines(deployment: Deployment) -> Mapping[Machine, Observed]:
 
 def _observe(machine: Machine) -> Observed:
     """The check `dns` needs the whole cluster, so its failure shows no cause."""
-    checks = {name: (check.unit, check.words) for name, check in list_checks(machine).items() if name != "dns"}
     clock = machine.deployment.clock
-    quota_bytes = machine.etcd_quota_bytes if "etcd" in checks else 0
+    quota_bytes = machine.etcd_quota_bytes if machine.is_master and not machine.settings.external_etcd else 0
     listed = (machine.name, machine.address, machine.is_master)
     before_s = clock.now().timestamp()
     try:
         machine.remote.require_response()
+        checks = {name: (check.unit, check.words) for name, check in list_checks(machine).items() if name != "dns"}
         found = machine.remote.examine(checks, _list_ports(machine), machine.sysctls)
     except Unreachable as error:
         return Observed(*listed, None, error.reason, is_reached=False, quota_bytes=quota_bytes)

@@ -22,14 +22,16 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle
-from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES, NODE_PYTHON
+from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.cluster.clock import Clock
+from k8sfromscratch.provisioning.cluster.decisions.containerd_places import Containerd
 from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB
 from k8sfromscratch.provisioning.cluster.host_data import HostData, Node
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.pki import Pki
 from k8sfromscratch.provisioning.cluster.report import Report
+from k8sfromscratch.provisioning.cluster.runtimes import place_containerd
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, merge_flags, read_flags
 from k8sfromscratch.provisioning.cluster.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
 from k8sfromscratch.provisioning.cluster.sections.programs import Program
@@ -118,9 +120,7 @@ class Machine(Node):
 
     @cached_property
     def facts(self) -> MachineFacts:
-        backend = self.settings.backend
-        packages = (*system.list_packages(backend), *system.list_runtime_packages(self.settings.runtime))
-        return self.remote.read_facts(system.list_modules(backend), packages)
+        return self.remote.read_facts(system.list_modules(self.settings.backend))
 
     @cached_property
     def installation(self) -> Installation:
@@ -145,7 +145,7 @@ class Machine(Node):
             return None
         try:
             bundle = self.deployment.remember(name, lambda: open_bundle(Path(name).expanduser()))
-            return bundle.select(self.facts.release, self._get_architecture())
+            return bundle.select(self._get_architecture())
         except (ProvisioningError, OSError) as error:
             raise StepFailed(f"the bundle cannot be used: {error}") from error
 
@@ -158,20 +158,33 @@ class Machine(Node):
 
     @cached_property
     def artifacts(self) -> build.Artifacts:
-        """The Python environment and the container images. The control host builds those that its cache lacks."""
+        """The node bundle, the Python environment and the images. The control host builds those that its cache lacks."""
         if bundled := self.bundled:
             return bundled.get_artifacts(monitoring=self.settings.monitoring)
-        python = system.PYTHONS.get(self.facts.release, NODE_PYTHON)
+        settings = self.settings
         architecture = self._get_architecture()
         mirror.offer_sources(self.remote.read_apt_sources)
         try:
-            return build.ensure(python, architecture, monitoring=self.settings.monitoring, is_lab=self.data.is_lab)
+            return build.ensure(
+                architecture, monitoring=settings.monitoring, registry=settings.registry, is_lab=self.data.is_lab
+            )
         except (ProvisioningError, OSError) as error:
             raise StepFailed(f"this host cannot build the files for the machines: {error}") from error
 
     @property
     def wanted_release(self) -> Release:
         return Release(self.artifacts.environment.version, DATA_FORMAT, self.artifacts.environment.identity)
+
+    @property
+    def containerd(self) -> Containerd | None:
+        return place_containerd(self.facts, self.settings.runtime)
+
+    @property
+    def ca_file(self) -> str:
+        """The file with the CAs that its services trust, or "" if they read /etc/ssl/certs. The bundle's is a fallback."""
+        if self.facts.has_ca_directory:
+            return ""
+        return self.facts.ca_file or f"{layout.SYSTEM}/{layout.LAYER_CERTIFICATES}"
 
     @property
     def sysctls(self) -> dict[str, str]:

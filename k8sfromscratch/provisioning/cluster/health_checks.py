@@ -29,13 +29,15 @@ def select_checks(machine: Machine, *names: str) -> list[Check]:
 
 
 def list_checks(machine: Machine) -> dict[str, Check]:
-    """Returns the check of each component by its name, and those named `node` and `dns`."""
+    """Returns the check of each component by its name, and those named `node` and `dns`. Raises StepFailed."""
     settings = machine.settings
     data = machine.data
     is_compact = settings.control_plane == "compact"
     has_flannel = settings.cni == "flannel"
     checks = _list_masters_checks(machine) if machine.is_master else {}
-    checks["containerd"] = Check("containerd.service", "run ctr version" if settings.runtime == "docker" else HAS_CRI)
+    if machine.containerd:
+        words = "run ctr version" if settings.runtime == "docker" else HAS_CRI
+        checks["containerd"] = Check(machine.containerd.unit, words)
     if settings.runtime == "docker":
         checks["docker"] = Check("docker.service", "run docker version")
         checks["cri-dockerd"] = Check("cri-dockerd.service", "run test -S /run/cri-dockerd.sock")

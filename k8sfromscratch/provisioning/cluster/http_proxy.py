@@ -1,15 +1,12 @@
-"""The files with which apt and the container runtimes use an HTTP proxy. Pods and our components do not use it.
+"""The file with which the container runtimes and `reboot --update` use an HTTP proxy.
 
-The URL of a proxy can contain a password. It is therefore in private files, and not in a unit.
+Pods and our components do not use it. The URL of a proxy can contain a password. It is therefore in a private file, and
+not in a unit.
 """
 
-import re
-from urllib.parse import urlsplit
-
 from k8sfromscratch.provisioning.cluster.deployment import Machine
-from k8sfromscratch.provisioning.files import PRIVATE, PUBLIC, File
+from k8sfromscratch.provisioning.files import File
 
-APT_FILE = "/etc/apt/apt.conf.d/90k8sfromscratch-proxy"
 ENVIRONMENT_FILE = "/etc/kubernetes/proxy.env"
 
 
@@ -30,18 +27,6 @@ def list_direct_hosts(machine: Machine) -> list[str]:
         *(host for node in machine.deployment.machines for host in (node.name, node.dns_name, node.address, *node.ips)),
     ]
     return list(dict.fromkeys(filter(None, [*machine.settings.no_proxy, *cluster])))
-
-
-def build_apt_files(machine: Machine) -> list[File]:
-    """Returns apt's configuration, or no file. apt knows exceptions only for single hosts."""
-    if not (proxies := _list_proxies(machine)):
-        return []
-    direct = [host for host in list_direct_hosts(machine) if re.fullmatch(r"\w[-\w.]*", host)]
-    lines = [f'Acquire::{scheme}::Proxy "{url}";\n' for scheme, url in proxies.items()]
-    lines += [f'Acquire::{scheme}::Proxy::{name} "DIRECT";\n' for scheme in ("http", "https") for name in direct]
-    # apt warns other users about a file that they cannot read.
-    has_password = any("@" in urlsplit(url).netloc for url in proxies.values())
-    return [File(APT_FILE, "".join(lines), mode=PRIVATE if has_password else PUBLIC)]
 
 
 def build_environment_files(machine: Machine) -> list[File]:

@@ -108,6 +108,10 @@ class ClusterSettings(ComponentFlags):
         description="the only release of k8sfromscratch that may deploy this cluster",
     )
     runtime: Literal["containerd", "docker"] = Field("containerd", description="container runtime of the kubelets")
+    containerd_program: Literal["bundled", "machine"] = Field(
+        "bundled",
+        description="`machine` runs the machine's own containerd and runc, such as version 2, instead of ours",
+    )
     containerd_config: ContainerdConfig = Field(
         "", description="TOML that is merged into containerd's config.toml, such as a second runtime"
     )

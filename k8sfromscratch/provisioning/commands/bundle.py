@@ -1,6 +1,6 @@
 """`kfs cluster bundle`: writes one file with all that `apply` would download, for networks without internet access.
 
-It reads no machine, and packs only `manifests` as the cluster file has it. It includes the packages and images of all
+It reads no machine, and packs only `manifests` as the cluster file has it. It includes the programs and images of all
 other settings, so that the user can change them later without a new bundle.
 """
 
@@ -16,14 +16,12 @@ from pathlib import Path
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage
 from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, is_bundle, write_bundle
-from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.images import RECIPES, Image, load_recipe
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import bundle_manifests, selection
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.images.sources import find_images
 from k8sfromscratch.provisioning.images.transfer import write_images
-from k8sfromscratch.provisioning.system import PYTHONS, SUITES, list_all_packages
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -38,19 +36,9 @@ def run(arguments: argparse.Namespace) -> int:
     architectures = sorted(set(arguments.architecture or ["amd64"]))
     with tempfile.TemporaryDirectory(dir=output.parent) as folder:
         downloads, images = collect_user_files(arguments, architectures, Path(folder).absolute())
-        contents = [
-            _collect_system(version, architecture, images[architecture], arguments.package)
-            for version in sorted(set(arguments.debian or SUITES))
-            for architecture in architectures
-        ]
+        contents = [_collect_system(architecture, images[architecture]) for architecture in architectures]
         write_bundle(output, [replace(system, downloads=downloads) for system in contents])
-    systems = {
-        system.name: {
-            "packages": len(system.packages),
-            "images": [image.reference for image in system.artifacts.images],
-        }
-        for system in contents
-    }
+    systems = {system.name: {"images": [image.reference for image in system.artifacts.images]} for system in contents}
     if arguments.json:
         selection.print_json({"file": str(output), "size_bytes": output.stat().st_size, "systems": systems})
     else:
@@ -59,18 +47,12 @@ def run(arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _collect_system(version: str, architecture: str, images: list[Image], more_packages: list[str]) -> BundledSystem:
-    release = f"debian {version}"
-    print(f"Collecting the files for {release} {architecture}", file=sys.stderr)
-    archive = Archive(SUITES[version], architecture)
-    packages = archive.index.resolve([*list_all_packages(release), *more_packages])
-    built = build.ensure(PYTHONS[release], architecture, monitoring=True, is_lab=False)
+def _collect_system(architecture: str, images: list[Image]) -> BundledSystem:
+    print(f"Collecting the files for {architecture}", file=sys.stderr)
+    built = build.ensure(architecture, monitoring=True, registry=True, is_lab=False)
     # An image of the user's replaces ours of the same name.
     by_reference = {image.reference: image for image in (*built.images, *images)}
-    files = archive.download_packages(packages)
-    return BundledSystem(
-        release, replace(built, images=tuple(by_reference.values())), list(zip(packages, files, strict=True))
-    )
+    return BundledSystem(replace(built, images=tuple(by_reference.values())))
 
 
 def collect_user_files(

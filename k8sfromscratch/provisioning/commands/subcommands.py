@@ -14,7 +14,6 @@ from typing import Any
 
 from k8sfromscratch.command_options import add_report_formats
 from k8sfromscratch.provisioning.commands.selection import FILE_NAME, HAS_CHANGES, drop_separator
-from k8sfromscratch.provisioning.system import SUITES
 
 Parser = argparse.ArgumentParser
 
@@ -268,17 +267,19 @@ def _add_files(group: Any) -> None:
     support = _add(group, "support", "commands.maintenance:collect_report", summary, add_cluster)
     support.add_argument("archive", type=Path, nargs="?", metavar="FILE", help="default: CLUSTER-support-TIME.tar.gz")
 
-    summary = "list the packages and images that the machines have"
+    summary = "list the packages and images that we have installed"
     packages = _add(group, "packages", "commands.packages:run", summary, add_cluster, _add_json, _add_nodes)
     packages.add_argument("--cyclonedx", action="store_true", help="print a software bill of materials instead")
 
-    summary = "write a file with all packages and images, for networks without internet access"
+    summary = "get Debian's latest fixes for the machines' programs, which the next `apply` installs"
+    _add(group, "update", "commands.update:run", summary, _add_json)
+
+    summary = "write a file with all programs and images, for networks without internet access"
     bundle = _add(group, "bundle", "commands.bundle:run", summary, _add_json)
     bundle.add_argument("output", type=Path, metavar="FILE", help="the file to write")
     bundle.add_argument(
         "-f", "--file", type=Path, help=f"the cluster file with `manifests` (default: {FILE_NAME}, if it exists)"
     )
-    bundle.add_argument("--debian", action="append", choices=SUITES, help="a release of the machines (default: all)")
     bundle.add_argument(
         "--architecture",
         action="append",
@@ -298,7 +299,6 @@ def _add_files(group: Any) -> None:
         metavar="PATTERN",
         help="complete names of images that the machines can pull, such as 'registry.example.org/*'",
     )
-    bundle.add_argument("--package", action="append", default=[], help="a Debian package that your own roles install")
 
     _add(group, "schema", "commands.schema:run", "print the JSON schema of the cluster file")
 

@@ -46,6 +46,7 @@ def _parse_examination(found: Mapping[str, Any]) -> Examination:
         is_etcd_damaged="is_damaged" in (found["etcd"] or {}),
         changed_files=[*found["changed_files"], *filter(None, [installed.changed_file])],
         release=installed.current,
+        bundle_date=installed.bundle_date,
         unfinished="restore" if found["is_restore_unfinished"] else installed.interrupted_command,
         etcd=parse_etcd(found["etcd"] or {}),
         keys=parse_key_set(found["keys"]) if found["keys"] else None,

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from k8sfromscratch.provisioning.connections.machine_facts import group_lines
+from k8sfromscratch.provisioning.connections.proc_net import parse_tables
 from k8sfromscratch.provisioning.keys.fingerprints import fingerprint_certificates
 from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
 from k8sfromscratch.provisioning.rollout.decisions.rollout import Release
@@ -38,6 +39,10 @@ class Installed:
     changed_file: str = ""
     """A path in the installed code that somebody has changed."""
     has_master_packages: bool = False
+    packages: tuple[str, ...] = ()
+    """The URLs of the packages in its node bundle."""
+    bundle_date: str = ""
+    """The day on which Debian had these packages, such as `2027-01-02`."""
     next: Release | None = None
     """Code that is prepared and does not run yet."""
     earlier: Release | None = None
@@ -183,7 +188,7 @@ def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Instal
     settings = {name: flags.get((unit, flag), usual) for name, (unit, flag, usual) in SETTINGS.items() if unit in units}
     return Installation(
         uid=int(values["uid"][0]),
-        addresses=tuple(values.get("address", ())),
+        addresses=(*values.get("address", ()), *(address for address, _ in parse_tables(values).addresses)),
         # A file that contains no certificate is damaged, and the deployment repairs it.
         keys={name: fingerprint for name, fingerprint in authorities.items() if fingerprint}
         | {name: fingerprint for name, fingerprint, _ in map(str.split, values.get("key", ()))},

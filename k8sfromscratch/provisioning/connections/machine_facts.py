@@ -1,7 +1,10 @@
 """The facts about a machine's operating system that the preflight checks, from `templates/scripts/machine_facts.sh`."""
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+
+from k8sfromscratch.provisioning.connections.proc_net import parse_tables
 
 
 @dataclass(frozen=True)
@@ -13,6 +16,12 @@ class MachineFacts:
     """User ID that commands run with; 0 is root."""
     systemd: str = ""
     """Name of process 1."""
+    systemd_version: int = 0
+    kernel_version: tuple[int, ...] = ()
+    page_kib: int = 0
+    """These three are empty if the machine does not show them."""
+    missing_programs: tuple[str, ...] = ()
+    is_selinux_enforcing: bool = False
     memory_mb: int = 0
     memory_limit_mb: int = 0
     """The limit of a machine that is a container, or 0. Its `memory_mb` is that of its host."""
@@ -22,7 +31,6 @@ class MachineFacts:
     clock_s: float = 0.0
     """The machine's time in seconds since 1970."""
     swap: bool = False
-    apt: bool = True
     missing_modules: tuple[str, ...] = ()
     disabled_modules: tuple[str, ...] = ()
     """Modules that a line `install NAME /bin/false` in /etc/modprobe.d disables."""
@@ -30,11 +38,26 @@ class MachineFacts:
     """Missing cgroup controllers."""
     has_split_controllers: bool = False
     """True if some controllers belong to cgroups of version 1, and others to version 2."""
-    has_crun: bool = False
-    has_other_containerd: bool = False
-    """True if containerd is from Docker's package, not from the distribution."""
-    missing_packages: tuple[str, ...] = ()
-    """Packages that are neither installed nor in apt's lists. Empty if apt has no lists."""
+    active_units: frozenset[str] = frozenset()
+    """The runtimes, network managers and firewalls that run, such as `firewalld.service`."""
+    own_units: frozenset[str] = frozenset()
+    """Those of the kubelet and the runtimes that a deployment has written."""
+    containerd: str = ""
+    dockerd: str = ""
+    """The paths of the machine's own programs."""
+    containerd_major: int = 0
+    runs_own_containerd: bool = False
+    """True if our unit starts the machine's containerd."""
+    is_docker_configured: bool = False
+    """True if Docker has a configuration file, or starts with the machine."""
+    network_configurations: tuple[str, ...] = ()
+    """The paths of the files of CNI."""
+    static_pods: tuple[str, ...] = ()
+    """The paths of the manifests of a control plane."""
+    has_ca_directory: bool = True
+    """True if OpenSSL can find each CA by its hash in /etc/ssl/certs."""
+    ca_file: str = ""
+    """The file with all CAs that the machine trusts."""
     sysctls_writable: bool = True
     sysctls: tuple[tuple[str, str, str], ...] = ()
     """(file, key, value) of settings that override ours at the next boot."""
@@ -77,34 +100,50 @@ def parse_facts(lines: Iterable[str]) -> MachineFacts:
             (first, rest) for first, space, rest in (entry.partition(" ") for entry in values.get(key, ())) if space
         ]
 
+    def read_numbers(key: str) -> tuple[int, ...]:
+        return tuple(map(int, re.findall(r"\d+", get_value(key))))
+
+    tables = parse_tables(values)
     return MachineFacts(
         release=get_value("release"),
         architecture=get_value("architecture"),
         uid=int(get_value("uid") or 0),
         systemd=get_value("systemd"),
+        systemd_version=next(iter(read_numbers("systemd_version")), 0),
+        kernel_version=read_numbers("kernel")[:2],
+        page_kib=next(iter(read_numbers("page_size")), 0),
+        missing_programs=tuple(values.get("no_program", ())),
+        is_selinux_enforcing=get_value("selinux") == "1",
         memory_mb=int(get_value("memory_kb") or 0) // 1024,
         memory_limit_mb=int(get_value("memory_limit") or 0) // 2**20,
         disk_mb={where: int(free_kb) // 1024 for where, free_kb in pairs("disk") if free_kb.isdigit()},
         deployed=get_value("deployed") == "yes",
         clock_s=float(get_value("clock") or 0),
         swap=get_value("swap") == "on",
-        apt=get_value("no_apt") == "",
         missing_modules=tuple(values.get("no_module", ())),
         missing_controllers=tuple(values.get("no_controller", ())),
         has_split_controllers=get_value("split_controllers") == "yes",
-        has_crun=get_value("crun") == "yes",
-        has_other_containerd=get_value("other_containerd") == "yes",
-        missing_packages=tuple(values.get("no_package", ())),
+        active_units=frozenset(values.get("active", ())),
+        own_units=frozenset(values.get("own", ())),
+        containerd=get_value("containerd"),
+        dockerd=get_value("dockerd"),
+        containerd_major=next(iter(read_numbers("containerd_version")), 0),
+        runs_own_containerd=get_value("runs_own_containerd") == "yes",
+        is_docker_configured=get_value("docker_configured") == "yes",
+        network_configurations=tuple(values.get("cni", ())),
+        static_pods=tuple(values.get("static_pod", ())),
+        has_ca_directory=get_value("no_ca_directory") == "",
+        ca_file=get_value("ca_file"),
         sysctls_writable=get_value("read_only_sysctls") == "",
         sysctls=tuple((file, *rest.partition(" ")[::2]) for file, rest in pairs("sysctl") if " " in rest),
-        addresses=tuple(pairs("address")),
-        routes=tuple(pairs("route")),
+        addresses=(*pairs("address"), *tables.addresses),
+        routes=(*pairs("route"), *tables.routes),
         disabled_modules=tuple(values.get("disabled_module", ())),
         is_opt_noexec=get_value("opt_noexec") == "yes",
         dropping_chains=tuple(values.get("drops_forwarded", ())),
         has_legacy_drop=get_value("legacy_drops_forwarded") == "yes",
-        has_default_route=get_value("no_default_route") == "",
-        has_ipv6_default=get_value("ipv6_default") == "yes",
+        has_default_route=get_value("no_default_route") == "" or bool(tables.default_device),
+        has_ipv6_default=get_value("ipv6_default") == "yes" or tables.has_ipv6_default,
         name_servers=tuple(values.get("name_server", ())),
         ports={
             int(port): process_name.partition('"')[2].partition('"')[0] or "another program"

@@ -26,6 +26,7 @@ from k8sfromscratch.provisioning.connections.api_calls import ApiCalls
 from k8sfromscratch.provisioning.connections.diagnosis_calls import DiagnosisCalls
 from k8sfromscratch.provisioning.connections.installation import Installation, Installed
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
+from k8sfromscratch.provisioning.connections.proc_net import PRINT_TABLES
 from k8sfromscratch.provisioning.connections.shell import Presence, Result, Shell, build_optional_call, build_script
 from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB, VolumeCalls
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
@@ -85,6 +86,10 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
             self._shell.unreachable_reason = error.reason
             raise
 
+    def prepare_update(self) -> None:
+        """Waits until no other program uses the package manager, and reads its sources. Installs nothing."""
+        self._shell.run_step("prepare_update", timeout_s=UPDATE_S)
+
     def update_system(self) -> None:
         self._shell.run_step("update_system", timeout_s=UPDATE_S)
 
@@ -112,10 +117,9 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
             raise StepFailed(f"{self._shell.name}: only SSH and @local are supported")
         return (other[0], other[1]) if state == "held" else None
 
-    def read_facts(self, modules: Sequence[str], packages: Sequence[str]) -> MachineFacts:
-        pythons = " ".join(f"{release.replace(' ', '-')}={version}" for release, version in system.PYTHONS.items())
-        script = build_script("machine_facts", MODULES=" ".join(modules), PACKAGES=" ".join(packages), PYTHONS=pythons)
-        return parse_facts(self._shell.run(script).splitlines())
+    def read_facts(self, modules: Sequence[str]) -> MachineFacts:
+        script = build_script("machine_facts", MODULES=" ".join(modules))
+        return parse_facts(self._shell.run(f"{script}{PRINT_TABLES}; true").splitlines())
 
     def read_installation(self, *, with_nodes: bool = True, with_release: bool = True) -> Installation:
         script = build_script(
@@ -126,7 +130,7 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
             ENCRYPTION_KEY=fingerprints.ENCRYPTION_KEY,
         )
         tool = build_optional_call("facts.read")
-        both = f'{{\n{script}}} 2>/dev/null & facts=$({tool}) || exit; wait; printf "%s\\n" "$facts"'
+        both = f'{{\n{script}{PRINT_TABLES}; }} 2>/dev/null & facts=$({tool}) || exit; wait; printf "%s\\n" "$facts"'
         arguments = {"timeout_factor": self._timeout_factor, "with_nodes": with_nodes, "with_release": with_release}
         *lines, facts = self._shell.run_with_tool(both, arguments).splitlines()
         return installation.parse_installation(lines, json.loads(facts))

@@ -23,7 +23,7 @@ from k8sfromscratch.provisioning.shell import attempt
 TOOL_DIRECTORY = "/run/k8sfromscratch-tool"
 SSH_FAILED = 255
 _NO_TOOL = "the machine tool is missing"
-_PATHS = {name: value for name, value in vars(layout).items() if name.isupper() and isinstance(value, str)}
+_PATHS = {name: value for name, value in vars(layout).items() if name.isupper() and str(value).startswith("/")}
 
 
 class Presence(Enum):
@@ -96,9 +96,9 @@ def _read_script(name: str) -> str:
 
 
 def build_script(*names: str, **variables: str) -> str:
-    """Returns the text of the scripts after the assignments of their variables."""
+    """Returns the text of the scripts after the assignments of their variables and of PATH."""
     assignments = "".join(f"{name}={shlex.quote(value)}\n" for name, value in (_PATHS | variables).items())
-    return assignments + "".join(map(_read_script, names))
+    return f"{layout.SET_PATH}\n{assignments}" + "".join(map(_read_script, names))
 
 
 def read_timeout_factor(data: Any) -> Any:
@@ -146,7 +146,7 @@ class Shell:
         name, content = pack_tool()
         path = f"{TOOL_DIRECTORY}/{name}"
         stdin = json.dumps(arguments)
-        script = f"export KFS_TOOL_TIMEOUT_FACTOR={self.timeout_factor}\n{script}"
+        script = f"{layout.SET_PATH}\nexport KFS_TOOL_TIMEOUT_FACTOR={self.timeout_factor}\n{script}"
         guard = f'[ -d {path} ] || [ ! -x {layout.PYTHON} ] || {{ cat >/dev/null; echo "{_NO_TOOL}" >&2; exit 1; }}\n'
         result = self.attempt(guard + script, stdin=stdin, timeout_s=timeout_s)
         if not result.succeeded and result.stderr.endswith(_NO_TOOL):

@@ -15,12 +15,12 @@ from dataclasses import dataclass
 from typing import IO, Protocol
 
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.machine_tool.layout import CTR
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage, Part
 from k8sfromscratch.provisioning.artifacts.oci import add_file
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.shell import run
 
-CTR = "ctr --namespace k8s.io"
 MARK = "the output begins"
 
 Command = Callable[[str], list[str]]
@@ -112,8 +112,9 @@ def _read(command: Command, script: str) -> str:
 
 
 def read_architecture(command: Command) -> str:
-    """Returns `amd64` or `arm64`. All machines run Debian, which has the same names as images. Raises CommandFailed."""
-    return _read(command, "dpkg --print-architecture").strip()
+    """Returns the machine's architecture as images name it, such as `amd64`. Raises CommandFailed."""
+    machine = _read(command, "uname -m").strip()
+    return {"x86_64": "amd64", "aarch64": "arm64"}.get(machine, machine)
 
 
 def find_store(command: Command) -> ImageStore:

@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from pyinfra.api.facts import FactBase
 
+from k8sfromscratch.machine_tool.layout import CTR
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.operations.session import get_session
 
@@ -86,18 +87,6 @@ class Certificates(FactBase[dict[str, str]]):
         return {path: text.replace("|", "\n") for path, _, text in (line.partition(" ") for line in output)}
 
 
-class Packages(FactBase[set[str]]):
-    """The installed ones of these packages. pyinfra's `DebPackages` lists and parses all packages of the machine."""
-
-    default = set
-
-    def command(self, items: Sequence[str]) -> str:
-        return f"dpkg-query --show --showformat='${{db:Status-Status}} ${{Package}}\\n' {shlex.join(items)} 2>/dev/null; true"
-
-    def process(self, output: list[str]) -> set[str]:
-        return {line.removeprefix("installed ") for line in output if line.startswith("installed ")}
-
-
 @dataclass(frozen=True)
 class UnitState:
     """State of a systemd unit. `inputs` identifies what the running process was started with (see
@@ -162,19 +151,6 @@ class Units(FactBase[dict[str, UnitState]]):
         }
 
 
-class IncompleteCopies(FactBase[set[str]]):
-    """For pairs of directories: each second one that lacks a name of the first."""
-
-    default = set
-
-    def command(self, items: Sequence[tuple[str, str]]) -> str:
-        loop = 'for f in {0}/*; do test -e {1}/"${{f##*/}}" || echo {1}; done'
-        return "; ".join(loop.format(*map(shlex.quote, pair)) for pair in items)
-
-    def process(self, output: list[str]) -> set[str]:
-        return set(output)
-
-
 class CommandSucceeds(FactBase[bool]):
     """Whether a shell command succeeds, for example a health check."""
 
@@ -206,7 +182,7 @@ class ContainerdImages(FactBase[dict[str, str]]):
     default = dict
 
     def command(self, items: Sequence[str]) -> str:
-        return "ctr --namespace k8s.io images list 2>/dev/null || true"
+        return f"{CTR} images list 2>/dev/null || true"
 
     def process(self, output: list[str]) -> dict[str, str]:
         return {line.split()[0]: line.split()[2] for line in output[1:] if line.strip()}

@@ -16,6 +16,10 @@ from dataclasses import dataclass
 
 from pyinfra.api import FactBase
 
+from k8sfromscratch.machine_tool.layout import SET_PATH
+from k8sfromscratch.provisioning.connections.machine_facts import group_lines
+from k8sfromscratch.provisioning.connections.proc_net import PRINT_TABLES, parse_tables
+
 OWN_DEVICES = ("cni", "flannel", "docker", "br-", "virbr", "veth")
 
 
@@ -44,17 +48,19 @@ class ReadLogin(FactBase[Login]):
 
     def command(self) -> str:
         return (
-            'PATH=$PATH:/usr/sbin:/sbin; id -u; echo "ssh $SSH_CONNECTION"; echo route $(ip -4 route show default);'
-            " ip -o address show scope global; true"
+            f'exec 2>/dev/null; {SET_PATH}; id -u; echo "ssh $SSH_CONNECTION"; echo route $(ip -4 route show default);'
+            f" ip -o address show scope global; {PRINT_TABLES}; true"
         )
 
     def process(self, output: list[str]) -> Login:
-        uid, ssh, route, *lines = (line.split() for line in output)
+        tables = parse_tables(group_lines(output))
+        uid, ssh, route, *lines = (line.split() for line in output if not line.startswith("proc_"))
+        addresses = tuple((words[3].partition("/")[0], words[1]) for words in lines if "temporary" not in words)
         return Login(
             int(uid[0]),
             ssh[3] if len(ssh) > 3 else "",
-            route[route.index("dev") + 1] if "dev" in route else "",
-            tuple((words[3].partition("/")[0], words[1]) for words in lines if "temporary" not in words),
+            route[route.index("dev") + 1] if "dev" in route else tables.default_device,
+            addresses or tables.global_addresses,
         )
 
 

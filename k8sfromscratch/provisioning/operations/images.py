@@ -6,14 +6,15 @@ from collections.abc import Callable, Sequence
 from pyinfra.api import FileUploadCommand
 from pyinfra.context import host
 
+from k8sfromscratch.machine_tool.layout import CTR
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.facts import CommandSucceeds, ContainerdImages, DockerImages, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps
 
-CTR = "ctr --namespace k8s.io images"
-IS_STOPPED = "command -v ctr && ! systemctl is-active containerd"
+IS_STOPPED = f"{CTR} --version && ! systemctl is-active containerd kfs-containerd"
+"""`is-active` succeeds if one of the units runs."""
 
 
 @machine_operation(lambda wanted: {ContainerdImages: ()})
@@ -31,7 +32,8 @@ def containerd_images(machine: Machine, wanted: Sequence[Image]) -> Commands:
 
     def load(image: Image, path: str) -> str:
         # The label keeps the kubelet from deleting the image if the disk is full.
-        return f"{CTR} import {unpacking}{path} && {CTR} label {shlex.quote(image.reference)} io.cri-containerd.pinned=pinned"
+        label = f"{CTR} images label {shlex.quote(image.reference)} io.cri-containerd.pinned=pinned"
+        return f"{CTR} images import {unpacking}{path} && {label}"
 
     yield from _load(machine, [image for image in wanted if present.get(image.reference) != image.digest], load)
 

@@ -59,7 +59,7 @@ class Service:
 
     @property
     def is_component(self) -> bool:
-        return self.command[0].startswith(VENV)
+        return self.command[0].startswith(f"{VENV}/")
 
 
 def build_unit_file(name: str, text: str) -> File:
@@ -87,7 +87,7 @@ def component(
     if program := machine.find_program(name):
         command = f"{PROGRAMS}/{hash_file(program.path)[:16]}/{name}"
         values: dict[str, Any] = {"command": command, "argv": translate_flags(name, argv, program), "is_upstream": True}
-        values["start_s"] = find_start_s(machine)
+        values |= {"start_s": find_start_s(machine), "ca_file": machine.ca_file}
         return replace(service(name, files, description=description, stop_s=stop_s, **values), program=program.path)
     return python_service(machine, name, description, module, argv, files, stop_s)
 
@@ -122,6 +122,7 @@ def python_service(
         command=f"{python} -m {module}",
         argv=argv,
         is_upstream=False,
+        ca_file=machine.ca_file,
         description=description,
         stop_s=stop_s,
         start_s=find_start_s(machine),

@@ -8,10 +8,10 @@ if the API can work without it.
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from k8sfromscratch import __version__
 from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
+from k8sfromscratch.provisioning.artifacts.package_changes import describe_downgrades
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.check.decisions.store import describe_lost_quorum
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
@@ -21,11 +21,13 @@ from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.members.decisions.membership import list_unread_masters
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster, refuse
 from k8sfromscratch.provisioning.preflight.requirements import (
+    UPGRADE_MB,
     Requirements,
     find_unmet_requirements,
     list_warnings,
 )
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, check_downgrade, check_version
+from k8sfromscratch.provisioning.system import FIREWALLD
 
 CONNECT_S = 8
 """The machine's `timeout_factor` multiplies this time. It passes only if a port is blocked."""
@@ -120,8 +122,6 @@ def _check_machine(machine: Machine) -> list[str]:
     before_s = clock.now().timestamp()
     facts = machine.facts
     after_s = clock.now().timestamp()
-    if machine.data.bundle:
-        facts = replace(facts, missing_packages=())
     ranges = {"pod_cidr": settings.pod_ranges, "service_cidr": settings.service_ranges}
     # Masters also run a kubelet, so the workers' ports apply to every machine.
     groups = {"workers": True, "masters": machine.is_master, "balanced": machine.uses_balancer}
@@ -136,11 +136,16 @@ def _check_machine(machine: Machine) -> list[str]:
         has_resolv_conf="resolv_conf" in machine.read_user_flags("kubelet_flags"),
         has_users_plugin=facts.deployed and settings.cni != "flannel",
         has_fixed_ranges=_has_fixed_ranges(machine.deployment),
+        has_flannel=settings.cni == "flannel",
+        runtime=settings.runtime,
+        containerd_program=settings.containerd_program,
+        has_registries=bool(settings.registry or settings.registries),
     )
     for warning in list_warnings(facts, wanted):
         machine.deployment.report.notify(f"{machine.name}: {warning}")
     problems = find_unmet_requirements(facts, wanted, (before_s, after_s))
-    return problems if problems or facts.deployed else _check_firewall(machine)
+    # The role `base` opens firewalld.
+    return problems if problems or facts.deployed or FIREWALLD in facts.active_units else _check_firewall(machine)
 
 
 def _has_fixed_ranges(deployment: Deployment) -> bool:
@@ -186,7 +191,28 @@ def _check_version(machine: Machine) -> str | None:
         return Code.ROLE_CHANGE_IN_UPGRADE.mark(
             f"{machine.name} would become a master during an upgrade: deploy it as a worker first"
         )
-    return check_version(machine.name, installed.current, machine.wanted_release)
+    return check_version(machine.name, installed.current, machine.wanted_release) or _check_programs(machine)
+
+
+def _check_programs(machine: Machine) -> str | None:
+    installed = machine.installation.release
+    wanted = machine.artifacts.environment
+    older = describe_downgrades(installed.packages, (*wanted.system.packages, *wanted.runtime.packages))
+    if older and not machine.data.allow_downgrade:
+        return Code.DOWNGRADE.mark(
+            f"this host would bring older programs to {machine.name} ({', '.join(older)}): run `kfs cluster update`,"
+            " write a new bundle if you use one, or add --allow-downgrade"
+        )
+    is_present = any(
+        release.has_dependencies(wanted.dependencies_hash)
+        for release in filter(None, (installed.current, installed.next))
+    )
+    free_mb = machine.facts.disk_mb.get("/opt", UPGRADE_MB)
+    if not is_present and free_mb < UPGRADE_MB:
+        return Code.DISK_LOW.mark(
+            f"{machine.name}: /opt has {free_mb} MB free, and the upgrade needs {UPGRADE_MB} MB: free some space"
+        )
+    return None
 
 
 preflight = Procedure("Preflight", check=lambda machine: _check_all(machine.deployment))

@@ -3,21 +3,32 @@
 The functions have no side effects, so each rule can be tested with simple values.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.check.decisions.machines import FREE_MIN_MB, measure_clock_offset_s
+from k8sfromscratch.provisioning.cluster import runtimes
 from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB
 from k8sfromscratch.provisioning.cluster.ip_families import NODE_MASK_SIZES
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
-from k8sfromscratch.provisioning.system import PYTHONS, describe_supported_releases
+from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
+from k8sfromscratch.provisioning.system import FIREWALLD, FLANNEL_CONFIGURATION
 
+TESTED_RELEASES = ("debian 12", "debian 13")
+KERNEL_MIN = (5, 13)
+"""Upstream's minimum for kube-proxy with nftables."""
+SYSTEMD_MIN = 246
+"""It has added CoredumpFilter, which keeps keys out of core dumps."""
+PAGE_KIB_MAX = 64
+"""The programs of the node bundle and the wheels are aligned to this size."""
 MEMORY_MB = {"masters": MASTER_MIN_MIB, "workers": 450}
 DISK_MB = 1500
 """Required free space below /opt and /var/lib for the environment, images and etcd."""
+UPGRADE_MB = 700
+"""Required free space below /opt for a new node bundle and environment, beside those that run."""
 PORTS = {
     "masters": {
         2379: "etcd's clients",
@@ -70,6 +81,10 @@ class Requirements:
     """True if the user's network plugin may have devices and routes in `pod_cidr`, with any names."""
     has_fixed_ranges: bool = False
     """True if the cluster exists, so that the user cannot choose other ranges."""
+    has_flannel: bool = True
+    runtime: str = "containerd"
+    containerd_program: str = "bundled"
+    has_registries: bool = False
 
 
 @dataclass(frozen=True)
@@ -91,8 +106,17 @@ def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, ask
     if facts.uid != 0:
         # Other users cannot read all facts.
         return [NOT_ROOT.format(uid=facts.uid)]
+    if facts.missing_programs:
+        # The other facts are incomplete then.
+        return [
+            Code.PROGRAM_MISSING.mark(f"the programs {', '.join(facts.missing_programs)} are missing: install them")
+        ]
     return [
         *_check_system(facts),
+        *runtimes.list_problems(
+            facts, requirements.runtime, requirements.containerd_program, has_registries=requirements.has_registries
+        ),
+        *_check_leftovers(facts, requirements),
         *_check_resources(facts, requirements),
         *_check_clock(facts, asked_s),
         *_check_kernel(facts, requirements),
@@ -102,38 +126,66 @@ def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, ask
     ]
 
 
-def list_warnings(facts: MachineFacts, requirements: Requirements) -> list[str]:
-    """Returns the overlapping routes with which an existing cluster still works."""
-    return [
-        f"{overlap.text}. The cluster works, but hides the hosts of that network whose addresses it uses"
-        for setting, range_ in _list_ranges(requirements)
-        for overlap in _list_overlaps(facts, setting, range_)
-        if requirements.has_fixed_ranges and not overlap.diverts_pods
-    ]
+def list_warnings(facts: MachineFacts, requirements: Requirements) -> Iterator[str]:
+    """Yields what does not keep the cluster from working. Only the first deployment of a machine names its system."""
+    for setting, range_ in _list_ranges(requirements):
+        for overlap in _list_overlaps(facts, setting, range_):
+            if requirements.has_fixed_ranges and not overlap.diverts_pods:
+                yield f"{overlap.text}. The cluster works, but hides the hosts of that network whose addresses it uses"
+    if _is_node(facts):
+        return
+    if facts.release not in TESTED_RELEASES:
+        yield f"we have not tested {facts.release.strip() or 'this system'}. It should work if it passes the preflight"
+    if FIREWALLD in facts.active_units and "masters" in requirements.groups:
+        yield (
+            "firewalld will accept the cluster's machines and pods. For kubectl on other computers, run"
+            " `firewall-cmd --permanent --add-port=6443/tcp && firewall-cmd --reload`"
+        )
+
+
+def _is_node(facts: MachineFacts) -> bool:
+    return KUBELET in facts.own_units
+
+
+def _check_leftovers(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    """On a node of ours, the user may have added such files, for example with Multus."""
+    if _is_node(facts):
+        return
+    for file in facts.network_configurations:
+        if requirements.has_flannel and file < FLANNEL_CONFIGURATION:
+            yield Code.EARLIER_CLUSTER.mark(
+                f"pods would use the network plugin of {file}, because it is the first file of its directory: remove it"
+            )
+    for file in facts.static_pods:
+        yield Code.EARLIER_CLUSTER.mark(
+            f"the kubelet would start the control plane of another cluster from {file}: run `kubeadm reset`, or remove it"
+        )
 
 
 def _check_system(facts: MachineFacts) -> Iterable[str]:
-    if facts.release not in PYTHONS:
-        yield Code.UNSUPPORTED_SYSTEM.mark(
-            f"release {facts.release or 'unknown'} is not supported: use {describe_supported_releases()}"
-        )
     if facts.architecture not in ARCHITECTURES:
         yield Code.UNSUPPORTED_SYSTEM.mark(
             f"architecture {facts.architecture or 'unknown'} is not supported: use {' or '.join(ARCHITECTURES)}"
         )
     if facts.is_opt_noexec:
         yield Code.UNSUPPORTED_SYSTEM.mark(
-            "/opt is mounted with noexec, so Python cannot load its libraries there: remove this option"
+            "/opt is mounted with noexec, so our programs cannot run there: remove this option"
         )
     if facts.systemd != "systemd":
         yield Code.UNSUPPORTED_SYSTEM.mark(f"process 1 is {facts.systemd or 'unknown'}: systemd is required")
-    if not facts.apt:
-        yield Code.UNSUPPORTED_SYSTEM.mark("apt-get is missing, which installs packages")
-    if facts.missing_packages:
-        universe = "enable the component universe, or " if facts.release.startswith("ubuntu") else ""
-        yield Code.PACKAGES_MISSING.mark(
-            f"packages {', '.join(facts.missing_packages)} are neither installed nor in apt's lists:"
-            f" {universe}`apt-get update`, or install them"
+    if 0 < facts.systemd_version < SYSTEMD_MIN:
+        yield Code.UNSUPPORTED_SYSTEM.mark(f"systemd has version {facts.systemd_version}: use {SYSTEMD_MIN} or later")
+    if () < facts.kernel_version < KERNEL_MIN:
+        found, needed = (".".join(map(str, version)) for version in (facts.kernel_version, KERNEL_MIN))
+        yield Code.UNSUPPORTED_SYSTEM.mark(f"the kernel has version {found}: use {needed} or later")
+    if facts.page_kib > PAGE_KIB_MAX:
+        yield Code.UNSUPPORTED_SYSTEM.mark(
+            f"the kernel has pages of {facts.page_kib} KiB: use one with at most {PAGE_KIB_MAX} KiB"
+        )
+    if facts.is_selinux_enforcing and not _is_node(facts):
+        yield Code.UNSUPPORTED_SYSTEM.mark(
+            "SELinux is enforcing, and we have no policy for it: run `setenforce 0`, and set SELINUX=permissive in"
+            " /etc/selinux/config"
         )
 
 

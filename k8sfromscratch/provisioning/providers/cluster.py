@@ -16,7 +16,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.managed.cluster import DEPLOY, ManagedCluster
 from k8sfromscratch.provisioning.paths import PACKAGE
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
-from k8sfromscratch.provisioning.providers import created, loader, node_image
+from k8sfromscratch.provisioning.providers import created, loader
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
@@ -173,7 +173,7 @@ class LabCluster(ManagedCluster):
         from k8sfromscratch.provisioning.artifacts import build  # loads slowly
 
         with ThreadPoolExecutor() as pool:
-            built = pool.submit(build.ensure, node_image.PYTHONS[self.spec.debian], monitoring=self.spec.monitoring)
+            built = pool.submit(build.ensure, monitoring=self.spec.monitoring)
             pool.submit(self.provider.prepare_deployment).result()
             built.result()
 

@@ -58,7 +58,7 @@ class MachineSettings(ClusterSettings):
     masters: int = Field(1, ge=1, le=9, description="an odd number up to 9")
     workers: int = Field(2, ge=0, le=90, description="0 to 90")
     debian: Literal["bookworm", "trixie"] = Field(
-        "bookworm", description="Debian release of new machines: bookworm (12), or trixie (13) for nspawn and docker"
+        "trixie", description="Debian release of new machines: trixie (13) or bookworm (12)"
     )
     machine_cidr: IPv4Network = Field(
         IPv4Network("10.89.0.0/24"),

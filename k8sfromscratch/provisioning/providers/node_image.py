@@ -1,5 +1,5 @@
-"""Builds the root file system of all machines with mmdebstrap in about 20 s: Debian with systemd, SSH, Python and
-containerd.
+"""Builds the root file system of all machines with mmdebstrap in about 20 s: Debian with systemd and SSH, and some
+programs for debugging.
 
 The image is cached under a hash of its recipe (the packages and files below), so it is built again only if the recipe
 changes. It contains no part of the cluster: the roles install that, as on any other machine.
@@ -12,6 +12,7 @@ import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from k8sfromscratch.machine_tool.layout import PYTHON, RUNTIME, SYSTEM
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.paths import CACHE_DIR
@@ -21,26 +22,19 @@ BUILD_S = 1800
 """Limit for building a root file system. It takes 20 s, but 10 minutes if other programs use all processors."""
 
 PACKAGES = (
-    *(
-        "systemd",
-        "systemd-sysv",
-        "dbus",
-        "openssh-server",
-        "python3",
-        "libstdc++6",
-        "ca-certificates",
-        "procps",
-        "kmod",
-    ),
-    *("containerd", "runc", "crun", "containernetworking-plugins"),
-    *("nftables", "iptables", "iproute2", "iputils-ping", "conntrack", "tcpdump"),
+    *("systemd", "systemd-sysv", "dbus", "openssh-server", "kmod"),
+    *("ca-certificates", "procps", "iproute2", "iputils-ping", "tcpdump"),
 )
-
-PYTHONS = {"bookworm": "3.11", "trixie": "3.13"}
-"""The Python version of each release."""
-
-MORE_PACKAGES = {"containerd": (), "docker": ("docker.io",)}
-"""Further packages for each container runtime."""
+"""A cluster needs only those of the first line."""
+DOCKER_PACKAGES = {"bookworm": ("docker.io",), "trixie": ("docker.io", "docker-cli")}
+"""The packages for `runtime: docker`, by release."""
+COMMANDS = (
+    f"{PYTHON}3",
+    *(f"{RUNTIME}/bin/{name}" for name in ("ctr", "crun")),
+    *(f"{SYSTEM}/bin/{name}" for name in ("conntrack", "wg")),
+    *(f"{SYSTEM}/fallback/{name}" for name in ("nft", "iptables", "iptables-save", "ip6tables", "ip6tables-save")),
+)
+"""Programs of the node bundle that a user who logs in finds in PATH."""
 
 FILES = {
     "/etc/ssh/sshd_config.d/lab.conf": "PasswordAuthentication no\nUseDNS no\nHostKey /etc/ssh/ssh_host_ed25519_key\n",
@@ -72,15 +66,15 @@ SETUP = r"""
 set -e
 chmod 755 "$1/usr/local/sbin/lab-writable-cgroups"
 chroot "$1" systemctl --quiet enable systemd-networkd.service lab-writable-cgroups.service
-# The runtime role starts containerd after configuring it.
-chroot "$1" systemctl --quiet disable containerd.service
-if test -e "$1/usr/sbin/dockerd"; then chroot "$1" systemctl --quiet disable docker.service docker.socket; fi
+# The runtime role starts Docker after configuring it.
+if test -e "$1/usr/sbin/dockerd"; then chroot "$1" systemctl --quiet disable containerd.service docker.service docker.socket; fi
+for program in COMMANDS; do [ -e "$1/usr/sbin/${program##*/}" ] || ln -s $program "$1/usr/local/bin"; done
 chroot "$1" systemctl --quiet mask getty.target console-getty.service apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer \
     e2scrub_all.timer e2scrub_reap.service fstrim.timer systemd-networkd-wait-online.service
 # Each machine has its own.
 rm -f "$1"/etc/ssh/ssh_host_* "$1/etc/machine-id" "$1/etc/hostname"
 rm -rf "$1"/usr/share/doc/* "$1"/usr/share/man/* "$1"/usr/share/locale/*
-"""
+""".replace("COMMANDS", " ".join(COMMANDS))
 
 BUILD_INITRD = r"""
 echo MODULES=list >"$1/etc/initramfs-tools/conf.d/lab"
@@ -90,8 +84,12 @@ chroot "$1" update-initramfs -c -k "$(ls "$1/lib/modules")"
 """With the drivers of all disks, an initrd takes much longer to build and to unpack."""
 
 
+def list_packages(debian: str, runtime: str) -> tuple[str, ...]:
+    return (*PACKAGES, *DOCKER_PACKAGES[debian]) if runtime == "docker" else PACKAGES
+
+
 def recipe_hash(debian: str, runtime: str) -> str:
-    recipe = json.dumps([debian, (*PACKAGES, *MORE_PACKAGES[runtime]), FILES, SETUP], sort_keys=True)
+    recipe = json.dumps([debian, list_packages(debian, runtime), FILES, SETUP], sort_keys=True)
     return hashlib.sha256(recipe.encode()).hexdigest()[:16]
 
 
@@ -106,9 +104,10 @@ def ensure(debian: str, runtime: str) -> Path:
     with cache_lock("node-image"):
         if not image.exists():
             building = image.with_suffix(".building")
-            make_root(debian, building, (*PACKAGES, *MORE_PACKAGES[runtime]), FILES, SETUP)
+            make_root(debian, building, list_packages(debian, runtime), FILES, SETUP)
             building.rename(image)
-            layers.prune(image.parent, [path(release, package) for release in PYTHONS for package in MORE_PACKAGES])
+            current = [path(release, other) for release in DOCKER_PACKAGES for other in ("containerd", "docker")]
+            layers.prune(image.parent, current)
         layers.hold([image])  # no machine protects it before its creation
     return image
 

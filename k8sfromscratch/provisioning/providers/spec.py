@@ -90,7 +90,6 @@ class ClusterSpec(MachineSettings):
                     raise ValueError(f"{name} {taken} contains the machines' IPv6 addresses {self.machine_cidr_ipv6}")
         if self.shared_directory:
             self._require("shared_directory", lambda traits: traits.supports_shared_directory)
-        self._require(f"debian {self.debian}", lambda traits: self.debian in traits.debian_releases)
         self._check_published_ports()
         self._check_default_balancers()
         return self

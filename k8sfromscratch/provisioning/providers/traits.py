@@ -25,7 +25,6 @@ class Traits:
     is_resizable: bool = False
     adds_disks: bool = False
     """Whether an existing machine can get another disk."""
-    debian_releases: tuple[str, ...] = ("bookworm",)
     supports_ipv6: bool = False
     supports_shared_directory: bool = False
     publishes_ports: bool = False
@@ -40,14 +39,12 @@ PROVIDERS = {
         "nspawn.provider:NspawnProvider",
         fixed_fields=("shared_directory", "memory_mb", "disk_gb"),
         pool_fields=(*_POOL_FIELDS, "disk_gb"),
-        debian_releases=("bookworm", "trixie"),
         supports_ipv6=True,
         supports_shared_directory=True,
     ),
     "docker": Traits(
         "docker.provider:DockerProvider",
         fixed_fields=("memory_mb", "ports", "first_host_port"),
-        debian_releases=("bookworm", "trixie"),
         publishes_ports=True,
     ),
     "libvirt": Traits(

@@ -1,6 +1,6 @@
 """Reboots one machine at a time, masters first. Virtual machines get a new size in the same way.
 
-    etcd can spare it ─► drain ─► install updates ─► reboot ─► its services are healthy ─► uncordon
+    the package manager is free ─► etcd can spare it ─► drain ─► install updates ─► reboot ─► healthy ─► uncordon
 
 It stops at the first failure, so at most one machine is down because of it. A cluster of one machine is not drained.
 """
@@ -122,6 +122,8 @@ def _require_spare_member(machine: Machine) -> None:
 
 def _reboot(machine: Machine, master: Machine, has_update: bool, restart: Callable[[Machine], str]) -> None:
     """`restart` returns a text that identifies the boot which it ends."""
+    if has_update:
+        machine.remote.prepare_update()
     _require_spare_member(machine)
     if len(machine.deployment.machines) > 1:
         drain(master.remote, machine.name)

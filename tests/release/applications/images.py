@@ -20,8 +20,8 @@ from typing import Any
 
 import yaml
 
+from k8sfromscratch.machine_tool.layout import CTR
 from k8sfromscratch.provisioning.artifacts.debian import Archive
-from k8sfromscratch.provisioning.images.transfer import CTR
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.providers.nspawn.provider import SHARED_INSIDE
 from tests.real.provisioner.lab.conftest import Lab

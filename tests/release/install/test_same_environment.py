@@ -1,4 +1,4 @@
-"""Two builds of the nodes' environment from the real lock have the same bytes."""
+"""Two builds of the nodes' environment and programs from the real lock have the same bytes."""
 
 import hashlib
 import shutil
@@ -8,8 +8,9 @@ from pathlib import Path
 from tests.release.install.test_wheel import ROOT, run
 
 BUILD = """
-from k8sfromscratch.provisioning.artifacts import environment, project, wheelhouse
-assert environment.ensure(wheelhouse.Wheelhouse(), project.read_project()).compiled
+from k8sfromscratch.provisioning.artifacts import environment, node_bundle, project, wheelhouse
+layers = [node_bundle.ensure(kind, "amd64") for kind in ("system", "runtime")]
+assert environment.ensure(wheelhouse.Wheelhouse(), project.read_project(), *layers).compiled
 """
 
 
@@ -24,4 +25,4 @@ def test_two_directories_with_empty_caches_give_the_same_environment(tmp_path: P
     for folder in folders:
         shutil.copytree(ROOT / "k8sfromscratch", folder / "k8sfromscratch")
     first, second = map(build, folders)
-    assert len(first) == 3 and first == second
+    assert len(first) == 5 and first == second

@@ -108,7 +108,8 @@ class _Remote(Remote):
 
     def read_facts(self, *_: Any) -> MachineFacts:
         addresses = ((self.simulated.address, "eth0"),)
-        facts = MachineFacts("debian 12", "x86_64", 0, "systemd", 2000, clock_s=time.time(), addresses=addresses)
+        facts = MachineFacts("debian 12", "x86_64", 0, "systemd", memory_mb=2000, clock_s=time.time())
+        facts = replace(facts, addresses=addresses, own_units=frozenset(self.simulated.units))
         return replace(facts, **self.simulated.facts)
 
     def read_installation(self, **_: Any) -> Installation:

@@ -7,6 +7,7 @@ from k8sfromscratch import DATA_FORMAT, __version__
 from k8sfromscratch.provisioning.artifacts.build import Artifacts
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
+from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.rollout.decisions.rollout import Release
 
 ADDONS_IMAGE = "localhost/kfs-addons"
@@ -19,7 +20,7 @@ def build_artifacts(
     *,
     tag: str = "1",
     image: str = "1",
-    python: str = "3.11",
+    packages: tuple[str, ...] = (),
     is_compiled: bool = True,
 ) -> Artifacts:
     """The first arguments are the hashes of the parts. `image` is the digest of the add-ons' image."""
@@ -28,7 +29,8 @@ def build_artifacts(
         for name, digest in {"addons": image, "prometheus": "2"}.items()
     )
     environment = Environment(
-        python,
+        build_layer("system", dependencies, packages),
+        build_layer("runtime"),
         Path(f"dependencies-{dependencies}.tar.gz"),
         Path(f"masters-{dependencies}.tar.gz"),
         dependencies,
@@ -37,7 +39,11 @@ def build_artifacts(
         is_compiled,
         version=parse_release(dependencies, project).version,
     )
-    return Artifacts(environment, images)
+    return Artifacts(environment, images, build_layer("registry"))
+
+
+def build_layer(kind: str, digest: str = "1", packages: tuple[str, ...] = ()) -> Layer:
+    return Layer(f"{kind}-{digest}", Path(f"layer-{kind}-{digest}.tar.gz"), packages)
 
 
 def build_release(minors_later: int = 0, data_format: int = DATA_FORMAT) -> Release:

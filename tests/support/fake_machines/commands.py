@@ -11,8 +11,6 @@ from pathlib import Path
 
 from k8sfromscratch.api.backup_status import FILE as BACKUP_STATUS
 from k8sfromscratch.provisioning.operations.files import Steps
-from k8sfromscratch.provisioning.operations.packages import FINISH_DPKG, UPDATE
-from k8sfromscratch.provisioning.system import USERS
 from tests.support.fake_machines.processes import CACHED_MAX
 from tests.support.fake_machines.system import System
 
@@ -91,6 +89,11 @@ def _record_schedule(system: System, arguments: str) -> None:
     system.files[BACKUP_STATUS] = f'"{shlex.split(arguments)[1]}"'
 
 
+def _create_users(system: System) -> None:
+    texts = (text for path, text in system.files.items() if path.startswith("/etc/sysusers.d/"))
+    system.users.update(line.split()[1] for text in texts for line in text.splitlines())
+
+
 def _set_limit(system: System, value: str, path: str) -> None:
     system.sysctls[path.replace("/", ".")] = value
 
@@ -112,21 +115,21 @@ _COMMANDS: dict[str, Effect] = {
     r"systemctl --quiet disable --now ([^&]+)": _disable,
     r"systemctl --quiet disable --now ([^&]+) && rm -f ([^&]+) && systemctl daemon-reload": _remove_units,
     r"mkdir -p \S+ && cp --parents ([^&]+) \S+ && rm [^&]+": _remove_drop_ins,
-    r"systemd-sysusers": lambda system: system.users.update(USERS),
+    r"systemd-sysusers": _create_users,
     r"\S+ -m k8sfromscratch.components.backup.status (.+)": _record_schedule,
     # The kernel
-    r"sysctl (\S+)='?(\w+)'?": lambda system, key, value: system.sysctls.update({key: value}),
-    r"echo .+ && echo (\d+) >/proc/sys/(\S+)": _set_limit,
+    r"(?:echo .+ && )?echo (\d+) >/proc/sys/(\S+)": _set_limit,
     r"modprobe -a (\S+)": lambda system, module: system.modules.add(module),
-    # Packages and images
-    f"{re.escape(FINISH_DPKG)}|{re.escape(UPDATE)}": _ignore,
-    r"DEBIAN_FRONTEND=\S+ apt-get .*Timeout=\d+ (.+)": lambda system, names: system.packages.update(names.split()),
-    r"ctr --namespace k8s.io images import (?:--no-unpack )?(\S+) && ctr .* label .* && rm \S+": _import_image,
+    r"\{ (?:systemctl reload|networkctl|firewall-cmd) .+": _ignore,
+    # The node bundle and images
+    r"\{ tar -xzmf (\S+) .+": _delete,
+    r"mv (\S+[.]new) \S+": _delete,
+    r"touch (\S+/stamp)": lambda system, path: system.files.update({path: ""}),
+    r"\S+ ctr --namespace k8s.io images import (?:--no-unpack )?(\S+) && .* label .* && rm \S+": _import_image,
     r"docker load --quiet --input (\S+) && rm \S+": _import_image,
-    r"mkdir -p /opt/cni/bin && for plugin .+": _ignore,
     # The Python environment
-    r"rm -rf (\S+) && /usr/bin/python3[.]\d+ -m venv .+": _delete,
+    r"mkdir -p \S+/bin \S+|ln -s \S+ \S+|echo 'home = \S+' >\S+|\S+/python -I -c 'import ssl'": _ignore,
     r"rm -rf (\S+) && mkdir -p \S+ && cp (\S+) \S+": _prepare_folder,
     r"tar -xzmf (\S+) -C \S+ && rm \S+": _delete,
-    r"for name in .+ ln -sf python .+|/usr/bin/python3[.]\d+ -m compileall .+": _ignore,
+    r"\S+/usr/bin/python3\S+ -m compileall .+": _ignore,
 }

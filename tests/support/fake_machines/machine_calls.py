@@ -112,7 +112,7 @@ class MachineCalls(Remote):
         return self._host.lock if self._host.lock and self._host.lock[0] else None
 
     @reading
-    def read_facts(self, modules: Sequence[str], packages: Sequence[str]) -> MachineFacts:
+    def read_facts(self, modules: Sequence[str]) -> MachineFacts:
         host, now_s = self._host, self._network.clock.now().timestamp()
         addresses = tuple((address, "eth0") for address in host.addresses)
         usual = MachineFacts(
@@ -120,11 +120,11 @@ class MachineCalls(Remote):
             "x86_64",
             0,
             "systemd",
-            2048,
-            0,
-            {"/opt": host.free_bytes // 2**20},
-            bool(host.code),
-            now_s + host.clock_offset_s,
+            memory_mb=2048,
+            disk_mb={"/opt": host.free_bytes // 2**20},
+            deployed=bool(host.code),
+            clock_s=now_s + host.clock_offset_s,
+            own_units=frozenset(host.units),
             addresses=addresses,
         )
         return replace(usual, **host.facts)

@@ -96,6 +96,10 @@ class RepairCalls(MachineCalls):
     # Reboots
 
     @changing
+    def prepare_update(self) -> None:
+        """It changes only the package manager's lists."""
+
+    @changing
     def update_system(self) -> None:
         self._host.updates += 1
 

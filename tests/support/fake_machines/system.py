@@ -1,4 +1,4 @@
-"""The operating system of a fake machine: files, systemd, packages, users, kernel settings and images.
+"""The operating system of a fake machine: files, systemd, users, kernel settings and images.
 
 The real operations of the roles read their facts from it, and `commands` applies what they yield.
 """
@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
-from k8sfromscratch.machine_tool.layout import NEXT_VENV, UNITS, VENV
+from k8sfromscratch.machine_tool.layout import CNI_PLUGINS, LAYER_STAMP, NEXT_VENV, UNITS, VENV
 from k8sfromscratch.provisioning.files import PRIVATE, File
 from k8sfromscratch.provisioning.operations.facts import FileState, UnitState
 from k8sfromscratch.provisioning.rollout.decisions.rollout import Release
@@ -29,7 +29,6 @@ class System:
     modes: dict[str, tuple[str, str, str]] = field(default_factory=dict)
     expired: set[str] = field(default_factory=set)
     """The files whose certificates have expired."""
-    packages: set[str] = field(default_factory=set)
     users: set[str] = field(default_factory=set)
     modules: set[str] = field(default_factory=set)
     sysctls: dict[str, str] = field(default_factory=dict)
@@ -111,7 +110,7 @@ class System:
             return
         unit = parse_unit(text)
         files = {path: self.files[path] for path in unit.paths if self._is_readable(path, unit.user)}
-        self.running[name] = Process(text, self.code if unit.command[0].startswith(VENV) else None, files)
+        self.running[name] = Process(text, self.code if unit.command[0].startswith(f"{VENV}/") else None, files)
         self.starting.add(name)
 
     def stop(self, name: str) -> None:
@@ -143,8 +142,8 @@ class System:
         """Returns the result of a condition that a role tests. An unknown one is an error."""
         if command.startswith("grep -q"):
             return _search(command, self.files)
-        if command.endswith("! systemctl is-active containerd"):
-            return "containerd" in self.packages and "containerd.service" not in self.running
+        if "! systemctl is-active containerd" in command:
+            return self.code is not None and not any("containerd" in name for name in self.running)
         assert command.startswith(("ip route", "systemd-analyze calendar")), f"unknown condition: {command}"
         return True
 
@@ -158,18 +157,12 @@ class System:
                 return {path: self.files[path] for path in items}
             case "Units":
                 return {unit: self._describe_unit(unit) for unit in items}
-            case "Packages":
-                return self.packages & {*items}
-            case "DebPackages":
-                return {package: {"1"} for package in self.packages}
-            case "DebPackage":
-                return None
-            case "IncompleteCopies":
-                return set()
+            case "IntactLayers":
+                return {layer for layer in items if f"{layer}/{LAYER_STAMP}" in self.files}
+            case "MissingPlugins":
+                return [name for name in items if f"{CNI_PLUGINS}/{name}" not in self.files]
             case "WritableSysctls":
                 return {key: self.sysctls[key] for key in items if key in self.sysctls}
-            case "Sysctl":
-                return dict(self.sysctls)
             case "MissingUsers":
                 return [user for user in items if user not in self.users]
             case "MissingModules":

@@ -12,7 +12,7 @@ from tests.support.folder_machine.folder import Folder
 
 PROGRAMS = (
     *("systemctl", "journalctl", "mountpoint", "umount", "id", "getent", "userdel", "groupdel", "kill"),
-    *("ctr", "docker", "dpkg", "dpkg-query", "apt-get", "apt-mark", "ip", "nft"),
+    *("ctr", "docker", "dpkg", "apt-get", "ip", "nft", "firewall-cmd"),
 )
 
 

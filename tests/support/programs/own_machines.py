@@ -38,7 +38,7 @@ PACKAGES = (
     "kmod",
     "iputils-ping",
 )
-"""Packages of a small server. The roles must install all others."""
+"""Packages of a small server. The roles install no other."""
 USER = "admin"
 
 FILES = {
@@ -61,6 +61,8 @@ rm -rf "$1"/usr/share/doc/* "$1"/usr/share/man/* "$1"/usr/share/locale/*
 
 
 class OwnMachines(NspawnProvider):
+    is_prefilled = False
+
     def __init__(self, spec: ClusterSpec, release: str) -> None:
         super().__init__(spec, StateDirectory.of_lab())
         self._release = release

@@ -1,6 +1,7 @@
 """Finds what a deployment must complete or repair: interrupted and missed changes, and changes by hand."""
 
 from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
 
 from k8sfromscratch.core.lifecycle.keys import KeySet
 from k8sfromscratch.core.lifecycle.rotation import list_due_parts
@@ -10,6 +11,7 @@ from k8sfromscratch.provisioning.check.decisions.observations import Examination
 from k8sfromscratch.provisioning.members.decisions.machine_list import read_machine_list
 
 ROTATE = "run `kfs cluster rotate`"
+BUNDLE_AGE_MAX_DAYS = 90
 
 
 def judge_deployments(machines: Sequence[Observed]) -> Iterator[Finding]:
@@ -21,6 +23,7 @@ def judge_deployments(machines: Sequence[Observed]) -> Iterator[Finding]:
         yield Finding("deployments", "", cause, f"run `kfs cluster {command}`")
     else:
         yield from _judge_installations(examined)
+        yield from _judge_bundles(examined)
     keys = select_newest(found.keys for machine, found in examined if machine.is_master and found.keys)
     if keys:
         yield from judge_rotation(keys)
@@ -38,6 +41,17 @@ def _judge_installations(examined: Sequence[tuple[Observed, Examination]]) -> It
         if found.changed_files:
             cause = f"{', '.join(found.changed_files)} on {machine.name} has changed since the last complete deployment"
             yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
+
+
+def _judge_bundles(examined: Sequence[tuple[Observed, Examination]]) -> Iterator[Finding]:
+    old = {}
+    for machine, found in examined:
+        limit = datetime.fromtimestamp(machine.asked_s[1], UTC) - timedelta(days=BUNDLE_AGE_MAX_DAYS)
+        if found.bundle_date and found.bundle_date < limit.date().isoformat():
+            old[machine.name] = found.bundle_date
+    if old:
+        cause = f"the programs of {', '.join(old)} lack Debian's security fixes since {min(old.values())}"
+        yield Finding("deployments", "", cause, f"run `kfs cluster update`, and then {APPLY}", is_warning=True)
 
 
 def _judge_key_copies(newest: KeySet, examined: Sequence[tuple[Observed, Examination]]) -> Iterator[Finding]:

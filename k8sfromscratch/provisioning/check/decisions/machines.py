@@ -14,6 +14,7 @@ from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding,
 from k8sfromscratch.provisioning.check.decisions.objects import judge_backup
 from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed, list_examined
 from k8sfromscratch.provisioning.check.decisions.store import advise_on_damage, judge_store
+from k8sfromscratch.provisioning.cluster.decisions.containerd_places import BESIDE, USUAL
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 
 CLOCK_APART_S = 5
@@ -24,7 +25,7 @@ FREE_MIN_MB = 300
 """A deployment needs this much, because it replaces the parts of the project one after the other."""
 ETCD_PORT = 2379
 PORTS = {ETCD_PORT: "etcd", 2380: "etcd", 6443: "kube-apiserver", 10250: "kubelet"}
-CONTAINERD_DATABASE = "/var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db"
+CONTAINERD_DATABASE = "io.containerd.metadata.v1.bolt/meta.db"
 OPEN_PORT = "let the firewalls of both machines, and those between them, accept it"
 
 
@@ -148,5 +149,6 @@ def _judge_health(name: str, found: Examination) -> Iterator[Finding]:
         subject = f"the node {name} is not ready" if check == "node" else f"{check} on {name} runs, but is not healthy"
         remedy = f"run `systemctl restart {unit}` on {name}. If that does not help, read its journal, and {APPLY}"
         if check == "containerd" and "invalid database" in error:
-            remedy = f"delete {CONTAINERD_DATABASE} on {name}, reboot it, and {APPLY}"
+            root = (BESIDE if unit == BESIDE.unit else USUAL).root
+            remedy = f"delete {root}/{CONTAINERD_DATABASE} on {name}, reboot it, and {APPLY}"
         yield Finding("services", name, f"{subject} ({error})", APPLY if found.changed_files else remedy)

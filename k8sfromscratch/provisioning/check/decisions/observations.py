@@ -41,6 +41,7 @@ class Examination:
     listening_ports: Sequence[int] = ()
     changed_files: Sequence[str] = ()
     release: Release | None = None
+    bundle_date: str = ""
     unfinished: Literal["", "apply", "rollback", "restore"] = ""
     """The command that was interrupted."""
     has_etcd_data: bool = False

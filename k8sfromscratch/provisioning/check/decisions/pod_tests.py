@@ -21,10 +21,10 @@ Pods = Mapping[str, Mapping[str, Any]]
 START_REMEDIES = (
     ("ErrImageNeverPull", APPLY),
     ("failed to pull", APPLY),
-    ("failed to find plugin", "run `apt-get install --reinstall containernetworking-plugins` on {}"),
+    ("failed to find plugin", APPLY),
     ("no IP addresses available", "delete the files of unused addresses in /var/lib/cni/networks on {}"),
     ("Unschedulable", "make room for a pod on {}"),
-    ("", "read `journalctl --unit kubelet --unit containerd` on {}"),
+    ("", "read `journalctl --unit kubelet --unit '*containerd'` on {}"),
 )
 """Part of a message → the remedy. The first match counts."""
 

@@ -29,6 +29,8 @@ ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 """Docker's name of a processor → Debian's."""
 CHOICES = {"bookworm": ("mawk", "usr-is-merged"), "trixie": ("mawk",)}
 """The smallest alternatives for dependencies of essential packages."""
+BOOT_PACKAGES = ("nftables",)
+"""`boot` needs them before any deployment."""
 
 INSTALL = """
 export DEBIAN_FRONTEND=noninteractive PATH=/usr/sbin:/usr/bin
@@ -49,7 +51,7 @@ systemctl --quiet mask modprobe@.service systemd-modules-load.service systemd-bi
 
 
 def get_name(debian: str, runtime: str) -> str:
-    recipe = f"{node_image.recipe_hash(debian, runtime)} {CHOICES[debian]} {INSTALL}"
+    recipe = f"{node_image.recipe_hash(debian, runtime)} {CHOICES[debian]} {BOOT_PACKAGES} {INSTALL}"
     return f"{REPOSITORY}:{debian}-{hashlib.sha256(recipe.encode()).hexdigest()[:16]}"
 
 
@@ -87,7 +89,9 @@ def _build(client: DockerClient, debian: str, runtime: str) -> None:
     archive = Archive(debian, ARCHITECTURES[processor])
     essential = (*CHOICES[debian], *archive.list_essential(), "apt")
     first = archive.download(essential)
-    others = set(archive.download((*essential, *node_image.PACKAGES, *node_image.MORE_PACKAGES[runtime]))) - set(first)
+    others = set(archive.download((*essential, *BOOT_PACKAGES, *node_image.list_packages(debian, runtime)))) - set(
+        first
+    )
     files = {name: (0o644, text.encode()) for name, text in node_image.FILES.items()}
     files["/etc/apt/sources.list"] = (0o644, archive.sources.encode())
     for directory, packages in (("essential", first), ("other", sorted(others))):

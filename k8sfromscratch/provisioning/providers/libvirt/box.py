@@ -5,8 +5,8 @@ in. The disk contains one ext4 file system without partitions or boot loader, cr
 kernel directly from separate files, so building needs neither mounts nor loop devices. A seed on the second disk
 configures the machine (`seed`). Without a seed it uses DHCP.
 
-The disk already contains our Python environment and the unpacked container images, because installing them takes an
-emulated machine minutes. The roles replace them if they deploy another version.
+The disk already contains the node bundle, our Python environment and the unpacked images, because installing them takes
+an emulated machine minutes. The roles replace them if they deploy another version.
 
 The box works without network access, with any driver of vagrant-libvirt. Its SSH key is inside the box and readable for
 all users of the box, so use it only for machines on your own computer.
@@ -31,8 +31,8 @@ from k8sfromscratch.provisioning.providers.libvirt.host import Host
 from k8sfromscratch.provisioning.providers.libvirt.storage import Pool
 from k8sfromscratch.provisioning.shell import run
 
-PACKAGES = ("linux-image-cloud-amd64", "initramfs-tools", "udev", "sudo", "zstd")
-DEBIAN = "bookworm"
+PACKAGES = ("linux-image-cloud-amd64", "initramfs-tools", "udev", "sudo", "zstd", "e2fsprogs")
+DEBIAN = "trixie"
 PREFIX = "kfs-node-"
 """The start of the name of every box that this module builds."""
 
@@ -52,7 +52,8 @@ BUILD_S = 600
 FILES = {
     "/etc/sudoers.d/lab": f"{USER} ALL=(ALL) NOPASSWD: ALL\n",
     "/etc/fstab": "/dev/vda / ext4 defaults 0 1\n",
-    "/etc/systemd/network/80-dhcp.network": "[Match]\nName=eth*\n\n[Network]\nDHCP=yes\n",
+    # With the default identifier, a machine can get another address when Vagrant restarts its network, and Vagrant hangs.
+    "/etc/systemd/network/80-dhcp.network": "[Match]\nName=eth*\n\n[Network]\nDHCP=yes\n\n[DHCPv4]\nClientIdentifier=mac\n",
     "/etc/ssh/sshd_config.d/box.conf": "HostKey /etc/ssh/ssh_host_ecdsa_key\n",
     "/etc/systemd/system/lab-seed.service": seed.SERVICE,
     "/etc/systemd/system/lab-scheduler.service": emulation.SCHEDULER_SERVICE,
@@ -151,7 +152,7 @@ def ensure(debian: str = DEBIAN) -> Box:
                 _build_system(debian, fresh)
         if not directory.exists():
             with new_directory(directory) as fresh:
-                _build_disk(debian, system, fresh)
+                _build_disk(system, fresh)
         layers.prune(directory.parent, (system, directory), f"{debian}-*")
         layers.hold([directory])
     return Box(box_name, *(directory / file for file in CONTENT))
@@ -165,19 +166,19 @@ def _build_system(debian: str, directory: Path) -> None:
     node_image.make_root(debian, directory / "root", (*node_image.PACKAGES, *PACKAGES), files, SETUP)
 
 
-def _build_disk(debian: str, system: Path, directory: Path) -> None:
+def _build_disk(system: Path, directory: Path) -> None:
     # Imported here, because each command of Vagrant loads this module.
     from k8sfromscratch.provisioning.artifacts import build
+    from k8sfromscratch.provisioning.artifacts.environment import list_machine_trees
 
-    artifacts = build.ensure(node_image.PYTHONS[debian])
+    artifacts = build.ensure()
     root = directory / "root"
     raw = directory / "disk.raw"
     run(["cp", "--archive", "--link", system / "root", root], timeout_s=BUILD_S)
-    if artifacts.environment.compiled:
-        for tree in artifacts.environment.trees:
-            # A user without root may have built the tree.
-            run(["cp", "--archive", "--no-preserve=ownership", tree / "opt", root], timeout_s=BUILD_S)
-    image_store.build(root / "var/lib/containerd", system / "root", artifacts.images)
+    for tree in list_machine_trees(artifacts.environment, is_master=True):
+        # A user without root may have built the tree.
+        run(["cp", "--archive", "--no-preserve=ownership", tree / "opt", root], timeout_s=BUILD_S)
+    image_store.build(root / "var/lib/containerd", system / "root", artifacts)
     for file in ("vmlinuz", "initrd.img"):
         (found,) = (root / "boot").glob(f"{file}-*")
         shutil.copyfile(found, directory / file)
@@ -192,9 +193,9 @@ def _build_disk(debian: str, system: Path, directory: Path) -> None:
     (directory / "Vagrantfile").write_text(VAGRANTFILE)
 
 
-def add(variables: Mapping[str, str] = os.environ) -> str:
+def add(variables: Mapping[str, str] = os.environ, debian: str = DEBIAN) -> str:
     """Builds the box and registers it in Vagrant. Returns its name."""
-    box = ensure()
+    box = ensure(debian)
     if box.name not in run(["vagrant", "box", "list"], env=variables).split():
         with tempfile.NamedTemporaryFile(suffix=".box", dir=box.disk.parent) as file:
             packing = ["tar", "-cf", file.name, "metadata.json", "Vagrantfile", *CONTENT]

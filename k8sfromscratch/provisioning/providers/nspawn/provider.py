@@ -2,7 +2,7 @@
 ready in about 3 s.
 
 A machine is a directory (`.lab/machines/NAME`) and a process, `systemd-nspawn`. Its root is an overlay: the lower
-layers are shared by all machines (Python environment, node image), and the upper one is the machine's own. So creating
+layers are shared by all machines (node bundle, Python environment, node image), and the upper one is the machine's own. So creating
 a machine copies nothing, and programs are in memory only once:
 
     .lab/machines/NAME/upper        the machine's own files: address, name, keys, and everything that it writes
@@ -73,6 +73,8 @@ class NspawnProvider(Provider):
     }
     timeout_factor = 1
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
+    is_prefilled = True
+    """Whether new machines get the programs and images at their creation, which saves time and memory."""
 
     def shares_disk(self) -> bool:
         return self.spec.disk_gb == 0
@@ -185,21 +187,23 @@ class NspawnProvider(Provider):
         if machine_directory.exists():
             return
         from k8sfromscratch.provisioning.artifacts import build as artifacts  # loads slowly
+        from k8sfromscratch.provisioning.artifacts.environment import list_machine_trees
 
         image = self.image()
-        built_artifacts = artifacts.ensure(node_image.PYTHONS[self.spec.debian], monitoring=self.spec.monitoring)
+        built_artifacts = artifacts.ensure(monitoring=self.spec.monitoring)
         environment = built_artifacts.environment
-        is_compatible = environment.compiled and (image / environment.interpreter.lstrip("/")).exists()
-        code = environment.trees if machine.role == "master" else environment.worker_trees
-        trees = [*(code if is_compatible else ()), image]
+        trees = [
+            *(list_machine_trees(environment, is_master=machine.role == "master") if self.is_prefilled else ()),
+            image,
+        ]
         fresh = machine_directory.with_suffix(".new")
         shutil.rmtree(fresh, ignore_errors=True)
         for part in ("upper", "work", "root", "containerd", "docker"):
             (fresh / part).mkdir(parents=True)
         (fresh / "upper").chmod(0o755)
-        # Otherwise the roles install containerd. Docker stores its images itself, and the roles load them.
-        has_images = (image / "usr/bin/containerd").exists() and self.spec.runtime == "containerd"
-        store = image_store.ensure(image, built_artifacts.images) if has_images else fresh / "containerd"
+        # Docker stores its images itself, and the roles load them.
+        has_images = self.is_prefilled and self.spec.runtime == "containerd"
+        store = image_store.ensure(image, built_artifacts) if has_images else fresh / "containerd"
         if has_images and not self.spec.disk_gb:
             image_store.copy_to(store, fresh / "containerd")
         for name, (mode, text) in self._own_files(machine).items():
@@ -291,7 +295,8 @@ class NspawnProvider(Provider):
             "--resolv-conf=off",
             "--timezone=off",
             "--link-journal=no",
-            "--console=passive",
+            # If nothing reads the console, the systemd of Debian 13 blocks in a shutdown as soon as its buffer is full.
+            "--console=read-only",
         ]
 
     def _describe_console(self, name: str) -> str:

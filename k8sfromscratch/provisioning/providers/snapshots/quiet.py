@@ -19,6 +19,7 @@ from pathlib import Path
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.machine_tool.layout import SET_PATH
 from k8sfromscratch.provisioning.connections.shell import Result, Shell, SshCommand
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, StepFailed, Unreachable
 from k8sfromscratch.provisioning.providers.base import Access, MemoryStore, Provider
@@ -33,6 +34,7 @@ PROBE_TIMEOUT_FACTOR = 0.3
 """A query that is sent before the network is ready gets no answer, so the probe does not wait long for one."""
 
 STOP_PODS = f"""
+{SET_PATH}
 systemctl stop kubelet.service
 running() {{
     for namespace in $(ctr namespaces list --quiet); do

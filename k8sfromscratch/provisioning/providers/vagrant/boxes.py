@@ -22,7 +22,7 @@ from k8sfromscratch.provisioning.shell import require_programs
 BOOT_FILES = {"kernel": "vmlinuz", "initrd": "initrd.img"}
 """The file in our box for each setting of vagrant-libvirt."""
 BUILD_PROGRAMS = {"mmdebstrap": "mmdebstrap", "mke2fs": "e2fsprogs", "qemu-img": "qemu-utils"}
-NAME_ANOTHER = "name a box with Debian 12 in `box` or LAB_BOX"
+NAME_ANOTHER = "name a box with Debian in `box` or LAB_BOX"
 
 
 def find_earlier_box(provider: VagrantProvider, machine: str) -> str | None:
@@ -52,7 +52,7 @@ def require_named_box(provider: VagrantProvider) -> None:
 def ensure_default(provider: VagrantProvider, vagrant_home: Path) -> None:
     """Adds our box to Vagrant if a machine needs it, and copies the files with which the machines boot. Raises ProvisioningError."""
     spec = provider.spec
-    current = box.name()
+    current = box.name(spec.debian)
     for name in {find_earlier_box(provider, machine.name) or current for machine in spec.machines}:
         if not (copies := locate_boot_files(spec, name)):
             continue
@@ -76,7 +76,7 @@ def _build(provider: VagrantProvider, vagrant_home: Path) -> None:
         raise SpecError(f"box: only root can build the default box: run `sudo vagrant up`, or {NAME_ANOTHER}")
     require_programs(BUILD_PROGRAMS)
     print("Building the box of the machines. The first time, this takes some minutes.", flush=True)
-    box.add({**provider.variables, "VAGRANT_HOME": str(vagrant_home)})
+    box.add({**provider.variables, "VAGRANT_HOME": str(vagrant_home)}, provider.spec.debian)
 
 
 def _copy(folder: Path, name: str, copy: Path) -> None:

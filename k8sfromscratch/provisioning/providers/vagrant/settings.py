@@ -30,7 +30,7 @@ def build_settings(provider: VagrantProvider, has_kvm: Callable[[], bool]) -> di
     return spec.model_dump(mode="json", include={"name", "management_cidr", "libvirt_uri"}) | {
         "driver": driver,
         "emulated_cpu": emulation.CPU,
-        **_describe_box(spec, spec.box or box.name(), driver),
+        **_describe_box(spec, spec.box or box.name(spec.debian), driver),
         "netmask": str(spec.machine_cidr.netmask),
         "machines": [
             {

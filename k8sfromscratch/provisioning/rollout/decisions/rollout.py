@@ -36,8 +36,11 @@ class Release:
     def minor(self) -> int:
         return int(self.version.split(".")[1])
 
+    def has_dependencies(self, dependencies_hash: str) -> bool:
+        return self.identity.split()[0] == dependencies_hash
+
     def is_same_code(self, other: "Release | None") -> bool:
-        """Ignores the first word of `identity`: the hash of the wheels differs between architectures and Pythons."""
+        """Ignores the first word of `identity`: the hash of the wheels and programs differs between architectures."""
         return other is not None and self.identity.split()[1:] == other.identity.split()[1:]
 
     def __str__(self) -> str:
@@ -177,7 +180,7 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
         for name, history in machines.items()
         if history.is_going_back or (history.current and not target.is_same_code(history.current))
     }
-    if first.earlier and target.is_same_code(first.current):  # the upgrade has only rebuilt the wheels
+    if first.earlier and target.is_same_code(first.current):  # the upgrade has only changed wheels or programs
         chosen = {
             name: history
             for name, history in machines.items()

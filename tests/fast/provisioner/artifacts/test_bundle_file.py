@@ -10,6 +10,7 @@ from k8sfromscratch.provisioning.artifacts.build import Artifacts
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle, write_bundle
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
+from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.project import Project
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
@@ -29,20 +30,13 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
     def describe(architecture: str) -> BundledSystem:
         dependencies = write(f"d-{architecture}"), write(f"m-{architecture}")
-        environment = Environment("3.13", *dependencies, "d1", write("project"), PROJECT.hash, True)
+        layers = [Layer(f"{kind}-1", write(f"{kind}-{architecture}")) for kind in ("system", "runtime", "registry")]
+        environment = Environment(layers[0], layers[1], *dependencies, "d1", write("project"), PROJECT.hash, True)
         images = [
             Image(name, f"{name}:1", write(f"{name}-{architecture}"), "sha256:1") for name in ("user", "prometheus")
         ]
-        packages = [
-            ({"Package": name, "Version": "2", "Depends": needed}, write(f"{name}_2+b1~x_{architecture}.deb"))
-            for name, needed in (("runc", "libc6, libseccomp2"), ("libc6", ""), ("libseccomp2", ""), ("other", ""))
-        ]
-        return BundledSystem(
-            "debian 13",
-            Artifacts(replace(environment, architecture=architecture), tuple(images)),
-            packages,
-            [write("chart.tgz")],
-        )
+        artifacts = Artifacts(replace(environment, architecture=architecture), tuple(images), layers[2])
+        return BundledSystem(artifacts, [write("chart.tgz")])
 
     write_bundle(tmp_path / "cluster.bundle", [describe("amd64"), describe("arm64")])
     return tmp_path / "cluster.bundle"
@@ -50,10 +44,12 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.mark.parametrize("architecture", ["amd64", "arm64"])
 def test_each_machine_gets_the_files_of_its_architecture(file: Path, architecture: str) -> None:
-    system = open_bundle(file).select("debian 13", architecture)
+    system = open_bundle(file).select(architecture)
     artifacts = system.get_artifacts(monitoring=False)
     assert artifacts.environment.dependencies.read_text() == f"content of d-{architecture}"
     assert artifacts.environment.for_masters.read_text() == f"content of m-{architecture}"
+    for layer in (artifacts.environment.system, artifacts.environment.runtime, artifacts.registry):
+        assert layer.archive.read_text() == f"content of {layer.kind}-{architecture}"
     assert artifacts.environment.identity == f"d1 {PROJECT.hash}"
     assert [image.archive.read_text() for image in artifacts.images] == [f"content of user-{architecture}"]
     assert system.get_artifacts(monitoring=True).image("prometheus").reference == "prometheus:1"
@@ -64,25 +60,14 @@ def test_a_bundle_is_told_from_other_files(file: Path) -> None:
 
 
 def test_downloads_stay_private(file: Path) -> None:
-    (chart,) = open_bundle(file).select("debian 13", "amd64").downloads
+    (chart,) = open_bundle(file).select("amd64").downloads
     assert chart.read_text() == "content of chart.tgz"
     assert [path.stat().st_mode & 0o77 for path in (file, chart.parent)] == [0, 0]
 
 
-def test_only_packages_that_are_missing_or_older_are_sent(file: Path) -> None:
-    system = open_bundle(file).select("debian 13", "arm64")
-    files, index = system.select_packages(["runc"], {"libc6": {"10"}, "libseccomp2": {"1"}})
-    assert [each.name for each in files] == ["libseccomp2_2+b1~x_arm64.deb", "runc_2+b1~x_arm64.deb"]
-    assert index.count("\n\n") == 1 and "Filename: runc_2+b1~x_arm64.deb\n" in index
-    with pytest.raises(ProvisioningError, match=naming(Code.BUNDLE_MISMATCH, "nfs-common", "--package")):
-        system.select_packages(["nfs-common"], {})
-
-
 def test_another_system_or_release_is_rejected(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(
-        ProvisioningError, match=naming(Code.BUNDLE_MISMATCH, "debian 13 amd64, debian 13 arm64", "debian 12 amd64")
-    ):
-        open_bundle(file).select("debian 12", "amd64")
+    with pytest.raises(ProvisioningError, match=naming(Code.BUNDLE_MISMATCH, "amd64, arm64", "riscv64")):
+        open_bundle(file).select("riscv64")
     monkeypatch.setattr(bundle, "read_project", lambda: Project({}))
     with pytest.raises(ProvisioningError, match=naming(Code.BUNDLE_MISMATCH, "same wheel")):
         open_bundle(file)
@@ -90,7 +75,7 @@ def test_another_system_or_release_is_rejected(file: Path, monkeypatch: pytest.M
 
 def test_a_damaged_bundle_is_rejected_and_leaves_nothing_that_a_good_one_would_use(file: Path) -> None:
     good = file.read_bytes()
-    cut = good.index(b"content of other_2+b1~x_arm64")
+    cut = good.index(b"content of prometheus-arm64")
     for content, message in (
         (
             good.replace(b"content of project", b"CONTENT of project"),
@@ -98,7 +83,7 @@ def test_a_damaged_bundle_is_rejected_and_leaves_nothing_that_a_good_one_would_u
         ),
         (good[: cut + 3], naming(Code.BUNDLE_DAMAGED)),
         (good[: cut - 512], naming(Code.BUNDLE_DAMAGED)),
-        (good.replace(b'"format":2', b'"format":1'), naming(Code.BUNDLE_DAMAGED, "`kfs cluster bundle`")),
+        (good.replace(b'"format":3', b'"format":2'), naming(Code.BUNDLE_DAMAGED, "`kfs cluster bundle`")),
         (good.replace(b'"project"', b'"../a/bc"'), naming(Code.BUNDLE_DAMAGED, "`kfs cluster bundle`")),
         (b"name: a cluster file\n", naming(Code.BUNDLE_DAMAGED)),
         (b"", naming(Code.BUNDLE_DAMAGED)),
@@ -107,5 +92,5 @@ def test_a_damaged_bundle_is_rejected_and_leaves_nothing_that_a_good_one_would_u
         with pytest.raises(ProvisioningError, match=message):
             open_bundle(file)
     file.write_bytes(good)
-    environment = open_bundle(file).select("debian 13", "amd64").get_artifacts(monitoring=False).environment
+    environment = open_bundle(file).select("amd64").get_artifacts(monitoring=False).environment
     assert environment.project.read_text() == "content of project"

@@ -6,13 +6,14 @@ import itertools
 import json
 import lzma
 import tarfile
+from dataclasses import replace
 from pathlib import Path
 
 import pysequoia
 import pytest
 
 from k8sfromscratch.native_runtime.image_archive import read_images
-from k8sfromscratch.provisioning.artifacts import debian, images
+from k8sfromscratch.provisioning.artifacts import debian, debian_lock, images
 from k8sfromscratch.provisioning.artifacts.debian_formats import Index, compare_versions
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Recipe, build_base
@@ -20,6 +21,7 @@ from k8sfromscratch.provisioning.artifacts.tree import Tree, make_file, make_lin
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from tests.support.checks.error_codes import naming
+from tests.support.fake_machines.artifacts import build_artifacts
 
 ASCENDING = (
     *("0.9", "1.0~~", "1.0~rc1", "1.0", "1.0-1~deb12u1", "1.0-1", "1.0-1+b1", "1.0-1+deb12u2", "1.0-1+deb12u10"),
@@ -46,7 +48,7 @@ class Mirror:
     def publish(self, suffix: str, packages: dict[str, dict[str, bytes | str]], fields: str = "") -> None:
         """`packages` contains the files of each package by the first lines of its paragraph."""
         root, index = self.directory / f"debian{suffix}", ""
-        lists = root / f"dists/bookworm{suffix}/main/binary-arm64"
+        lists = root / f"dists/trixie{suffix}/main/binary-arm64"
         lists.mkdir(parents=True, exist_ok=True)
         for paragraph, files in packages.items():
             name, deb = f"{paragraph.split()[1]}.deb", make_deb(files)
@@ -57,7 +59,7 @@ class Mirror:
         packed = lzma.compress(index.encode())
         (lists / "Packages.xz").write_bytes(packed)
         release = (
-            f"Codename: bookworm{suffix}\n{fields}SHA256:\n"
+            f"Codename: trixie{suffix}\nDate: Sat, 02 Jan 2027 08:00:00 UTC\n{fields}SHA256:\n"
             f" {hashlib.sha256(packed).hexdigest()} {len(packed)} main/binary-arm64/Packages.xz\n"
         )
         signed = pysequoia.sign(self.key.signer(), release.encode(), mode=pysequoia.SignatureMode.CLEAR)
@@ -90,7 +92,7 @@ def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Mirror:
 
 def test_an_image_has_the_dependencies_with_security_updates_below_usr(mirror: Mirror) -> None:
     recipe = Recipe(reference="x", packages=["tool"], drop=["usr/share/[!l]*"], directories=["tmp"])
-    with tarfile.open(fileobj=io.BytesIO(build_base(recipe, debian.Archive("bookworm", "arm64"))[0].pack())) as tar:
+    with tarfile.open(fileobj=io.BytesIO(build_base(recipe, debian.Archive("trixie", "arm64"))[0].pack())) as tar:
         assert {each.name: tar.extractfile(each).read() for each in tar if each.isreg()} == {
             "usr/bin/tool": b"tool",
             "usr/lib/libc.so": b"fixed",
@@ -104,14 +106,16 @@ def test_an_image_has_the_dependencies_with_security_updates_below_usr(mirror: M
 @pytest.fixture
 def environment(mirror: Mirror, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Environment:
     """Lets `images.ensure` build the recipes in `tmp_path`."""
-    for name, path in {"RECIPES": ".", "LOCK": "lock", "SHIPPED": "shipped", "CACHE_DIR": "cache"}.items():
+    for name, path in {"RECIPES": ".", "SHIPPED": "shipped", "CACHE_DIR": "cache"}.items():
         monkeypatch.setattr(images, name, tmp_path / path)
-    return Environment("3.11", tmp_path, tmp_path, "", tmp_path, "", True, architecture="arm64")
+    monkeypatch.setattr(images, "open_archive", debian.Archive)
+    monkeypatch.setattr(debian_lock, "LOCK", tmp_path / "lock")
+    return replace(build_artifacts().environment, architecture="arm64")
 
 
 def test_an_image_has_a_published_name_only_in_labs(environment: Environment, tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text("{reference: a.example/own:1, lab_reference: a.example/known:1, packages: [tool]}")
-    images.LOCK.write_text('{"a": {}}')
+    debian_lock.LOCK.write_text('{"a": {}}')
     archives = [images.ensure(environment, is_lab=is_lab)[0].archive for is_lab in (False, True)]
     assert [read_images(each, "", "arm64")[0].reference for each in archives] == [
         "a.example/own:1",
@@ -125,7 +129,7 @@ def test_a_fix_in_the_lock_gives_a_new_image_that_names_its_packages(
     (tmp_path / "a.yaml").write_text("{reference: 'example.org/a:{hash}', packages: [tool], keep: [lib/libc.so]}")
 
     def build(lowest: str) -> tuple[str, str]:
-        images.LOCK.write_text(json.dumps({"a": {"libc": lowest}}))
+        debian_lock.LOCK.write_text(json.dumps({"a": {"libc": lowest}}))
         (image,) = images.ensure(environment)
         with tarfile.open(image.archive) as tar:
             config = json.load(tar.extractfile(f"blobs/{image.config_digest.replace(':', '/')}"))
@@ -138,34 +142,34 @@ def test_a_fix_in_the_lock_gives_a_new_image_that_names_its_packages(
     assert build("1") == first
     reference, comment = build("2")
     assert reference != first[0]
-    assert comment == "pkg:deb/debian/libc@2%2Bb1?arch=arm64&distro=debian-12&upstream=libc%402"
+    assert comment == "pkg:deb/debian/libc@2%2Bb1?arch=arm64&distro=debian-13&upstream=libc%402"
 
 
 @pytest.mark.parametrize(
     ("file", "message"),
     [
         ("debian/tool.deb", naming(Code.DOWNLOAD_UNTRUSTED, "tool.deb")),
-        ("debian/dists/bookworm/main/binary-arm64/Packages.xz", naming(Code.DOWNLOAD_UNTRUSTED, "Packages.xz")),
-        ("debian/dists/bookworm/InRelease", naming(Code.DOWNLOAD_UNTRUSTED, "InRelease", "signature")),
+        ("debian/dists/trixie/main/binary-arm64/Packages.xz", naming(Code.DOWNLOAD_UNTRUSTED, "Packages.xz")),
+        ("debian/dists/trixie/InRelease", naming(Code.DOWNLOAD_UNTRUSTED, "InRelease", "signature")),
     ],
 )
 def test_a_changed_file_is_rejected(mirror: Mirror, file: str, message: str) -> None:
     path = mirror.directory / file
     path.write_bytes(path.read_bytes().replace(b"Codename", b"codename") + b"\n")
     with pytest.raises(ProvisioningError, match=message):
-        debian.Archive("bookworm", "arm64").extract(["tool"])
+        debian.Archive("trixie", "arm64").extract(["tool"])
 
 
 def test_releases_that_are_expired_misplaced_or_signed_by_others_are_rejected(mirror: Mirror) -> None:
     def refuse(message: str) -> None:
         with pytest.raises(ProvisioningError, match=message):
-            debian.Archive("bookworm", "arm64").extract(["tool"])
+            debian.Archive("trixie", "arm64").extract(["tool"])
 
     mirror.publish("-security", {}, "Valid-Until: Thu, 31 Dec 2020 15:42:51 UTC\n")
     refuse(naming(Code.MIRROR_OUTDATED, "Thu, 31 Dec 2020"))
-    security = mirror.directory / "debian-security/dists/bookworm-security/InRelease"
-    security.write_bytes((mirror.directory / "debian/dists/bookworm/InRelease").read_bytes())
-    refuse(naming(Code.DOWNLOAD_UNTRUSTED, "bookworm, not bookworm-security"))
+    security = mirror.directory / "debian-security/dists/trixie-security/InRelease"
+    security.write_bytes((mirror.directory / "debian/dists/trixie/InRelease").read_bytes())
+    refuse(naming(Code.DOWNLOAD_UNTRUSTED, "trixie, not trixie-security"))
     Mirror(mirror.directory).publish("-security", {})
     refuse(naming(Code.DOWNLOAD_UNTRUSTED, "InRelease", "signature"))
     security.unlink()
@@ -173,9 +177,9 @@ def test_releases_that_are_expired_misplaced_or_signed_by_others_are_rejected(mi
 
 
 def test_a_damaged_file_in_the_cache_is_downloaded_again(mirror: Mirror) -> None:
-    (file,) = debian.Archive("bookworm", "arm64").download(["libc"])
+    (file,) = debian.Archive("trixie", "arm64").download(["libc"])
     file.write_bytes(b"")
-    assert debian.Archive("bookworm", "arm64").extract(["libc"]).entries["usr/lib/libc.so"].content == b"fixed"
+    assert debian.Archive("trixie", "arm64").extract(["libc"]).entries["usr/lib/libc.so"].content == b"fixed"
 
 
 def test_dependencies_prefer_packages_that_are_needed_anyway() -> None:

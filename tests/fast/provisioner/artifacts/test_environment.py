@@ -1,4 +1,4 @@
-"""Environments are built from the installed package, for the machines' Python and architecture."""
+"""Environments are built from the installed package, for the machines' architecture."""
 
 import hashlib
 import os
@@ -17,10 +17,13 @@ from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.project import HOST_ONLY, Project, read_project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from tests.support.fake_machines.artifacts import build_layer
 
 THIS = f"{sys.version_info.major}.{sys.version_info.minor}"
-OTHER = f"{sys.version_info.major}.{sys.version_info.minor + 20}"
-"""A Python version that this host does not have."""
+
+
+def ensure(code: Project, system: str = "1") -> environment.Environment:
+    return environment.ensure(Wheelhouse(), code, build_layer("system", system), build_layer("runtime"))
 
 
 def write_wheel(directory: Path, name: str, answer: int = 42) -> str:
@@ -42,8 +45,11 @@ def use_cache(folder: Path, index: Path, monkeypatch: pytest.MonkeyPatch) -> Non
     monkeypatch.setattr(environment, "CACHE_DIR", folder)
     monkeypatch.setattr(environment, "SHIPPED", folder / "shipped")
     monkeypatch.setattr(wheelhouse, "CACHE_DIR", folder)
-    for python in (THIS, OTHER):
-        shutil.copytree(index, Wheelhouse(python).directory)
+    monkeypatch.setattr(environment, "cache_lock", partial(cache_lock, directory=folder))
+    # The nodes' own version would need a download.
+    monkeypatch.setattr(environment, "NODE_PYTHON", THIS)
+    monkeypatch.setattr(environment, "find_compiler", lambda: [sys.executable])
+    shutil.copytree(index, Wheelhouse().directory)
 
 
 @pytest.fixture
@@ -71,10 +77,13 @@ def _unzip_instead_of_pip(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(environment, "run", install)
 
 
-def test_a_host_without_the_machines_python_sends_sources_that_everyone_can_read(cache: Path) -> None:
+def test_a_host_without_the_machines_python_sends_sources_that_everyone_can_read(
+    cache: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(environment, "find_compiler", lambda: None)
     umask = os.umask(0o077)
     try:
-        made = environment.ensure(Wheelhouse(OTHER), Project({"k8sfromscratch/a.py": b""}))
+        made = ensure(Project({"k8sfromscratch/a.py": b""}))
     finally:
         os.umask(umask)
     assert not made.compiled
@@ -87,7 +96,7 @@ def test_a_host_without_the_machines_python_sends_sources_that_everyone_can_read
 
 def test_only_changed_files_are_compiled_again(cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     files = {"p/a.py": b"x = 1\n", "p/b.py": b"x = 2\n", "p/removed.py": b""}
-    first = environment.ensure(Wheelhouse(THIS), Project(files))
+    first = ensure(Project(files))
     compiled: list[str] = []
     compile_files = bytecode.compile_files
 
@@ -96,12 +105,17 @@ def test_only_changed_files_are_compiled_again(cache: Path, monkeypatch: pytest.
         compile_files(compiler, root, sources)
 
     monkeypatch.setattr(environment, "compile_files", record)
-    second = environment.ensure(Wheelhouse(THIS), Project({"p/a.py": b"x = 1\n", "p/b.py": b"x = 3\n"}))
+    second = ensure(Project({"p/a.py": b"x = 1\n", "p/b.py": b"x = 3\n"}))
     site = second.trees[0] / second.site[1:]
     assert compiled == ["b.py"] and len(list(site.rglob("*.pyc"))) == 2
     program = [sys.executable, "-B", "-c", "from p import a, b; print(a.x, b.x)"]
     assert subprocess.run(program, cwd=site, capture_output=True, text=True, check=True).stdout == "1 3\n"
     assert first.identity != second.identity and not first.project.exists() and not first.trees[0].exists()
+
+
+def test_other_programs_are_another_release_with_the_same_archives(cache: Path) -> None:
+    first, second = (ensure(Project({"p/a.py": b""}), system) for system in "12")
+    assert first.identity != second.identity and first.archives == second.archives
 
 
 def test_code_of_the_control_host_and_files_of_editors_do_not_change_the_hash(tmp_path: Path) -> None:
@@ -127,10 +141,10 @@ def test_a_changed_pin_is_new_code_for_the_machines() -> None:
 
 
 def test_conditions_of_the_lock_are_evaluated_for_the_nodes(cache: Path) -> None:
-    conditions = {"old": "python_version < '3.12'", "arm": "platform_machine == 'aarch64'", "mac": "os_name == 'nt'"}
+    conditions = {"new": "python_version == '3.13'", "arm": "platform_machine == 'aarch64'", "mac": "os_name == 'nt'"}
     wheelhouse.LOCK.write_text("".join(f"{name}==1 ; {each} --hash=sha256:0\n" for name, each in conditions.items()))
-    assert [str(pin) for pin in Wheelhouse("3.11", "amd64").pins] == ["old==1 --hash=sha256:0"]
-    assert [pin.name for pin in Wheelhouse("3.13", "arm64").pins] == ["arm"]
+    assert [str(pin) for pin in Wheelhouse("amd64").pins] == ["new==1 --hash=sha256:0"]
+    assert [pin.name for pin in Wheelhouse("arm64").pins] == ["new", "arm"]
 
 
 @pytest.mark.parametrize("line", ["a==1", "a>=1 --hash=sha256:0", "<<<<<<< HEAD"])
@@ -141,7 +155,7 @@ def test_each_entry_of_the_lock_needs_a_release_and_a_hash(cache: Path, line: st
 
 
 def test_a_file_with_another_hash_is_used_only_after_the_lock_has_changed(cache: Path) -> None:
-    wheels = Wheelhouse(THIS)
+    wheels = Wheelhouse()
     write_wheel(wheels.directory, "common", answer=43)
     with pytest.raises(ProvisioningError, match="lacks the locked file of common"):
         wheels.ensure()
@@ -150,14 +164,15 @@ def test_a_file_with_another_hash_is_used_only_after_the_lock_has_changed(cache:
     with pytest.raises(ProvisioningError, match="DO NOT MATCH THE HASHES"):
         wheels.ensure()
     wheelhouse.LOCK.write_text(entry)
-    assert list(Wheelhouse(THIS).ensure()) == ["common"] and Wheelhouse(THIS).hash != wheels.hash
+    assert list(Wheelhouse().ensure()) == ["common"] and Wheelhouse().hash != wheels.hash
 
 
 def test_another_version_removes_no_file_of_a_running_deployment(cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(build, "cache_lock", partial(cache_lock, directory=cache))
     monkeypatch.setattr(build, "read_project", lambda: Project({"p/a.py": b"x = 1\n"}))
-    running = build._ensure_environment.__wrapped__(Wheelhouse(OTHER))
-    ended = environment.ensure(Wheelhouse(OTHER), Project({"p/a.py": b"x = 2\n"}))
-    environment.ensure(Wheelhouse(OTHER), Project({"p/a.py": b"x = 3\n"}))
+    monkeypatch.setattr(build, "_ensure_layer", build_layer)
+    running = build._ensure_environment.__wrapped__("amd64")
+    ended = ensure(Project({"p/a.py": b"x = 2\n"}))
+    ensure(Project({"p/a.py": b"x = 3\n"}))
     assert running.project.exists() and running.trees[0].exists()
     assert not ended.project.exists() and not ended.trees[0].exists()

@@ -10,12 +10,9 @@ import pytest
 import yaml
 
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.artifacts.environment import Environment
-from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, load_machines
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.provisioning.system import PYTHONS
 
 GOOD: dict[str, Any] = {
     "cluster": "mine",
@@ -133,15 +130,6 @@ def test_the_example_file_is_valid(monkeypatch: pytest.MonkeyPatch) -> None:
     found = runpy.run_path(str(ROOT / "inventories" / "example_ssh.py"))
     assert [name for name, _ in found["masters"]] == ["@own/master-1"]
     assert [name for name, _ in found["workers"]] == ["@own/worker-1", "@own/worker-2"]
-
-
-@pytest.mark.parametrize("python", sorted(set(PYTHONS.values())))
-def test_wheels_and_inputs_depend_on_the_python_version(python: str, tmp_path: Path) -> None:
-    options = Wheelhouse(python).pip_options
-    assert f"--python-version={python}" in options and f"--abi=cp{python.replace('.', '')}" in options
-    assert not any("2_36" in option for option in options), "glibc of Ubuntu 22.04 is 2.35"
-    made = Environment(python, tmp_path, tmp_path, "d", tmp_path, "p", True)
-    assert made.interpreter == f"/usr/bin/python{python}" and f"/python{python}/" in made.site
 
 
 def test_a_file_for_sign_in_is_checked_before_the_deploy(tmp_path: Path) -> None:

@@ -91,11 +91,28 @@ def test_the_preflight_reads_the_system_and_changes_nothing(machine: FolderMachi
     machine.write("/proc/1/comm", "systemd\n")
     machine.write("/etc/sysctl.d/99-own.conf", "net.ipv4.ip_forward = 0\n")
     before = machine.read_tree()
-    facts = machine.remote.read_facts([], [])
+    facts = machine.remote.read_facts([])
     assert (facts.release, facts.systemd, facts.memory_mb) == ("debian 12", "systemd", 2048)
     assert facts.ports == {2379: "etcd"} and facts.is_opt_noexec
     assert facts.sysctls == (("/etc/sysctl.d/99-own.conf", "net.ipv4.ip_forward", "0"),)
     assert machine.read_tree() == before
+
+
+def test_the_preflight_finds_runtimes_leftovers_and_authorities(machine: FolderMachine) -> None:
+    for program, output in {"uname": "", "findmnt": "", "systemd-detect-virt": "", "ss": ""}.items():
+        machine.replace_program(program, output)
+    machine.replace_program("containerd", "containerd containerd.io v2.1.4 75cb2b7\n")
+    leftovers = ("/etc/cni/net.d/10-calico.conflist", "/etc/kubernetes/manifests/etcd.yaml")
+    for path in (*leftovers, "/etc/pki/tls/certs/ca-bundle.crt", "/etc/docker/daemon.json", "/sys/fs/selinux/enforce"):
+        machine.write(path, "1")
+    machine.write(f"{layout.UNITS}/containerd.service", f"KFS_INPUTS=1\nExecStart={machine / '/usr/bin/containerd'}\n")
+    machine.system.active.add("firewalld.service")
+    facts = machine.remote.read_facts([])
+    assert (facts.containerd, facts.containerd_major, facts.runs_own_containerd) == ("/usr/bin/containerd", 2, True)
+    assert (facts.own_units, facts.active_units) == ({"containerd.service"}, {"firewalld.service"})
+    assert (*facts.network_configurations, *facts.static_pods) == leftovers
+    assert (facts.has_ca_directory, facts.ca_file) == (False, "/etc/pki/tls/certs/ca-bundle.crt")
+    assert facts.is_docker_configured and facts.is_selinux_enforcing and facts.missing_programs == ()
 
 
 def test_a_member_that_is_starting_counts_as_started(machine: FolderMachine) -> None:

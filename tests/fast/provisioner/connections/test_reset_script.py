@@ -7,7 +7,8 @@ import pytest
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.system import RESET
+from k8sfromscratch.provisioning.files import render
+from k8sfromscratch.provisioning.system import NETWORK_MANAGER_FILES, RESET
 from tests.support.checks.error_codes import naming
 from tests.support.folder_machine.folder import Broken, Killed
 from tests.support.folder_machine.machine import FolderMachine
@@ -201,9 +202,9 @@ def test_a_disk_or_a_link_loses_only_its_content(machine: FolderMachine) -> None
     assert (machine / layout.ETCD_DATA).is_symlink()
 
 
-def test_the_containers_packages_and_rules_of_others_remain(machine: FolderMachine) -> None:
+def test_the_containers_and_rules_of_others_remain(machine: FolderMachine) -> None:
     outputs = machine.system.outputs
-    outputs |= {"dpkg-query": "installed nftables\n", "nft list tables": "table inet kube-proxy\n"}
+    outputs["nft list tables"] = "table inet kube-proxy\n"
     machine.make_directory("/sys/class/net/cni0")
     deploy(machine, "containerd", "docker")
     machine.make_directory("/sys/class/net/flannel.1")
@@ -212,29 +213,24 @@ def test_the_containers_packages_and_rules_of_others_remain(machine: FolderMachi
         machine.write(path, text)
     machine.system.mount(POD_MOUNT)
     machine.make_directory("/sys/fs/cgroup/kubepods")
-    packages = ("nftables", "runc", "docker.io", "postgresql")
     outputs |= {
         "ctr namespaces list": "k8s.io\nshop\n",
         "ctr --namespace k8s.io containers list": "pod\n",
         "ctr --namespace shop images list": "web\n",
         "docker ps --all --quiet --filter": "pod\n",
         "docker ps": "own\n",
-        "dpkg-query": "".join(f"installed {name}\n" for name in packages),
-        "apt-get --simulate": "".join(f"Remv {name} [1]\n" for name in packages[:3]),
         "nft list tables": "table inet kube-proxy\ntable ip flannel-ipv4\ntable inet own\ntable ip filter\n",
         "nft list table ip filter": "table ip filter {\n chain INPUT {\n tcp dport 23 drop\n }\n}\n",
     }
-    assert len(machine.remote.reset()) == 3
+    assert len(machine.remote.reset()) == 2
     assert read_files(machine) == later_data
     assert machine.system.mounts and (machine / "/sys/fs/cgroup/kubepods").exists(), "they are of another kubelet"
     deletions = [step for step in list_changes(machine, "ctr") if "delete" in step]
     assert deletions == ["ctr --namespace k8s.io containers delete pod"]
-    assert list_changes(machine, "docker rm", "ip link", "nft delete", "apt-mark", "apt-get -qq") == [
+    assert list_changes(machine, "docker rm", "ip link", "nft delete") == [
         "docker rm --force --volumes pod",
         "ip link delete flannel.1",
         "nft delete table ip flannel-ipv4",
-        "apt-mark auto runc",
-        "apt-get -qq -y -o DPkg::Lock::Timeout=120 purge runc",
     ]
 
 
@@ -263,10 +259,8 @@ def test_a_limit_returns_unless_the_owner_has_changed_it(machine: FolderMachine)
 def test_without_a_record_the_data_of_the_runtimes_remain(machine: FolderMachine) -> None:
     machine.install_service("docker")
     machine.write("/var/lib/docker/layer", "of unknown origin")
-    machine.system.outputs |= {"dpkg-query": "installed runc\n", "apt-get --simulate": "Remv runc [1]\n"}
     machine.remote.reset()
     assert read_files(machine) == {"/var/lib/docker/layer": "of unknown origin"}
-    assert list_changes(machine, "apt-") == []
 
 
 @with_short_lists
@@ -288,3 +282,21 @@ def test_the_networks_of_podman_remain(machine: FolderMachine) -> None:
     machine.system.mount("/run/netns/cni-0123")
     machine.remote.reset()
     assert list_changes(machine, "iptables-restore", "umount") == []
+
+
+def test_the_containerd_of_the_machine_keeps_its_files_mounts_and_process(machine: FolderMachine) -> None:
+    owners = {CONFIG: "the owner's settings", "/var/lib/containerd/layer": "of Docker", "/opt/cni/bin/own": "a plugin"}
+    for path, text in owners.items():
+        machine.write(path, text)
+    machine.system.active = {"containerd.service", "firewalld.service"}
+    deploy(machine, "kfs-containerd", "kubelet")
+    for path in ("/var/lib/containerd/k8sfromscratch/layer", *NETWORK_MANAGER_FILES):
+        machine.write(path, "ours")
+    machine.write("/opt/cni/bin/bridge", render("scripts/cni_plugin.sh.j2", name="bridge", folders=""))
+    task = "/run/containerd/io.containerd.runtime.v2.task/k8s.io/other"
+    for point in (task, "/run/k8sfromscratch-containerd/pod"):
+        machine.system.mount(point)
+    machine.remote.reset()
+    assert read_files(machine) == owners
+    assert list(machine.system.mounts) == [task] and "containerd.service" in machine.system.active
+    assert list_changes(machine, "firewall-cmd") == ["firewall-cmd --quiet --reload"]

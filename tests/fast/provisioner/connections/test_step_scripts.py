@@ -301,6 +301,32 @@ def test_an_update_keeps_changed_settings_and_removes_no_package(master: FolderM
     assert master.steps[-1].endswith(" upgrade")
 
 
+def test_an_update_waits_for_the_lock_of_another_program(master: FolderMachine) -> None:
+    master.system.outputs["dpkg"] = "dpkg: error: dpkg frontend lock was locked by another process with pid 7"
+    master.system.exit_codes["dpkg"] = 2
+    master.replace_program("sleep", "")
+    with master.watching(lambda step: step.startswith("sleep") and master.system.exit_codes.clear()):
+        master.remote.prepare_update()
+    assert [step.split()[0] for step in master.steps] == ["dpkg", "sleep", "dpkg", "apt-get"]
+
+
+@pytest.mark.parametrize(("manager", "verb", "exit_code"), [("dnf", "upgrade", 0), ("zypper", "update", 102)])
+def test_an_update_uses_the_package_manager_of_the_machine(
+    master: FolderMachine, manager: str, verb: str, exit_code: int
+) -> None:
+    (master / "/usr/bin/apt-get").unlink()
+    with pytest.raises(StepFailed, match="none of apt-get, dnf and zypper"):
+        master.remote.prepare_update()
+    master.replace_program(manager, "")
+    master.remote.prepare_update()
+    master.system.exit_codes[manager] = exit_code
+    master.remote.update_system()
+    assert master.steps[-1].startswith(manager) and master.steps[-1].endswith(verb)
+    master.system.exit_codes[manager] = 1
+    with pytest.raises(StepFailed):
+        master.remote.update_system()
+
+
 def test_a_kubelet_forgets_only_the_certificates_that_it_has_requested(master: FolderMachine) -> None:
     before = master.read_tree()
     master.write("/var/lib/kubelet/pki/kubelet-client-current.pem")

@@ -154,13 +154,13 @@ def test_a_text_file_and_an_unknown_name(tmp_path, monkeypatch):
 
 def test_the_processor_of_the_nodes_selects_the_images(make_archive):
     def machine(architecture):
-        return MachineTarget(lambda line: ["sh", "-c", f"dpkg() {{ echo {architecture}; }}; {line}"])
+        return MachineTarget(lambda line: ["sh", "-c", f"uname() {{ echo {architecture}; }}; {line}"])
 
     names = [str(make_archive("a"))]
     with pytest.raises(ProvisioningError, match="linux/arm64"):
-        image_commands.load(names, {"n1": machine("arm64")}, Console())
+        image_commands.load(names, {"n1": machine("aarch64")}, Console())
     with pytest.raises(ProvisioningError, match=r"different processors \(n1 has arm64, n2 has amd64\)"):
-        image_commands.load(names, {"n1": machine("arm64"), "n2": machine("amd64")}, Console())
+        image_commands.load(names, {"n1": machine("aarch64"), "n2": machine("x86_64")}, Console())
 
 
 def test_without_a_lab_the_command_explains_how_to_create_one(tmp_path):

@@ -208,7 +208,7 @@ class MemberRemote:
         self._processes.end("discard")
 
 
-UNIT_VALUES = ("description", "inputs", "command", "is_upstream", "argv", "start_s", "stop_s", "watchdog_s")
+UNIT_VALUES = ("description", "inputs", "command", "is_upstream", "ca_file", "argv", "start_s", "stop_s", "watchdog_s")
 
 
 @pytest.fixture

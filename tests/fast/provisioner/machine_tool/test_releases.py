@@ -263,3 +263,21 @@ def test_no_rollback_goes_back_behind_a_restore(tree: FolderMachine) -> None:
     assert not tree.find("the code of p1") and not tree.find("the code of p2")
     tree.remote.commit()
     assert tree.remote.read_release().is_committed
+
+
+def test_a_layer_remains_while_a_release_a_unit_or_a_process_uses_it(tree: FolderMachine) -> None:
+    for name in ("earlier", "later", "running", "registry", "unused", "later.new"):
+        tree.write(f"{layout.LAYERS}/{name}/contents.json", f'{{"date": "{name}", "packages": ["pkg:{name}"]}}')
+    (tree / layout.SYSTEM).symlink_to(tree / layout.LAYERS / "earlier")
+    (tree.make_directory("/proc/7") / "exe").symlink_to(tree / layout.LAYERS / "running/shim")
+    install(tree, layout.NEXT_VENV, "p2", "e")
+    (tree / layout.NEXT_VENV / "system").symlink_to(tree / layout.LAYERS / "later")
+    tree.remote.switch({"a.service": unit(f"{layout.LAYERS}/registry/a")}, [], [], has_code=True, is_drained=False)
+    tree.remote.commit()
+    assert sorted(os.listdir(tree / layout.LAYERS)) == ["earlier", "later", "registry", "running"]
+    assert tree.remote.read_release().packages == ("pkg:later",)
+    tree.remote.reopen()
+    tree.remote.undo()
+    tree.remote.commit()
+    assert sorted(os.listdir(tree / layout.LAYERS)) == ["earlier", "running"]
+    assert tree.remote.read_release().bundle_date == "earlier"

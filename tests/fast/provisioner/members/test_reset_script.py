@@ -12,7 +12,7 @@ from k8sfromscratch.provisioning.connections.shell import build_script
 def run_functions(directory: Path, commands: str, **variables: str) -> str:
     programs = directory / "bin"
     programs.mkdir()
-    for name in ("cat", "comm", "find", "grep", "sed", "sort", "xargs"):
+    for name in ("cat", "grep", "xargs"):
         (programs / name).symlink_to(str(shutil.which(name)))
     script = build_script("reset", PATH=str(programs), RECORD=str(directory), **variables)
     script = script.replace("/var/lib/docker", str(directory / "docker"))
@@ -28,16 +28,3 @@ def test_dockers_data_remain_if_it_has_an_image_that_we_have_not_built(tmp_path:
     commands = r"""systemctl() { :; }; docker() { [ "$1" != images ] || printf '%s\n' $IMAGES; }; remove_pods"""
     run_functions(tmp_path, commands, IMAGES=" ".join(images))
     assert (tmp_path / "data").exists() == bool(image)
-
-
-@pytest.mark.parametrize("has_data", [False, True])
-def test_dockers_package_remains_with_its_data_because_a_purge_deletes_them(tmp_path: Path, has_data: bool) -> None:
-    (tmp_path / "packages").touch()
-    if has_data:
-        (tmp_path / "docker").mkdir()
-        (tmp_path / "docker" / "layer").touch()
-    commands = r"""list_packages() { printf '%s\n' $PACKAGES; }; apt-get() { :; }
-        apt-mark() { echo "$@" >"$RECORD/marked"; }; remove_packages"""
-    output = run_functions(tmp_path, commands, PACKAGES="docker.io nftables")
-    assert (tmp_path / "marked").read_text() == ("auto nftables\n" if has_data else "auto docker.io nftables\n")
-    assert output.startswith("kept: ") == has_data

@@ -79,7 +79,7 @@ def test_a_quota_below_the_data_is_refused(site: Site) -> None:
 @both_shapes
 def test_each_machine_reboots_after_its_drain(site: Site, names: tuple[str, ...]) -> None:
     site.run(lambda: tasks.reboot(update=True))
-    steps = ("master-1 drain", "{} update_system", "{} reboot", "master-1 uncordon")
+    steps = ("{} prepare_update", "master-1 drain", "{} update_system", "{} reboot", "master-1 uncordon")
     assert site.list_calls() == [step.format(name) for name in names for step in steps]
     require_data(site)
 

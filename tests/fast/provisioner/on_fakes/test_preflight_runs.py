@@ -58,10 +58,9 @@ def test_only_the_pinned_version_creates_a_cluster(empty: Site) -> None:
     check(empty)
 
 
-def test_a_bundle_replaces_the_lists_of_apt(site: Site) -> None:
-    site["worker-1"].facts["missing_packages"] = ("runc",)
-    assert "--skip-unreachable" not in reject(site, naming(Code.PACKAGES_MISSING, "runc"))
-    check(site, bundle="offline.tar")
+def test_only_unreachable_machines_can_be_skipped(site: Site) -> None:
+    site["worker-1"].facts["missing_programs"] = ("tar",)
+    assert "--skip-unreachable" not in reject(site, naming(Code.PROGRAM_MISSING, "tar"))
 
 
 def test_an_external_etcd_on_a_master_may_use_only_the_ports_of_etcd(site: Site) -> None:

@@ -54,7 +54,7 @@ def test_no_worker_reboots_if_etcd_cannot_spare_a_master_that_follows(three: Sit
 def test_reboots_stop_as_soon_as_another_member_fails(three: Site, call: str) -> None:
     with pytest.raises(StepFailed, match=naming(Code.QUORUM_AT_RISK, "master-2", "Complete: master-1.")):
         three.run(partial(tasks.reboot, update=True), after={call: lambda: three["master-3"].stop(ETCD)})
-    assert three.list_calls()[-1] == call
+    assert [made for made in three.list_calls() if "prepare_update" not in made][-1] == call
 
 
 def test_a_node_that_is_broken_after_its_reboot_stays_cordoned_and_is_the_last(site: Site) -> None:

@@ -20,7 +20,8 @@ def test_no_component_can_starve_another(unit: str) -> None:
 
 @pytest.mark.parametrize("runtime", ["containerd", "docker"])
 def test_containers_inherit_a_finite_limit_for_open_files(runtime: str) -> None:
-    assert "\nLimitNOFILE=1048576\n" in render(f"systemd/{runtime}.service.j2", inputs="", proxy=[], start_s=None)
+    values = dict.fromkeys(("inputs", "proxy", "start_s", "program", "config", "path", "ca_file"), "")
+    assert "\nLimitNOFILE=1048576\n" in render(f"systemd/{runtime}.service.j2", **values)
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from k8sfromscratch.provisioning.connections import installation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
 from k8sfromscratch.provisioning.connections.shell import build_script
 from k8sfromscratch.provisioning.preflight.checks import _check_machine
-from k8sfromscratch.provisioning.preflight.requirements import Requirements, find_unmet_requirements
+from k8sfromscratch.provisioning.preflight.requirements import Requirements, find_unmet_requirements, list_warnings
 from k8sfromscratch.provisioning.system import SYSCTLS
 from tests.support.checks.error_codes import naming
 from tests.support.deploys.local_shell import connect_locally
@@ -32,6 +32,7 @@ WANTED = Requirements(
     {"pod_cidr": [ip_network("10.244.0.0/16")], "service_cidr": [ip_network("10.96.0.0/16")]},
     SYSCTLS,
 )
+DOCKER = {"dockerd": "/usr/bin/dockerd", "containerd": "/usr/bin/containerd"}
 NOW_S = 1_700_000_000.0
 GOOD = replace(parse_facts(Path(__file__).with_name("machine-facts.txt").read_text().splitlines()), clock_s=NOW_S + 1)
 
@@ -40,9 +41,38 @@ def judged(facts: MachineFacts, wanted: Requirements = WANTED) -> list[str]:
     return find_unmet_requirements(facts, wanted, (NOW_S, NOW_S + 2))
 
 
-@pytest.mark.parametrize("release", ["debian 12", "debian 13", "ubuntu 22.04", "ubuntu 24.04"])
-def test_a_suitable_machine_has_no_problems_in_any_run(release: str) -> None:
-    assert judged(replace(GOOD, release=release)) == []
+@pytest.mark.parametrize("release", ["debian 13", "ubuntu 26.04", "rocky 9.4", ""])
+def test_any_release_is_accepted_and_an_untested_one_is_named_once(release: str) -> None:
+    facts = replace(GOOD, release=release, systemd_version=246, kernel_version=(5, 14), page_kib=64)
+    assert judged(facts) == []
+    assert len([*list_warnings(facts, WANTED)]) == (release != "debian 13")
+    assert [*list_warnings(replace(facts, own_units={"kubelet.service"}), WANTED)] == []
+
+
+def test_a_node_may_have_files_that_would_be_leftovers_on_a_new_machine() -> None:
+    facts = replace(GOOD, network_configurations=("/etc/cni/net.d/00-multus.conf",))
+    assert judged(facts) and not judged(facts, replace(WANTED, has_flannel=False))
+    assert not judged(replace(facts, own_units={"kubelet.service"}))
+    assert not judged(replace(GOOD, network_configurations=("/etc/cni/net.d/87-podman.conflist",)))
+
+
+@pytest.mark.parametrize(
+    ("facts", "wanted", "code"),
+    [
+        ({}, {"runtime": "docker"}, Code.PROGRAM_MISSING),
+        ({}, {"containerd_program": "machine"}, Code.PROGRAM_MISSING),
+        (DOCKER | {"is_docker_configured": True}, {"runtime": "docker"}, Code.PROGRAM_MISSING),
+        (
+            DOCKER | {"active_units": {"docker.service"}},
+            {"runtime": "docker", "has_registries": True},
+            Code.INVALID_SETTING,
+        ),
+        (DOCKER | {"runs_own_containerd": True, "containerd_major": 2}, {}, Code.DOWNGRADE),
+    ],
+)
+def test_a_runtime_that_cannot_work_is_refused(facts: Any, wanted: Any, code: Code) -> None:
+    (problem,) = judged(replace(GOOD, **facts), replace(WANTED, **wanted))
+    assert re.match(naming(code), problem)
 
 
 def test_a_compact_master_needs_only_the_memory_of_a_worker() -> None:
@@ -70,9 +100,16 @@ def test_allowed_swap_and_a_sysctl_with_the_required_value_are_no_problem() -> N
     ("change", "code", "facts"),
     [
         ({"uid": 1000}, Code.NOT_ROOT, ["1000", "`sudo: true`"]),
-        ({"release": "ubuntu 20.04"}, Code.UNSUPPORTED_SYSTEM, ["ubuntu 20.04", "debian 12, 13; ubuntu 22.04, 24.04"]),
-        ({"release": "rocky 9.4"}, Code.UNSUPPORTED_SYSTEM, ["rocky 9.4"]),
-        ({"release": ""}, Code.UNSUPPORTED_SYSTEM, ["release unknown"]),
+        ({"systemd_version": 239}, Code.UNSUPPORTED_SYSTEM, ["239", "246"]),
+        ({"kernel_version": (4, 18)}, Code.UNSUPPORTED_SYSTEM, ["4.18", "5.13"]),
+        ({"page_kib": 256}, Code.UNSUPPORTED_SYSTEM, ["256 KiB"]),
+        ({"is_selinux_enforcing": True}, Code.UNSUPPORTED_SYSTEM, ["`setenforce 0`", "/etc/selinux/config"]),
+        ({"network_configurations": ("/etc/cni/net.d/10-calico.conflist",)}, Code.EARLIER_CLUSTER, ["10-calico"]),
+        (
+            {"static_pods": ("/etc/kubernetes/manifests/etcd.yaml",)},
+            Code.EARLIER_CLUSTER,
+            ["etcd.yaml", "kubeadm reset"],
+        ),
         ({"architecture": "riscv64"}, Code.UNSUPPORTED_SYSTEM, ["riscv64", "x86_64 or aarch64"]),
         ({"is_opt_noexec": True}, Code.UNSUPPORTED_SYSTEM, ["/opt", "noexec"]),
         ({"disabled_modules": ("overlay",)}, Code.KERNEL_FEATURE_MISSING, ["overlay", "/etc/modprobe.d"]),
@@ -83,9 +120,7 @@ def test_allowed_swap_and_a_sysctl_with_the_required_value_are_no_problem() -> N
         ({"sysctls": (("/etc/a.conf", "net.ipv4.conf.all.forwarding", "0"),)}, Code.SYSCTL_CONFLICT, ["/etc/a.conf"]),
         ({"sysctls": (("/etc/a.conf", "net/ipv4/ip_forward", "0"),)}, Code.SYSCTL_CONFLICT, ["ip_forward = 0", " 1 "]),
         ({"systemd": "init"}, Code.UNSUPPORTED_SYSTEM, ["init", "systemd"]),
-        ({"apt": False}, Code.UNSUPPORTED_SYSTEM, ["apt-get"]),
-        ({"missing_packages": ("conntrack", "runc")}, Code.PACKAGES_MISSING, ["conntrack, runc", "`apt-get update`"]),
-        ({"release": "ubuntu 22.04", "missing_packages": ("python3.11",)}, Code.PACKAGES_MISSING, ["universe"]),
+        ({"missing_programs": ("gzip", "tar")}, Code.PROGRAM_MISSING, ["gzip, tar"]),
         ({"memory_mb": 800}, Code.MEMORY_LOW, ["800 MB", "900 MB", "`control_plane: compact`"]),
         ({"disk_mb": {"/opt": 100, "/var/lib": 9000}, "deployed": False}, Code.DISK_LOW, ["/opt", "100 MB", "1500 MB"]),
         ({"disk_mb": {"/opt": 100, "/var/lib": 9000}, "deployed": True}, Code.DISK_LOW, ["/opt", "100 MB", "300 MB"]),
@@ -146,7 +181,7 @@ def test_a_port_is_ours_if_any_of_its_processes_is() -> None:
         echo 'LISTEN 0 9 *:80 *:* users:(("nginx",pid=0,fd=7))'
     }
     """
-    script = listing + build_script("machine_facts", MODULES="", PACKAGES="", PYTHONS="")
+    script = listing + build_script("machine_facts", MODULES="")
     done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, timeout=60, check=True)
     assert parse_facts(done.stdout.splitlines()).ports == {80: "nginx"}
 
@@ -207,7 +242,11 @@ def test_the_output_of_the_script_is_parsed() -> None:
             "swap=on",
             "no_module=vxlan",
             "no_controller=memory",
-            *("no_package=runc", "crun=yes", "other_containerd=yes", "split_controllers=yes"),
+            "split_controllers=yes",
+            "systemd_version=systemd 257 (257.9-1~deb13u1)",
+            "kernel=6.12.48+deb13-cloud-amd64",
+            "page_size=KernelPageSize:        4 kB",
+            "containerd_version=v2.1.4",
             "read_only_sysctls=yes",
             "sysctl=/etc/sysctl.d/99-sysctl.conf net.ipv4.ip_forward 0",
             "address=127.0.0.1 lo",
@@ -229,9 +268,10 @@ def test_the_output_of_the_script_is_parsed() -> None:
         swap=True,
         missing_modules=("vxlan",),
         missing_controllers=("memory",),
-        missing_packages=("runc",),
-        has_crun=True,
-        has_other_containerd=True,
+        systemd_version=257,
+        kernel_version=(6, 12),
+        page_kib=4,
+        containerd_major=2,
         has_split_controllers=True,
         sysctls_writable=False,
         sysctls=(("/etc/sysctl.d/99-sysctl.conf", "net.ipv4.ip_forward", "0"),),

@@ -47,10 +47,6 @@ def test_ports_are_a_list_or_a_text(ports: Any) -> None:
         ({"ports": ["80:worker-3:80"]}, "no machine 'worker-3'"),
         ({"ports": ["5001:80"], "first_host_port": 5000}, "needs for the API and SSH"),
         ({"ports": ["80:80"], "provider": "nspawn"}, "not supported for nspawn machines.*only for docker"),
-        (
-            {"debian": "trixie", "provider": "vagrant"},
-            "not supported for vagrant machines of the lab, only for nspawn, docker",
-        ),
     ],
 )
 def test_invalid_settings_are_rejected(fields: dict[str, Any], message: str) -> None:

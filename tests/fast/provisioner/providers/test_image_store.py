@@ -1,11 +1,18 @@
 """Copies of the containerd data directory: shared files, but separate databases."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.provisioning.artifacts import node_bundle
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.providers import image_store
+from tests.support.fake_machines.artifacts import build_artifacts
+
+
+def ensure(node_image: Path, images: list[Image]) -> Path:
+    return image_store.ensure(node_image, replace(build_artifacts(), images=tuple(images)))
 
 
 @pytest.fixture
@@ -59,22 +66,23 @@ def made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[list[str]]:
         return ""
 
     monkeypatch.setattr(image_store, "run_alone", run)
+    monkeypatch.setattr(node_bundle, "unpack", lambda layer: tmp_path / layer.name)
     monkeypatch.setattr(image_store, "CACHE_DIR", tmp_path)
     return ran
 
 
 def test_a_store_is_created_once_for_its_images_and_without_an_identity(made: list[list[str]], tmp_path: Path) -> None:
     images = [Image("pause", "registry.k8s.io/pause:3.10", tmp_path / "shipped" / "pause-1.tar", "sha256:1")]
-    store = image_store.ensure(tmp_path / "node-image", images)
-    assert image_store.ensure(tmp_path / "node-image", images) == store
+    store = ensure(tmp_path / "node-image", images)
+    assert ensure(tmp_path / "node-image", images) == store
     (words,) = made
-    assert words[-2:] == [str(tmp_path / "shipped"), "pause-1.tar"]
+    assert words[-3:] == [str(tmp_path / "shipped"), f"{build_artifacts().environment.runtime.root}/bin", "pause-1.tar"]
     assert {part.name for part in store.iterdir()} == set(image_store.KEPT)
 
 
 def test_changed_images_create_another_store_and_remove_the_old_one(made: list[list[str]], tmp_path: Path) -> None:
     def store_of(digest: str) -> Path:
-        return image_store.ensure(
+        return ensure(
             tmp_path / "node-image", [Image("pause", "registry.k8s.io/pause:3.10", tmp_path / "pause.tar", digest)]
         )
 
@@ -86,7 +94,7 @@ def test_changed_images_create_another_store_and_remove_the_old_one(made: list[l
 def test_the_store_of_another_node_image_remains_as_long_as_that_image(made: list[list[str]], tmp_path: Path) -> None:
     def store_of(node_image: str, digest: str) -> Path:
         (tmp_path / node_image).mkdir(exist_ok=True)
-        return image_store.ensure(tmp_path / node_image, [Image("pause", "pause:1", tmp_path / "pause.tar", digest)])
+        return ensure(tmp_path / node_image, [Image("pause", "pause:1", tmp_path / "pause.tar", digest)])
 
     first = store_of("bookworm", "sha256:1")
     store_of("trixie", "sha256:1")

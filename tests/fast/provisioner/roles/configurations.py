@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.provisioning import system
 from tests.support.deploys.run import build_hosts, cluster_data
 from tests.support.deploys.simulated_host import SimulatedHost
 
@@ -50,7 +51,8 @@ def _docker(folder: Path) -> list[SimulatedHost]:
         direct_routing=True,
         api_address="api.example.org",
     )
-    return build_hosts(data | {"shares_disk": True, "is_lab": True})
+    programs = {"containerd": "/usr/bin/containerd", "dockerd": "/usr/sbin/dockerd"}
+    return [replace(host, facts=programs) for host in build_hosts(data | {"shares_disk": True, "is_lab": True})]
 
 
 def _dual_stack(folder: Path) -> list[SimulatedHost]:
@@ -114,6 +116,16 @@ def _upstream_programs(folder: Path) -> list[SimulatedHost]:
     return build_hosts(cluster_data(folder, programs=programs, etcd_flags="--quota-backend-bytes=4000000000"))
 
 
+def _foreign(folder: Path) -> list[SimulatedHost]:
+    facts = {
+        "containerd": "/usr/bin/containerd",
+        "active_units": frozenset({"containerd.service", *system.RELOADS}),
+        "has_ca_directory": False,
+        "ca_file": "/etc/pki/tls/certs/ca-bundle.crt",
+    }
+    return [replace(host, facts=facts) for host in build_hosts(cluster_data(folder, containerd_program="machine"))]
+
+
 CONFIGURATIONS: dict[str, Callable[[Path], list[SimulatedHost]]] = {
     "default": lambda folder: build_hosts(cluster_data(folder)),
     "three_masters": _three_masters,
@@ -121,6 +133,7 @@ CONFIGURATIONS: dict[str, Callable[[Path], list[SimulatedHost]]] = {
     "dual_stack": _dual_stack,
     "external_etcd": _external_etcd,
     "upstream_programs": _upstream_programs,
+    "foreign": _foreign,
 }
 
 

@@ -15,10 +15,8 @@ from tests.support.deploys.run import build_hosts, cluster_data, run_role
 @pytest.mark.parametrize(
     ("facts", "settings", "program"),
     [
-        ({}, {}, "/usr/bin/crun"),
-        ({"has_crun": False}, {}, None),
-        ({"release": "ubuntu 24.04"}, {}, None),
-        ({"has_other_containerd": True}, {}, None),
+        ({}, {}, "/opt/k8sfromscratch.layers/runtime-1/bin/crun"),
+        ({}, {"containerd_program": "machine"}, None),
         ({"has_split_controllers": True}, {}, None),
         ({}, {"cgroup_driver": "systemd"}, None),
         ({}, {"containerd_config": f'plugins."{CRI}".containerd.runtimes.runc.options.BinaryName = "runc"'}, "runc"),
@@ -26,7 +24,7 @@ from tests.support.deploys.run import build_hosts, cluster_data, run_role
 )
 def test_crun_is_used_where_it_works(tmp_path: Path, facts: Any, settings: Any, program: str | None) -> None:
     (master,) = build_hosts(cluster_data(tmp_path) | settings, workers=0)
-    master.facts = {"has_crun": True} | facts
+    master.facts = facts
     run_role(runtime, master)
     plugin = tomllib.loads(master.files["/etc/containerd/config.toml"])["plugins"][CRI]
     assert plugin["containerd"]["runtimes"]["runc"]["options"].get("BinaryName") == program

@@ -1,4 +1,4 @@
-"""The files and units with which apt, containerd and Docker use a proxy."""
+"""The files and units with which containerd and Docker use a proxy."""
 
 from pathlib import Path
 

@@ -10,10 +10,9 @@ from typing import Any
 import pytest
 from pyinfra.api.exceptions import PyinfraError
 
-from k8sfromscratch.machine_tool.layout import DROP_INS, NEXT_VENV, PKI, VENV
+from k8sfromscratch.machine_tool.layout import DROP_INS, LAYERS, NEXT_VENV, PKI, VENV
 from k8sfromscratch.provisioning.cluster.health_checks import HAS_CRI
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.operations.packages import FINISH_DPKG, UPDATE
 from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
 from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.api_address import api_address
@@ -93,10 +92,6 @@ def restarts(*names: str) -> list[str]:
     return [f"rollout: restart {name}.service" for name in names]
 
 
-def shorten(commands: list[str]) -> list[str]:
-    return [re.sub(r"DEBIAN_FRONTEND=\S+ apt-get .*Timeout=\d+", "install", command) for command in commands]
-
-
 REPAIRS: dict[str, tuple[Role, Change, list[str]]] = {
     "stopped": (etcd, stop("etcd.service"), ["systemctl restart etcd.service"]),
     "disabled": (etcd, lambda host: host.enabled.remove("etcd.service"), [f"{ENABLE} etcd.service", RELOAD]),
@@ -161,21 +156,12 @@ REPAIRS: dict[str, tuple[Role, Change, list[str]]] = {
         [f"{ENABLE} renew-certificates.timer", RELOAD, "systemctl restart renew-certificates.timer"],
     ),
     "deleted object": (addons, lambda host: host.objects.pop(), ["apply the objects"]),
-    "removed package": (
-        base,
-        lambda host: host.packages.remove("conntrack"),
-        [FINISH_DPKG, UPDATE, "install conntrack"],
-    ),
-    "Docker's own containerd": (
-        runtime,
-        lambda host: host.packages.symmetric_difference_update({"containerd", "runc", "containerd.io"}),
-        [],
-    ),
+    "deleted plugin": (runtime, lambda host: host.files.pop("/opt/cni/bin/bridge"), ["write /opt/cni/bin/bridge"]),
     "module not loaded": (base, lambda host: host.modules.remove("vxlan"), ["modprobe -a vxlan"]),
     "no forwarding": (
         base,
         lambda host: host.sysctls.update({"net.ipv4.ip_forward": "0"}),
-        ["sysctl net.ipv4.ip_forward=1"],
+        ["echo 1 >/proc/sys/net/ipv4/ip_forward"],
     ),
     "a low and a high limit": (
         base,
@@ -188,10 +174,7 @@ REPAIRS: dict[str, tuple[Role, Change, list[str]]] = {
     "wireguard": (
         base,
         setting(backend="wireguard"),
-        [
-            *(FINISH_DPKG, UPDATE, "install wireguard-tools"),
-            *("write /etc/modules-load.d/k8sfromscratch.conf", "modprobe -a wireguard"),
-        ],
+        ["write /etc/modules-load.d/k8sfromscratch.conf", "modprobe -a wireguard"],
     ),
 }
 
@@ -200,7 +183,7 @@ REPAIRS: dict[str, tuple[Role, Change, list[str]]] = {
 def test_a_role_repairs_only_what_differs(name: str, master: SimulatedHost) -> None:
     role, change, commands = REPAIRS[name]
     change(master)
-    assert shorten(run_role(role, master)) == commands
+    assert run_role(role, master) == commands
 
 
 def test_the_drop_in_of_a_stopped_service_is_copied_before_it_is_deleted(master: SimulatedHost) -> None:
@@ -209,9 +192,10 @@ def test_the_drop_in_of_a_stopped_service_is_copied_before_it_is_deleted(master:
     assert f"cp --parents /a.conf {DROP_INS} && rm /a.conf" in run_role(etcd, master)[0]
 
 
-def test_apt_may_remove_no_package_of_the_owner(master: SimulatedHost) -> None:
-    master.packages.remove("conntrack")
-    assert " --no-remove " in run_role(base, master)[-1]
+def test_a_damaged_layer_is_installed_again_without_a_restart(master: SimulatedHost) -> None:
+    del master.files[f"{LAYERS}/runtime-1/stamp"]
+    commands = run_role(base, master)
+    assert (commands[0], commands[-1]) == ("upload /var/tmp/layer-runtime-1.tar.gz", f"touch {LAYERS}/runtime-1/stamp")
 
 
 def test_code_has_no_stamp_while_it_is_incomplete(fresh: SimulatedHost) -> None:
@@ -245,7 +229,7 @@ def test_new_code_is_prepared_beside_the_running_one(
 ) -> None:
     *preparing, last = run_role(base, master, artifacts=build_artifacts("p2", dependencies))
     assert (preparing[-1], last) == (f"echo p2 > {NEXT_VENV}/project.stamp", "rollout: switch to the new code")
-    assert any("-m venv" in command for command in preparing) == is_new_venv
+    assert any("import ssl" in command for command in preparing) == is_new_venv
     assert not any(re.search(rf"(rm -rf|-C|>) {VENV}[/ ]", command) for command in preparing)
     assert master.code.identity == f"{dependencies} p2"
 
@@ -254,7 +238,7 @@ def test_only_the_changed_parts_of_unused_code_are_installed(fresh: SimulatedHos
     def list_uploads(*hashes: str) -> list[str]:
         commands = run_role(base, fresh, artifacts=build_artifacts(*hashes))
         assert not any(NEXT_VENV in command or "compileall" in command for command in commands)
-        return re.findall(r"upload /var/tmp/(\S+).tar.gz", "\n".join(commands))
+        return re.findall(r"upload /var/tmp/(?!layer)(\S+).tar.gz", "\n".join(commands))
 
     everything = ["dependencies-d2", "masters-d2", "project-p2"]
     assert list_uploads("p1", "d1") == ["dependencies-d1", "masters-d1", "project-p1"]
@@ -276,22 +260,19 @@ def test_a_worker_gets_the_packages_of_masters_only_when_it_becomes_one(tmp_path
 
 
 def test_a_machine_compiles_the_bytecode_that_the_control_host_could_not(fresh: SimulatedHost) -> None:
-    commands = run_role(base, fresh, artifacts=build_artifacts(python="3.13", is_compiled=False))
+    commands = run_role(base, fresh, artifacts=build_artifacts(is_compiled=False))
     site = f"{VENV}/lib/python3.13/site-packages"
     compiled = re.findall(r"/usr/bin/python3.13 -m compileall -q -j 0 (.+)", "\n".join(commands))
     assert compiled == [site, f"{VENV}/masters", f"{site}/k8sfromscratch"]
-    assert "python3.13" in fresh.packages
 
 
-@pytest.mark.parametrize(
-    ("release", "added"), [("debian 12", {"docker.io"}), ("debian 13", {"docker.io", "docker-cli"})]
-)
-def test_docker_needs_the_packages_of_the_release(master: SimulatedHost, release: str, added: set[str]) -> None:
-    before, master.facts["release"], master.data["runtime"] = set(master.packages), release, "docker"
+def test_an_unused_docker_gets_our_unit_and_our_images(master: SimulatedHost) -> None:
+    master.facts["dockerd"] = "/usr/sbin/dockerd"
+    master.facts["containerd"] = "/usr/bin/containerd"
+    master.data["runtime"] = "docker"
     master.images.clear()
     commands = run_role(runtime, master)
-    assert master.packages - before == added
-    assert "systemctl restart docker.service cri-dockerd.service" in commands and "docker load" in commands[-1]
+    assert "systemctl restart docker.service" in commands and any("docker load" in command for command in commands)
 
 
 @pytest.mark.parametrize(

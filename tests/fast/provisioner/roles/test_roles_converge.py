@@ -53,7 +53,6 @@ def test_the_second_deployment_of_a_cluster_changes_nothing(name: str, deploy: D
 
 def test_base(worker: SimulatedHost, master: SimulatedHost) -> None:
     converges(base.base, worker, others=[master])
-    assert worker.packages == {"python3.11", *system.PACKAGES}
     assert (worker.sysctls, worker.modules, worker.users) == (system.SYSCTLS, {*system.MODULES}, {*system.USERS})
 
 
@@ -84,7 +83,6 @@ def test_control_plane(master: SimulatedHost, worker: SimulatedHost) -> None:
 
 def test_runtime(worker: SimulatedHost, master: SimulatedHost) -> None:
     converges(runtime.runtime, worker, others=[master])
-    assert worker.packages == {*system.CONTAINERD_PACKAGES}
     assert worker.images == {"localhost/kfs-addons:1": "1", "localhost/kfs-prometheus:1": "2"}
     run_role(runtime.runtime, worker, [master], artifacts=build_artifacts(image="3"))
     assert worker.images["localhost/kfs-addons:1"] == "3", "an image can change under the same name"
@@ -127,7 +125,10 @@ def test_each_file_of_the_roles_goes_back_in_a_rollback_or_has_a_reason_to_stay(
     """`machine_tool.releases` runs on the machines, and cannot import the names of the roles' files."""
     keys = ("etc/kubernetes/pki/*", "*.kubeconfig", "*admin.conf", "*/keys.json", "*/encryption.yaml")
     staying = (*keys, f"{releases.UNITS}/*", "etc/*.d/*k8sfromscratch*", "etc/kubernetes/backup/*", "*/external-etcd/*")
-    masters = [deploy(name)[1][0] for name in ("three_masters", "docker", "external_etcd", "upstream_programs")]
+    staying += tuple(path[1:] for path in system.NETWORK_MANAGER_FILES)
+    masters = [
+        deploy(name)[1][0] for name in ("three_masters", "docker", "external_etcd", "upstream_programs", "foreign")
+    ]
     written = [path[1:] for master in masters for path in master.files if path.startswith(("/etc", "/usr"))]
     # The name of a directory of registries or of a program is a hash of its content, so the earlier one remains.
     known = (*releases.SETTINGS, *staying, "etc/containerd/registries-*", "etc/docker/certs.d/*", "usr/*/programs/*")

@@ -65,5 +65,5 @@ def test_a_build_that_ends_early_leaves_no_mounts(
 def test_debians_python_compiles_on_this_host(needs: Callable[..., None], tmp_path: Path) -> None:
     needs("dpkg")
     (tmp_path / "a.py").write_text("type Pair = tuple[int, int]\n")
-    compile_files(unpack_python("3.13"), tmp_path, [tmp_path / "a.py"])
+    compile_files(unpack_python(), tmp_path, [tmp_path / "a.py"])
     assert b"/a.py" in (tmp_path / "__pycache__" / "a.cpython-313.pyc").read_bytes()

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch import __version__
+from k8sfromscratch.machine_tool.layout import RUNTIME
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.real.provisioner.lab.conftest import Lab, Namespace
@@ -51,7 +52,10 @@ def test_the_list_of_packages_has_the_versions_of_the_machines_and_the_images(la
     assert all(place in table for place in ("addons:", *(machine.name for machine in lab.spec.machines)))
     components = json.loads((tmp_path / "sbom.json").read_text())["components"]
     versions = {(each["name"], each.get("version")) for each in components}
-    assert tuple(lab.ssh("master-1", "dpkg-query --show runc").split()) in versions
+    assert (
+        "containerd",
+        re.search(r" (\S+-\S+)$", lab.ssh("master-1", f"{RUNTIME}/bin/containerd --version"))[1],
+    ) in versions
     assert {(pin.name, pin.version) for pin in Wheelhouse().pins if pin.name in ("aiohttp", "pyrage")} < versions
     assert {"nginx", "k8sfromscratch"} < {name for name, _ in versions}
 

@@ -70,7 +70,7 @@ class Machines:
     """nspawn machines on which nothing is deployed. They are named as in a lab: master-N and worker-N.
 
     With a `release` such as `bookworm`, they are plain servers with the sudo user `admin`. Otherwise they have
-    the lab's image, which contains all packages.
+    the lab's image, with the node bundle and the images.
     """
 
     def __init__(self, name: str, network: IPv4Network, masters: int, workers: int, release: str) -> None:

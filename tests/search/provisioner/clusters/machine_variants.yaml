@@ -49,15 +49,6 @@ works:
       systemctl is-active docker containerd
     a host name of 64 characters with capitals, which does not resolve: |
       hostname Build-SERVER-with-a-very-long-name-0123456789.Corp.Example.ORG.x
-    a package source that no longer exists: |
-      echo 'deb file:/gone stable main' >/etc/apt/sources.list.d/gone.list
-    another program holds apt's locks: |
-      systemd-run --quiet python3 -c "if 1:
-          import fcntl, subprocess, time
-          files = [open(f'/var/lib/{name}', 'w') for name in ('dpkg/lock-frontend', 'apt/lists/lock')]
-          for file in files: fcntl.lockf(file, fcntl.LOCK_EX)
-          while subprocess.run(['pgrep', '-f', 'apt-ge[t] ']).returncode: time.sleep(0.5)
-          time.sleep(8)"
   worker-2:
     fish as login shell: |
       apt-get -qq install --no-install-recommends fish >/dev/null
@@ -93,9 +84,6 @@ works:
       printf '[Resolve]\nDNS=%s\n' "$servers" >/etc/systemd/resolved.conf.d/servers.conf
       systemctl restart systemd-resolved
       ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf
-    an interrupted dpkg: |
-      cd /var/tmp; apt-get -qq download hello 2>/dev/null; dpkg --unpack hello_*.deb; rm hello_*.deb
-      touch /var/lib/dpkg/updates/0000
 
 # The preflight reports `message` and changes nothing. `undo` restores the machine.
 refused:

@@ -26,7 +26,7 @@ done
 sysctl net.ipv4.ip_forward net.bridge | sed 's/^/sysctl /; s/ = / /'
 systemctl -q is-active containerd && ctr --namespace k8s.io images list >/run/observed-images
 cat /run/observed-images | awk 'NR > 1 && $1 !~ /^sha256/ {{ print "installed", $1, $3 }}'
-dpkg-query --show --showformat 'installed ${{Package}} ${{Version}}\n'
+stat --format 'installed %n %i-%Y' /opt/k8sfromscratch.layers/*/stamp | sed 's|/stamp||'
 stat --format 'installed k8sfromscratch %i-%Y' /opt/k8sfromscratch/project.stamp
 """
 

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.artifacts import build, debian
+from k8sfromscratch.provisioning.artifacts import build
+from k8sfromscratch.provisioning.artifacts.environment import list_machine_trees
 from k8sfromscratch.provisioning.artifacts.images import Image
 from tests.search.provisioner.clusters.conftest import run
 
@@ -77,10 +78,10 @@ def test_the_programs_of_the_images_run(tmp_path: Path, name: str, command: list
     assert output in emulate(tmp_path, *command)
 
 
-@pytest.mark.parametrize(("suite", "python"), [("bookworm", "3.11"), ("trixie", "3.13")])
-def test_the_control_plane_runs_in_the_environment(tmp_path: Path, suite: str, python: str) -> None:
-    environment = build.ensure(python, "arm64").environment
-    unpack(debian.Archive(suite, "arm64").extract([f"python{python}", "libstdc++6", "base-files"]).pack(), tmp_path)
-    for tree in environment.trees:
+def test_the_control_plane_runs_with_only_the_node_bundle(tmp_path: Path) -> None:
+    (tmp_path / "tmp").mkdir()
+    for tree in list_machine_trees(build.ensure("arm64").environment, is_master=True):
         shutil.copytree(tree, tmp_path, symlinks=True, dirs_exist_ok=True)
     assert "aarch64 Running" in emulate(tmp_path, "/opt/k8sfromscratch/bin/python", "-c", CONTROL_PLANE)
+    for program in ("containerd", "runc"):  # crun executes itself again, which is then QEMU
+        assert program in emulate(tmp_path, f"/opt/k8sfromscratch/runtime/bin/{program}", "--version")

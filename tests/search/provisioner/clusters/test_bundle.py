@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.machine_tool.layout import CTR
 from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
@@ -93,10 +94,10 @@ def test_a_cluster_is_created_from_a_bundle(cluster: Cluster, isolated: list[str
 
     assert cluster.get("configmap/shop")["data"] == {"version": VERSIONS[0]}
     assert cluster.get("job/named")["status"]["succeeded"] == 1
-    assert "library/busybox" not in cluster.ssh("worker-1", "ctr --namespace k8s.io images list")
+    assert "library/busybox" not in cluster.ssh("worker-1", f"{CTR} images list")
     ask = "nslookup kubernetes.default.svc.cluster.local"
     assert "10.96.0.1" in run_pod(cluster, "app", "worker-1", ask, "--image=registry.example.org/shop/app:10")
-    cluster.ssh("master-1", "systemctl is-active docker-registry && test ! -e /var/lib/k8sfromscratch-packages")
+    cluster.ssh("master-1", "systemctl is-active docker-registry")
 
     cluster.write(bundle="cluster.bundle")
     again = run([*isolated, *cluster.build_command("apply", "--json")], cwd=directory, env=environment)

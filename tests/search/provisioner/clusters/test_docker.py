@@ -94,12 +94,12 @@ def test_a_cluster_works_through_loopback_and_is_restored_three_times(clusters: 
 
 
 def test_machines_stop_and_start_and_are_destroyed_without_their_state(clusters: Clusters) -> None:
-    cluster = clusters.lab(provider="docker", debian="trixie", first_host_port=19000)
+    cluster = clusters.lab(provider="docker", debian="bookworm", first_host_port=19000)
     with socket.create_server(("127.0.0.1", 19001)):
         assert "another program uses port 19001" in cluster.kfs("apply", status=None).stderr
     assert list_objects(cluster) == []
     cluster.apply()
-    assert "trixie" in cluster.get("node", "master-1")["status"]["nodeInfo"]["osImage"]
+    assert "bookworm" in cluster.get("node", "master-1")["status"]["nodeInfo"]["osImage"]
     boot = cluster.ssh("master-1", "cat /proc/sys/kernel/random/boot_id")
     cluster.kfs("stop")
     assert "refused" in run(["kubectl", f"--kubeconfig={cluster.kubeconfig}", "version"], status=1).stderr
@@ -115,8 +115,8 @@ def test_machines_stop_and_start_and_are_destroyed_without_their_state(clusters:
 def test_a_host_without_apt_takes_the_mirror_from_debians_image(monkeypatch: pytest.MonkeyPatch) -> None:
     """No registry is needed: a copy of the machines' image with another mirror gets that name."""
     client, url = daemon.connect(), "http://mirror.example.org/debian"
-    image.ensure(client, "bookworm", "containerd")
-    base, script = image.get_name("bookworm", "containerd"), f"echo deb {url} bookworm main >/etc/apt/sources.list"
+    image.ensure(client, "trixie", "containerd")
+    base, script = image.get_name("trixie", "containerd"), f"echo deb {url} bookworm main >/etc/apt/sources.list"
     daemon.derive_image(client, base, image.OFFICIAL, script, container_name="mirror", files={}, network_mode="none")
     monkeypatch.delenv(mirror.VARIABLE, raising=False)
     monkeypatch.setattr(mirror, "SOURCES", ())

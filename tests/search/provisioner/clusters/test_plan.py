@@ -34,7 +34,7 @@ CHANGES: dict[str, list[Step]] = {
     "readable key": [on_master("chmod 644 /etc/kubernetes/pki/sa.key")],
     "other owner": [on_master(f"chown nobody {KUBECONFIG}")],
     "kernel setting": [on_master("sysctl net.ipv4.ip_forward=0")],
-    "removed package": [on_master("dpkg --remove conntrack")],
+    "deleted program": [on_master("rm /opt/k8sfromscratch/system/usr/sbin/conntrack")],
     "stopped service": [on_master("systemctl stop kube-controller-manager")],
     "stopped runtime": [on_master("systemctl stop containerd")],
     "disabled service": [on_master("systemctl disable flanneld")],

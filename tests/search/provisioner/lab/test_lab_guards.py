@@ -167,11 +167,10 @@ def test_a_new_worker_is_accepted_while_another_is_unreachable(checkout: Checkou
 SPOIL = r"""
 set -e
 useradd --create-home --password '*' guest && cp -r /root/.ssh ~guest && chown -R guest ~guest
-printf 'ID=rocky\nVERSION_ID=9.4\n' >/run/os-release && mount --bind /run/os-release /etc/os-release
 mount -t tmpfs -o size=10m small /opt
 mount --bind -o ro /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv4/ip_forward
 echo 'net.ipv4.ip_forward = 0' >/etc/sysctl.d/99-mine.conf
-touch /var/lib/apt/lists/empty_Packages
+mkdir -p /etc/cni/net.d && touch /etc/cni/net.d/10-calico.conflist
 ip route add 10.244.7.0/24 dev host0
 ip address add 10.96.5.5/32 dev lo
 echo 'nameserver 10.96.0.53' >/etc/resolv.conf
@@ -190,10 +189,9 @@ program uname 'exec setarch i686 /bin/uname "$@"'
 program date 'exec /bin/date --date=-1day "$@"'
 """
 SPOILED = (
-    "release rocky 9.4 is not supported",
     "architecture i686 is not supported",
     "process 1 is init",
-    "wireguard-tools are neither installed nor in apt's lists",
+    "the network plugin of /etc/cni/net.d/10-calico.conflist",
     "memory is 400 MB: at least 900 MB",
     "/opt has 10 MB free",
     "swap is on",
@@ -228,14 +226,14 @@ def test_each_unmet_requirement_stops_a_new_cluster(checkout: Checkout, spares: 
     assert status != 0 and [problem for problem in SPOILED if problem not in said] == [], said
     assert not checkout.directory.exists()
 
-    spoiled.ssh("mv /usr/bin/apt-get /usr/bin/apt-got")
     checkout.masters[0]["address_ipv6"] = "2001:db8::1"
     checkout.workers, checkout.settings = [], {"ip_families": "ipv4,ipv6"}
     status, said = checkout.deploy()
-    assert status != 0 and "apt-get is missing" in said and "has no default route for IPv6" in said, said
+    assert status != 0 and "has no default route for IPv6" in said, said
 
+    spoiled.ssh("mv /usr/bin/gzip /root")
     checkout.workers, checkout.settings = [good.listed("good")], {}
     status, said = checkout.deploy()
-    assert status != 0 and "spoiled: apt-get is missing" in said, said
+    assert status != 0 and "spoiled: the programs gzip are missing" in said, said
     assert "--limit" not in said, "the workers cannot continue without the only master"
     assert good.ssh("ls -d /etc/kubernetes /etc/sysctl.d/90-k8sfromscratch.conf; true") == ""

@@ -36,8 +36,8 @@ def add_machine(directory: Path, box_name: str) -> None:
 def up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Up:
     """Does what the Vagrantfile does before it starts a machine. Returns its settings."""
 
-    def add(variables: Mapping[str, str]) -> None:
-        add_box(Path(variables["VAGRANT_HOME"]), box.name())
+    def add(variables: Mapping[str, str], debian: str) -> None:
+        add_box(Path(variables["VAGRANT_HOME"]), box.name(debian))
 
     monkeypatch.setattr(box, "add", add)
     monkeypatch.setattr(hypervisor, "check_libvirt", lambda spec: None)

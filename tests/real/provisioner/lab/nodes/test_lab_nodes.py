@@ -57,3 +57,8 @@ def test_each_machine_has_its_own_cgroups(lab: Lab) -> None:
             assert lab.ssh(other, f"ls {hierarchy} | grep -c own-cgroup-test || true").strip() == "0"
     finally:
         lab.ssh(lab.workers[0], f"rmdir {hierarchy}/own-cgroup-test")
+
+
+def test_a_machine_can_write_more_to_its_console_than_a_terminal_buffers(lab: Lab) -> None:
+    """systemd writes a line for each mount in a shutdown, and would block."""
+    lab.ssh(lab.masters[0], "[ ! -e /dev/console ] || seq 20000 >/dev/console")

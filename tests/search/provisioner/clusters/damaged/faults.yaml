@@ -74,9 +74,9 @@ a certificate is deleted:
   repair: apply
 a CNI plugin is deleted:
   machine: worker-1
-  plant: mv /usr/lib/cni/host-local /root
-  cause: a pod does not start on worker-1 .*host-local.* containernetworking-plugins
-  repair: mv /root/host-local /usr/lib/cni
+  plant: rm /opt/cni/bin/host-local
+  cause: a pod does not start on worker-1 .*host-local.* apply`
+  repair: apply
 a backup fails:
   machine: master-1
   plant: rm -rf /srv/backups && touch /srv/backups && ! systemctl start kfs-backup

@@ -104,9 +104,9 @@ def refuse_restores_before_any_change(cluster: Cluster, worker: str) -> None:
         cluster.write(**fields)
         assert reason in cluster.kfs(*RESTORE, status=1).stderr
         cluster.write(**dict.fromkeys(fields))
-    cluster.ssh(worker, "mv /usr/bin/apt-get /root")
-    assert f"{worker}: apt-get is missing" in cluster.kfs(*RESTORE, status=1).stderr
-    cluster.ssh(worker, "mv /root/apt-get /usr/bin")
+    cluster.ssh(worker, "mv /usr/bin/gzip /root")
+    assert f"{worker}: the programs gzip are missing" in cluster.kfs(*RESTORE, status=1).stderr
+    cluster.ssh(worker, "mv /root/gzip /usr/bin")
     assert cluster.ssh("master-1", started) == before
 
 

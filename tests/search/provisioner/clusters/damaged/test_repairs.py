@@ -125,7 +125,7 @@ def test_expired_certificates_are_replaced(cluster: Cluster) -> None:
 
 def test_a_wrong_clock_is_named(cluster: Cluster) -> None:
     """The machines share the kernel's clock, so libfaketime shifts the time of the sessions of SSH."""
-    tree = Archive("bookworm", "amd64").extract(["libfaketime"])
+    tree = Archive("trixie", "amd64").extract(["libfaketime"])
     library = next(entry.content for path, entry in tree.entries.items() if path.endswith("/libfaketimeMT.so.1"))
     setting, file = "SetEnv LD_PRELOAD=/usr/lib/faketime.so FAKETIME=+1h", "/etc/ssh/sshd_config.d/clock.conf"
     plant = f"cat >/usr/lib/faketime.so && echo {setting} >{file} && systemctl restart ssh"

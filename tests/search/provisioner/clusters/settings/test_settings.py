@@ -204,16 +204,14 @@ def test_pods_cannot_use_swap(cluster: Cluster) -> None:
     assert "0" in values and set(values) <= {"0", "max"}, "with version 2, the limit of a pod applies to its containers"
 
 
-def test_packages_and_images_come_through_the_proxy(cluster: Cluster) -> None:
-    cluster.ssh("master-1", "cd /tmp && /usr/lib/apt/apt-helper download-file http://deb.kfs.test/a.deb a", status=None)
-    assert "GET http://deb.kfs.test/a.deb" in Proxy.requests
+def test_images_come_through_the_proxy(cluster: Cluster) -> None:
     tolerant = json.dumps({"spec": {"nodeName": "master-1", "terminationGracePeriodSeconds": 0}})
     for name, registry in (("inside", "10.96.0.77:5000"), ("outside", "registry.kfs.test")):
         cluster.kubectl("run", name, f"--image={registry}/app:1", f"--overrides={tolerant}")
     wait_until(lambda: "CONNECT registry.kfs.test:443" in Proxy.requests)
     cluster.kubectl("delete", "pods", "inside", "outside")
     assert not any("10.96.0.77" in request for request in Proxy.requests)
-    readable = "systemctl show containerd; find /etc/apt /etc/kubernetes -type f -perm -o=r | xargs cat"
+    readable = "systemctl show containerd; find /etc/kubernetes -type f -perm -o=r | xargs cat"
     assert PASSWORD not in cluster.ssh("master-1", f"({readable}) | grep -a 3128; true")
 
 

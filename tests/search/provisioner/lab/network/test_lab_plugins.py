@@ -24,7 +24,7 @@ def test_a_chained_plugin_of_the_user_runs_for_new_pods(lab: Lab, namespace: Nam
     def write(text: str) -> None:
         lab.ssh(node, f"printf %s {quote(text)} >{file}.new && mv {file}.new {file}")
 
-    lab.ssh(node, f"cp /usr/lib/cni/tuning {program}")
+    lab.ssh(node, f"cp /opt/cni/bin/tuning {program}")
     write(json.dumps(changed))
     try:
         let_pass(2 * FlannelFlags.iptables_resync)
