@@ -62,8 +62,9 @@ def list_test_files(path: Path) -> list[Path]:
 @pytest.mark.parametrize("driver", ["qemu", "kvm"])
 @pytest.mark.parametrize("search", [nightly, soak], ids=["nightly", "soak"])
 def test_each_part_fits_its_job_even_if_all_steps_hang(search, driver: str) -> None:
-    workflow = read_workflow(search.__name__.rpartition(".")[2])
-    (job,) = workflow["jobs"].values()
+    name = search.__name__.rpartition(".")[2]
+    workflow = read_workflow(name)
+    job = workflow["jobs"][name]
     (schedule,) = workflow[True]["schedule"]  # YAML reads `on` as true
     assert schedule["cron"].endswith(" * * *")
     limits_s = {part: add_limits_s(groups) for part, groups in search.plan(driver).items()}
