@@ -30,7 +30,7 @@ from bench_lab import OWN, Lab
 from measuring import Figures, cpu_s, medians_of
 from reporting.table import Row, fill, format_number, report
 
-from k8sfromscratch.machine_tool.layout import VENV
+from k8sfromscratch.machine_tool.layout import RUNTIME, VENV
 from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
 from k8sfromscratch.provisioning.providers.base import Access
 from k8sfromscratch.provisioning.providers.loader import load_spec
@@ -48,7 +48,7 @@ ROWS = (
     Row("pods_s", f"processor time to start {PODS} pods", "s"),
 )
 RUNC = 'plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options.BinaryName = "runc"'
-PREPARATIONS = {"floor": "systemctl start containerd", "upstream": PREPARE_CONTAINER}
+PREPARATIONS = {"floor": f"systemd-run --property=Type=notify {RUNTIME}/bin/containerd", "upstream": PREPARE_CONTAINER}
 """Commands for each machine before the deployment. They count for the start."""
 CREATE = "create --validate=false --filename=-"
 CONTAINERS = "containers: [{name: a, image: busybox, imagePullPolicy: Never, command: [sleep, '9999']}]"

@@ -1,6 +1,6 @@
 """Builds cloud images from Debian's packages, because published ones are not available everywhere.
 
-Each has partitions, GRUB and the cloud kernel, but no containerd. Those for amd64 boot with BIOS and UEFI. Unlike published
+Each has partitions, GRUB and the cloud kernel, but no part of a cluster. Those for amd64 boot with BIOS and UEFI. Unlike published
 ones, their kernels have the options that make an emulated processor faster.
 """
 
@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.shell import run
 
 DISK_MB, ROOT_AT_MB = 3072, 33
 PACKAGES = (
-    *("systemd", "systemd-sysv", "dbus", "udev", "openssh-server", "python3", "ca-certificates", "iproute2"),
+    *("systemd", "systemd-sysv", "dbus", "udev", "openssh-server", "ca-certificates", "iproute2"),
     *("initramfs-tools", "zstd", "fdisk", "grub-common"),
 )
 PLATFORMS = {

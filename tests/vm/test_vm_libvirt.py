@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.machine_tool.layout import RUNTIME
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.libvirt.box import Box
 from tests.support.programs import libvirtd
@@ -129,7 +130,8 @@ def test_a_machine_starts_with_its_configuration_and_keeps_its_disk(lab: Lab) ->
 
 def test_a_new_machine_has_unpacked_images_and_bytecode(lab: Lab) -> None:
     lab("boot", "master-1")
-    assert "pause" in lab.ssh("systemctl start containerd && ctr --namespace k8s.io images list --quiet")
+    lab.ssh(f"systemd-run --unit=by-hand --property=Type=notify {RUNTIME}/bin/containerd")
+    assert "pause" in lab.ssh("ctr --namespace k8s.io images list --quiet")
     assert "Committed" in lab.ssh("ctr --namespace k8s.io snapshots list")
     assert lab.ssh("find /opt -path '*/components/kubelet/__pycache__/app.*.pyc'")
 

@@ -1,7 +1,6 @@
 """Follows docs/howto/clusters/machines.md: Debian 13 hosts with SSH and a sudo user become a cluster.
 
-The machines are nspawn containers with this host's kernel. The test is about the release's own programs (systemd,
-Python 3.13, containerd).
+The machines are nspawn containers with this host's kernel. They have no part of the cluster before the deployment.
 """
 
 import json

@@ -66,6 +66,13 @@ def load_image(lab: Lab, name: str) -> None:
             list(pool.map(lambda worker: lab.ssh(worker, command, timeout_s=600), workers))
 
 
+def save_image(name: str, file: Path) -> None:
+    """Builds an image, and writes it like `docker save`."""
+    reference = find_reference(name)
+    layers = build_layers(reference)
+    _write_archive(file, reference, _build_config(RECIPES[reference], layers), layers)
+
+
 def _build_config(recipe: dict[str, Any], layers: list[Path]) -> bytes:
     path = f"{recipe['path']}:{_PATH}" if "path" in recipe else _PATH
     config = {

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from k8sfromscratch.machine_tool.layout import VENV
 from k8sfromscratch.provisioning.artifacts.project import read_project
+from tests.release.upgrade import database
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters
 from tests.search.provisioner.clusters.load import under_load
 from tests.search.provisioner.clusters.pods import run_pod
@@ -28,7 +29,8 @@ def read_installed(cluster: Cluster) -> Installed:
 
 
 def use(cluster: Cluster, name: str) -> None:
-    """Stores a Secret, and runs a new pod that needs DNS and a Service."""
+    """Stores a Secret and some rows, and runs a new pod that needs DNS and a Service."""
+    database.write_and_replace(cluster, name)
     cluster.kubectl("create", "secret", "generic", name, "--from-literal=a=b")
     for kind in ("deployment", "daemonset"):
         cluster.kubectl("rollout", "status", kind, "--namespace=kube-system", "--timeout=600s")
@@ -38,6 +40,7 @@ def use(cluster: Cluster, name: str) -> None:
 def test_a_cluster_of_the_last_release_upgrades_and_goes_back(clusters: Clusters, tmp_path: Path) -> None:
     cluster = clusters.lab(workers=1)
     create_with_last_release(cluster, tmp_path)
+    database.deploy(cluster, "worker-1", tmp_path)
     with under_load(cluster, "worker-1") as load:
         earlier = read_installed(cluster)
         pods = list_pods(cluster)
@@ -56,4 +59,5 @@ def test_a_cluster_of_the_last_release_upgrades_and_goes_back(clusters: Clusters
         assert load.take().failed_requests == []
         assert load.list_lost_writes() == []
     assert list_pods(cluster) == pods
+    assert database.count_rows(cluster) == dict.fromkeys(("earlier", "upgraded", "back"), database.ROWS)
     assert [cluster.get("secret", name)["data"] for name in ("earlier", "upgraded", "back")] == [{"a": "Yg=="}] * 3

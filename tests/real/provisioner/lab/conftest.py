@@ -23,6 +23,7 @@ from typing import Any
 import pytest
 import yaml
 
+from k8sfromscratch.machine_tool.layout import SET_PATH, VENV
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
@@ -130,7 +131,8 @@ class Lab:
         )
 
     def ssh(self, machine: str, command: str, *, timeout_s: float = 60) -> str:
-        argv = self.ssh_argv(machine, command)
+        """Runs a command as root. It finds the programs of the node bundle that the machine lacks."""
+        argv = self.ssh_argv(machine, f"{SET_PATH}:{VENV}/bin; {command}")
         done = subprocess.run(
             argv,
             stdin=subprocess.DEVNULL,

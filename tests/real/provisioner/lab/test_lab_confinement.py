@@ -33,5 +33,6 @@ def test_the_confined_renewal_runs_on_masters_and_workers(lab: Lab) -> None:
 
 def test_the_services_trust_the_authorities_of_the_system(lab: Lab) -> None:
     variables = lab.ssh(lab.masters[0], "systemctl show --value --property=Environment kube-apiserver").strip()
-    verified = lab.ssh(lab.masters[0], f"env {variables} openssl verify /etc/ssl/certs/ISRG_Root_X1.pem")
+    authority = "/usr/share/ca-certificates/mozilla/ISRG_Root_X1.crt"
+    verified = lab.ssh(lab.masters[0], f"env {variables} openssl verify {authority}")
     assert verified.endswith(": OK\n")

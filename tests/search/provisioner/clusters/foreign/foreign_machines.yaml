@@ -9,8 +9,9 @@ master-1: |
   rm -f /etc/os-release; printf 'ID=rocky\nVERSION_ID=9.4\nPRETTY_NAME="Not Rocky Linux"\n' >/etc/os-release
 
 # sudo-rs and Rust's coreutils, like Ubuntu 26.04, and a netplan whose pattern matches the pods' devices.
+# A test of the lab captures packets here.
 worker-1: |
-  apt-get -qq update; apt-get -qq install --no-install-recommends sudo-rs rust-coreutils netplan-generator >/dev/null
+  apt-get -qq update; apt-get -qq install --no-install-recommends sudo-rs rust-coreutils netplan-generator tcpdump >/dev/null
   for program in /usr/lib/cargo/bin/coreutils/*; do
       [ ! -e "/usr/bin/${program##*/}" ] || ln -sfn "$(readlink -f "$program")" "/usr/bin/${program##*/}"
   done
