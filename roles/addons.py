@@ -58,7 +58,7 @@ def addons(machine: Machine) -> None:
 
 def _report_waiting_taints(machine: Machine) -> None:
     """Names the masters that keep running pods although the cluster gets its first worker."""
-    api = machine.installation.api
+    api = machine.deployment.leading_master.installation.api
     if api is None or not all(node.is_master for node in api.nodes):
         return
     for master in machine.deployment.masters:
@@ -196,7 +196,9 @@ def _applied(machine: Machine, manifests: Sequence[File]) -> Commands:
     ]
     try:
         if deployment.is_executing or machine.installation.has_control_plane:
-            changes = machine.remote.apply_objects(objects, absent, is_dry=not deployment.is_executing)
+            changes = deployment.leading_master.remote.apply_objects(
+                objects, absent, is_dry=not deployment.is_executing
+            )
         else:
             changes = list_created(objects, absent)
     except StepFailed:
@@ -205,7 +207,7 @@ def _applied(machine: Machine, manifests: Sequence[File]) -> Commands:
         machine.announce("apply", "the add-ons", "the apiserver does not respond", place=CLUSTER)
         changes = []
     # A new machine's kubelet may have registered its Node earlier in this run. The plan calls that a creation too.
-    api = machine.installation.api
+    api = deployment.leading_master.installation.api
     new_nodes = {other.name for other in deployment.machines} - {node.name for node in api.nodes} if api else ()
     for change in changes:
         action, _, subject = change.partition(" ")

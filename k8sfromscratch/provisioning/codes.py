@@ -22,6 +22,7 @@ class Code(Enum):
 
     # Machines and connections
     UNREACHABLE = "A machine is down, hangs, or accepts no SSH connection."
+    INVALID_ANSWER = "The answer of a machine cannot be parsed."
     NOT_ROOT = "Commands on a machine do not run as root."
     LOCKED = "Another deployment holds the lock of a machine."
     LOCK_FAILED = "The lock of a machine cannot be read or written."

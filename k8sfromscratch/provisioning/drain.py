@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume
@@ -11,7 +12,7 @@ DRAIN_TIMEOUT_S = 300
 """Time limit for all nodes together. It is ten times the default grace period of a pod."""
 
 
-def refuse_unmanaged_pods(master: Remote, name: str) -> None:
+def refuse_unmanaged_pods(master: MasterRemote, name: str) -> None:
     """Fails if a drain would lose pods permanently, as `kubectl drain` does without `--force`."""
     if pods := master.list_unmanaged_pods(name):
         raise StepFailed(
@@ -21,7 +22,7 @@ def refuse_unmanaged_pods(master: Remote, name: str) -> None:
         )
 
 
-def drain(master: Remote, *names: str, only: Sequence[str] | None = None) -> None:
+def drain(master: MasterRemote, *names: str, only: Sequence[str] | None = None) -> None:
     """Cordons the nodes and evicts their pods, except those of DaemonSets and static pods. Respects disruption budgets.
     Nodes that are not ready keep their pods. If pods remain, the nodes are uncordoned again.
     `only` limits the eviction to the pods with these keys.

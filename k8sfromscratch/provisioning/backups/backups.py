@@ -13,9 +13,9 @@ from k8sfromscratch.provisioning.backups.opening import converting_errors, selec
 from k8sfromscratch.provisioning.backups.stored import Stored, list_bucket, report_stored
 from k8sfromscratch.provisioning.backups.volume_archives import list_damaged_volumes
 from k8sfromscratch.provisioning.backups.volumes import save_volumes
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Master, Procedure, run_on_all
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.connections.remote import StoreMember
+from k8sfromscratch.provisioning.connections.master_remote import StoreMember
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.preflight.volume_placement import Objects
@@ -102,7 +102,7 @@ def _create(
         notify(f"etcd has no quorum. The snapshot is from {member.endpoint}, and may lack the last writes.")
 
 
-def _list_volumes(master: Machine) -> Objects:
+def _list_volumes(master: Master) -> Objects:
     try:
         objects = master.remote.list_volume_objects()
     except StepFailed as error:
@@ -118,7 +118,7 @@ def _list_volumes(master: Machine) -> Objects:
     return objects
 
 
-def _select_source(deployment: Deployment) -> tuple[Machine, StoreMember]:
+def _select_source(deployment: Deployment) -> tuple[Master, StoreMember]:
     """Returns a master, and the best member of etcd that it reaches."""
     found = []
     problems = []
@@ -149,7 +149,7 @@ def _stop_apiservers(deployment: Deployment, member: StoreMember) -> None:
     run_on_all(lambda master: master.remote.disable_service("kube-apiserver"), deployment.masters)
 
 
-def _select_keys(master: Machine, encryption: str) -> KeySet:
+def _select_keys(master: Master, encryption: str) -> KeySet:
     """Returns the master's keys, which are always current. If it has no copy, returns those of this host."""
     if keys := master.remote.read_keys():
         return keys

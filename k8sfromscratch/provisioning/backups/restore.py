@@ -36,7 +36,7 @@ from k8sfromscratch.provisioning.backups.opening import Backup, open_backup
 from k8sfromscratch.provisioning.backups.restored_data import build_members
 from k8sfromscratch.provisioning.backups.volume_archives import list_missing_volumes
 from k8sfromscratch.provisioning.backups.volumes import plan_restore, upload_volumes
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import install_key_set, read_key_set
@@ -94,9 +94,8 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     saved_nodes = {**manifest.masters, **manifest.workers}
     lost_nodes = sorted(saved_nodes.keys() - {machine.name for machine in deployment.machines})
     own_keys = read_key_set(directory)
-    copies = run_on_all(
-        lambda master: master.remote.read_keys(), deployment.active_masters
-    )  # a worker could invent some
+    copies = run_on_all(lambda master: master.remote.read_keys(), deployment.active_masters)
+    copies_by_name = {master.name: copy for master, copy in copies.items()}
     keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
     revoked = _collect_revocations(deployment, [backup.keys, *copies.values(), own_keys], lost_nodes)
     volumes = RestoredVolumes(read_moved_volumes(keys.files) | observe_cluster(deployment).volume_nodes)
@@ -111,7 +110,7 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     )
     targets = [
         *run_on_all(
-            lambda machine: _read_target(machine, copies.get(machine), backup.keys), deployment.machines
+            lambda machine: _read_target(machine, copies_by_name.get(machine.name), backup.keys), deployment.machines
         ).values()
     ]
     targets.append(Target(str(directory), False, other_keys=list_other_keys(own_keys, backup.keys)))
@@ -173,7 +172,7 @@ def _replace(
     aside: str,
     has_other_keys: bool,
 ) -> None:
-    def stage(master: Machine) -> None:
+    def stage(master: Master) -> None:
         master.remote.remember_state()  # otherwise `reset` would keep the data as the user's
         master.remote.stage_data(files[master.name])
 

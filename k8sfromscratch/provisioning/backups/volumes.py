@@ -11,7 +11,7 @@ from k8sfromscratch.provisioning.backups.decisions.restored_volumes import Resto
 from k8sfromscratch.provisioning.backups.opening import Backup
 from k8sfromscratch.provisioning.backups.volume_archives import find_archive_problem
 from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.drain import drain, require_unused
@@ -25,7 +25,7 @@ from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
 )
 
 
-def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Manifest, *, stops_pods: bool) -> list[str]:
+def save_volumes(master: Master, objects: Objects, folder: Path, manifest: Manifest, *, stops_pods: bool) -> list[str]:
     """Writes an archive of each local volume among the `objects` into the backup's folder, one node after the other.
 
     Lists the volumes in the manifest. One that cannot be read stops no other. Returns the causes, with their remedies.
@@ -81,7 +81,7 @@ def save_volumes(master: Machine, objects: Objects, folder: Path, manifest: Mani
 
 
 @contextmanager
-def _stopping_pods(master: Machine, node: str, pods: Sequence[str]) -> Iterator[None]:
+def _stopping_pods(master: Master, node: str, pods: Sequence[str]) -> Iterator[None]:
     """The new pods wait as long as the only node with their volumes is cordoned."""
     try:
         if pods:

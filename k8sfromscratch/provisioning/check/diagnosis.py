@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.check.decisions.objects import describe_missing
 from k8sfromscratch.provisioning.check.decisions.observations import Observed, list_examined
 from k8sfromscratch.provisioning.check.decisions.pod_tests import judge_pod_test, list_unjudged_topics
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, run_on_all
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Check
@@ -45,7 +45,7 @@ def diagnose(deployment: Deployment, *, with_pods: bool) -> Diagnosis:
         skipped["etcd"] = "it is your own"
     if not deployment.settings.backups:
         skipped["backups"] = "the file has no setting `backups`"
-    masters = [machine for machine, seen in machines.items() if _serves(seen, "kube-apiserver")]
+    masters = [master for master in deployment.masters if _serves(machines[master], "kube-apiserver")]
     if not masters or "" in list_broken(findings):
         return Diagnosis(tuple(findings), skipped | dict.fromkeys(WITH_API, "the API does not work"))
     master = min(masters, key=lambda master: any(finding.machine == master.name for finding in findings))
@@ -76,7 +76,7 @@ def diagnose(deployment: Deployment, *, with_pods: bool) -> Diagnosis:
     return Diagnosis(tuple(findings), skipped)
 
 
-def _list_missing_volumes(master: Machine, machines: Sequence[Machine]) -> list[LocalVolume]:
+def _list_missing_volumes(master: Master, machines: Sequence[Machine]) -> list[LocalVolume]:
     """Returns the bound volumes of these machines that have no directory."""
 
     def list_bound() -> list[LocalVolume]:

@@ -29,7 +29,7 @@ from k8sfromscratch.provisioning.check.decisions.redaction import (
     redact_strings,
 )
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError, StepFailed
 
@@ -108,7 +108,7 @@ def _read_machine(machine: Machine) -> dict[str, str]:
         return {"error.txt": str(error)}
 
 
-def _read_cluster(master: Machine) -> dict[str, Any]:
+def _read_cluster(master: Master) -> dict[str, Any]:
     try:
         return master.remote.read_cluster_state()
     except StepFailed as error:

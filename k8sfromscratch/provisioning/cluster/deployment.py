@@ -37,8 +37,9 @@ from k8sfromscratch.provisioning.cluster.sections.nodes import MASTER_ROLE, Node
 from k8sfromscratch.provisioning.cluster.sections.programs import Program
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.connections.installation import Installation
+from k8sfromscratch.provisioning.connections.installation import Installation, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
@@ -285,6 +286,21 @@ class Machine(Node):
             raise StepFailed(f"{setting} of {self.name}: {error}", code=Code.INVALID_SETTING) from None
 
 
+class Master(Machine):
+    """A host of the group `masters`. Only its answers describe the cluster."""
+
+    remote: MasterRemote
+
+    def __init__(
+        self, deployment: "Deployment", data: HostData, settings: ClusterSettings, remote: Remote, login: KnownMachine
+    ) -> None:
+        super().__init__(deployment, data, settings, MasterRemote.trust(remote), login)
+
+    @cached_property
+    def installation(self) -> MasterInstallation:
+        return MasterInstallation() if self.is_absent else self.remote.read_master_installation()
+
+
 @dataclass(eq=False)
 class Deployment:
     connect: Callable[[KnownMachine], Remote]
@@ -312,8 +328,8 @@ class Deployment:
     _results: dict[Hashable, tuple[Semaphore, list[Any]]] = field(default_factory=dict)
 
     @property
-    def masters(self) -> list[Machine]:
-        return [machine for machine in self.machines if machine.is_master]
+    def masters(self) -> list[Master]:
+        return [machine for machine in self.machines if isinstance(machine, Master)]
 
     @property
     def active(self) -> list[Machine]:
@@ -323,11 +339,11 @@ class Deployment:
         )
 
     @property
-    def active_masters(self) -> list[Machine]:
+    def active_masters(self) -> list[Master]:
         return [machine for machine in self.masters if machine.is_active]
 
     @property
-    def leading_master(self) -> Machine:
+    def leading_master(self) -> Master:
         """The first master that is not down. It writes the add-ons and the user's manifests, unless `--limit` excludes it."""
         for master in self.masters:
             if not master.is_unreachable and (

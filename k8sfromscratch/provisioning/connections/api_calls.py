@@ -1,4 +1,4 @@
-"""The calls of `Remote` for the API of a master. `machine_tool.nodes`, `objects` and `cluster_state` describe them."""
+"""The calls of `MasterRemote` for the API. `machine_tool.nodes`, `objects` and `cluster_state` describe them."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -48,3 +48,17 @@ class ApiCalls:
 
     def read_cluster_state(self) -> dict[str, Any]:
         return dict(self._shell.call("cluster_state.read"))
+
+    # Local volumes: `machine_tool.volumes` describes these steps
+
+    def list_volume_objects(self) -> dict[str, list[Object]]:
+        return dict(self._shell.call("volumes.list_objects"))
+
+    def begin_volume_moves(self, volumes: Sequence[Object]) -> None:
+        self._shell.call("volumes.begin_moves", volumes=volumes)
+
+    def rebind_volume(self, volume: Object, node: str) -> None:
+        self._shell.call("volumes.rebind", volume=volume, node=node)
+
+    def end_volume_move(self, name: str) -> None:
+        self._shell.call("volumes.end_move", name=name)

@@ -7,7 +7,10 @@ an earlier release could lack. `procedures.preflight.guards` decides whether a d
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from typing import Any, Literal
+
+from pydantic import TypeAdapter
 
 from k8sfromscratch.provisioning.connections.machine_facts import group_lines
 from k8sfromscratch.provisioning.connections.proc_net import parse_tables
@@ -87,7 +90,7 @@ class ApiState:
 
 @dataclass(frozen=True)
 class Installation:
-    """The state of a machine. The defaults describe a machine without our software."""
+    """What a machine reports about itself. The defaults describe a machine without our software."""
 
     uid: int = 0
     """User ID that commands run with. Only root can read all files."""
@@ -101,15 +104,10 @@ class Installation:
     has_joined: bool = False
     """True if the machine has been a node of a working cluster: its network plugin has configured it."""
     has_etcd_data: bool = False
-    etcd_data: EtcdData = field(default=EtcdData(0, 0))
     is_etcd_started: bool = False
     etcd_quota_bytes: int = QUOTA_BYTES
-    etcd: Etcd | None = None
-    """The members, if this machine's member has a quorum."""
     units: frozenset[str] = frozenset()
     """Names of some of our services, without `.service`."""
-    api: ApiState | None = None
-    """None if no apiserver responds on the machine."""
     release: Installed = field(default_factory=Installed)
     has_python: bool = False
     has_pods: bool = False
@@ -129,15 +127,29 @@ class Installation:
         return self.has_etcd_data or not self.units.isdisjoint(("etcd", "kube-apiserver"))
 
 
+@dataclass(frozen=True)
+class MasterInstallation(Installation):
+    """A master also reports the state of the cluster."""
+
+    etcd_data: EtcdData = field(default=EtcdData(0, 0))
+    etcd: Etcd | None = None
+    """The members, if this machine's member has a quorum."""
+    api: ApiState | None = None
+    """None if no apiserver responds on the machine."""
+
+
 def parse_release(found: Mapping[str, Any] | None) -> Installed:
-    """Converts the result of `machine_tool.releases.describe`."""
+    """Converts the result of `machine_tool.releases.describe`. Raises ValueError if a field has another type."""
+    installed = _build_adapter().validate_python(found or {})
+    for release in filter(None, (installed.current, installed.next, installed.earlier)):
+        if not re.match(r"\d{1,9}\.\d{1,9}(\.|$)", release.version):
+            raise ValueError(f"{release.version!r} is no version")
+    return installed
 
-    def convert(value: Any) -> Any:
-        if isinstance(value, dict):
-            return Release(**value)
-        return tuple(value) if isinstance(value, list) else value
 
-    return Installed(**{name: convert(value) for name, value in (found or {}).items()})
+@cache
+def _build_adapter() -> TypeAdapter[Installed]:
+    return TypeAdapter(Installed)
 
 
 def parse_etcd(found: Mapping[str, Any]) -> Etcd | None:
@@ -198,12 +210,9 @@ def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Instal
         node_ips=frozenset(filter(None, ips)),
         has_joined=bool(plugin) and ("overlay" if "flanneld" in units else "network") in values,
         has_etcd_data="etcd_data" in values and not etcd.get("is_blank"),
-        etcd_data=EtcdData(*etcd.get("identity", (0, 0))),
         is_etcd_started="etcd_started" in values,
         etcd_quota_bytes=int(flags.get(("etcd", "quota-backend-bytes"), 0)) or QUOTA_BYTES,
-        etcd=parse_etcd(etcd),
         units=frozenset(units),
-        api=_parse_api(facts["nodes"]) if facts.get("nodes") else None,
         release=parse_release(facts.get("release")),
         has_python="python" in values,
         has_pods="pods" in values,
@@ -213,4 +222,14 @@ def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Instal
         has_external_etcd="external_etcd" in values,
         etcd_servers=frozenset(filter(None, flags.get(("kube-apiserver", "etcd-servers"), "").split(","))),
         balanced_addresses=frozenset(re.findall(r"([\d.]+):", flags.get(("apiserver-balancer", "backends"), ""))),
+    )
+
+
+def parse_master_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> MasterInstallation:
+    etcd = facts.get("etcd") or {}
+    return MasterInstallation(
+        **vars(parse_installation(lines, facts)),
+        etcd_data=EtcdData(*etcd.get("identity", (0, 0))),
+        etcd=parse_etcd(etcd),
+        api=_parse_api(facts["nodes"]) if facts.get("nodes") else None,
     )

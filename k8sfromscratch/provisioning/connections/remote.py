@@ -1,9 +1,10 @@
-"""Everything that a procedure can do on one machine, as typed calls. Each is one step, and decides nothing.
+"""Everything that a procedure can do on any machine, as typed calls. Each is one step, and decides nothing.
 
     procedure ─► Remote ─► `shell` ─► a script of templates/scripts, or the machine tool
 
-Tests replace this class by fake machines, and run the same contract tests against both. All methods raise StepFailed,
-and all changes can be repeated. The machine's `timeout_factor` multiplies all time limits.
+Root on a worker can return any answer, so these calls describe only the machine itself. `MasterRemote` adds those that
+describe the cluster. Tests replace both classes by fake machines, and run the same contract tests against them. All
+methods raise StepFailed, and all changes can be repeated. The machine's `timeout_factor` multiplies all time limits.
 """
 
 import base64
@@ -12,36 +13,38 @@ import json
 import re
 import shlex
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import AbstractContextManager, suppress
-from pathlib import Path
+from contextlib import AbstractContextManager
 from typing import IO, Any, NamedTuple
 
 from k8sfromscratch.components.pki.config import Expectation
-from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts.mirror import PRINT_SOURCES
 from k8sfromscratch.provisioning.connections import installation
-from k8sfromscratch.provisioning.connections.api_calls import ApiCalls
 from k8sfromscratch.provisioning.connections.diagnosis_calls import DiagnosisCalls
 from k8sfromscratch.provisioning.connections.installation import Installation, Installed
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
 from k8sfromscratch.provisioning.connections.proc_net import PRINT_TABLES
-from k8sfromscratch.provisioning.connections.shell import Presence, Result, Shell, build_optional_call, build_script
+from k8sfromscratch.provisioning.connections.shell import (
+    Presence,
+    Result,
+    Shell,
+    build_optional_call,
+    build_script,
+    checking_answer,
+)
 from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB, VolumeCalls
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
-from k8sfromscratch.provisioning.files import File, archive, build_write_commands
 from k8sfromscratch.provisioning.keys import fingerprints
-from k8sfromscratch.provisioning.members.decisions.topology import Etcd
 
 LOCK_FILE = "/run/k8sfromscratch.lock"
 LOCK_WAIT_S = 2
 """The SSH server needs a moment to notice that the previous deployment has ended."""
 POLL_S = 0.1
 DIAGNOSTIC_S = 20
-JOIN_S = 600
+DIAGNOSTIC_PART = r"(?m)^@@@ ((?:\w[\w.-]*/)*\w[\w.-]*)$([^@]*)"
+"""Its name becomes a path in an archive, and must not lead out of the machine's folder."""
 RESET_S = 900
-TRANSFER_S = 1800
 RESPONSE_S = 14
 UPDATE_S = 7200
 
@@ -54,13 +57,7 @@ class Check(NamedTuple):
     timeout_s: int = 60
 
 
-class StoreMember(NamedTuple):
-    endpoint: str
-    revision: int
-    has_quorum: bool
-
-
-class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
+class Remote(DiagnosisCalls, VolumeCalls):
     def __init__(self, shell: Shell) -> None:
         self._shell = shell
         self._timeout_factor = shell.timeout_factor
@@ -105,6 +102,7 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
     def is_root(self) -> bool:
         return self._shell.succeeds('[ "$(id -u)" = 0 ]')
 
+    @checking_answer
     def lock(self, holder: str) -> tuple[str, str] | None:
         """Locks the machine as long as this connection exists. Without `holder`, only reads.
 
@@ -117,11 +115,17 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
             raise StepFailed(f"{self._shell.name}: only SSH and @local are supported")
         return (other[0], other[1]) if state == "held" else None
 
+    @checking_answer
     def read_facts(self, modules: Sequence[str]) -> MachineFacts:
         script = build_script("machine_facts", MODULES=" ".join(modules))
         return parse_facts(self._shell.run(f"{script}{PRINT_TABLES}; true").splitlines())
 
-    def read_installation(self, *, with_nodes: bool = True, with_release: bool = True) -> Installation:
+    @checking_answer
+    def read_installation(self, *, with_release: bool = True) -> Installation:
+        return installation.parse_installation(*self._read_state(with_nodes=False, with_release=with_release))
+
+    def _read_state(self, *, with_nodes: bool, with_release: bool) -> tuple[list[str], dict[str, Any]]:
+        """Returns the lines of `installation.sh`, and the result of `machine_tool.facts`."""
         script = build_script(
             "installation",
             FLAGS="|".join(installation.FLAGS),
@@ -133,8 +137,9 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
         both = f'{{\n{script}{PRINT_TABLES}; }} 2>/dev/null & facts=$({tool}) || exit; wait; printf "%s\\n" "$facts"'
         arguments = {"timeout_factor": self._timeout_factor, "with_nodes": with_nodes, "with_release": with_release}
         *lines, facts = self._shell.run_with_tool(both, arguments).splitlines()
-        return installation.parse_installation(lines, json.loads(facts))
+        return lines, json.loads(facts)
 
+    @checking_answer
     def probe_ports(
         self, addresses: Collection[str], ports: Sequence[int], timeout_s: float
     ) -> list[tuple[str, int, str]]:
@@ -158,10 +163,11 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
         # In braces, the shell reads the whole script before any program can read the standard input.
         return self._shell.run("sh", stdin=f"{{\n{script}\n{function}\n}} </dev/null\n", timeout_s=RESET_S)
 
+    @checking_answer
     def read_diagnostics(self) -> dict[str, str]:
         """Returns states and logs by their names in a bug report. The part `secrets` has values that the others must lose."""
         script = f"set -- {round(DIAGNOSTIC_S * self._timeout_factor)}\n{build_script('diagnostics')}"
-        parts = re.findall(r"(?m)^@@@ (\S+)$([^@]*)", self._read_secret(script, "the machine", DIAGNOSTIC_S * 30))
+        parts = re.findall(DIAGNOSTIC_PART, self._read_secret(script, "the machine", DIAGNOSTIC_S * 30))
         return {name: base64.b64decode(encoded).decode(errors="replace") for name, encoded in parts}
 
     # Files
@@ -179,21 +185,14 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
     def read_apt_sources(self) -> str:
         return self._shell.run(PRINT_SOURCES)
 
-    def read_keys(self) -> KeySet | None:
-        """Returns a master's copy of the cluster's keys, or None if it has no copy or a damaged one."""
-        with suppress(ValueError):
-            return parse_key_set(self.read_text(layout.KEYS))
-        return None
-
-    def write_keys(self, keys: KeySet) -> None:
-        self._shell.run_step("write_keys", stdin=format_key_set(keys), timeout_s=60)
-
+    @checking_answer
     def list_files(self, directory: str) -> dict[str, int]:
         """Returns the size in bytes of each file. A missing directory is empty."""
         path = shlex.quote(directory)
         lines = self._shell.run(f"[ ! -d {path} ] || find {path}/ -maxdepth 1 -type f -printf '%s %f\\n'").splitlines()
         return {name: int(size) for size, _, name in (line.partition(" ") for line in lines)}
 
+    @checking_answer
     def download(self, path: str, output: IO[bytes]) -> None:
         size = int(self._shell.run(f"stat -c %s {shlex.quote(path)}"))
         for start in range(0, size, CHUNK_MIB * 2**20):
@@ -243,12 +242,14 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
             "probe.wait", within_s + 120, checks=[check[:2] for check in checks], crashes=crashes_max, **times
         )
 
+    @checking_answer
     def test_health(self, checks: Sequence[Check], within_s: float = 0) -> list[bool]:
         words = [check.words for check in checks]
         return list(
             self._shell.call("probe.test", checks=words, within_s=within_s, timeout_factor=self._timeout_factor)
         )
 
+    @checking_answer
     def list_rotation_obstacles(self, expected: Expectation) -> list[str]:
         # Writing all Secrets of a large cluster takes longer than the wait.
         command = f"{layout.PYTHON} -m k8sfromscratch.components.pki check"
@@ -257,6 +258,7 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
 
     # Releases: `machine_tool.releases` describes these steps
 
+    @checking_answer
     def read_release(self) -> Installed:
         output = self._shell.run_with_tool(build_optional_call("releases.describe"), {})
         return installation.parse_release(json.loads(output.rpartition("\n")[2]))
@@ -276,6 +278,7 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
         changes = {"units": units, "drop_ins": drop_ins, "has_code": has_code}
         self._shell.call("releases.switch", 600, checks=checks, is_drained=is_drained, **changes)
 
+    @checking_answer
     def undo(self) -> list[Check]:
         return [Check(*check) for check in self._shell.call("releases.undo", 600)]
 
@@ -289,100 +292,12 @@ class Remote(ApiCalls, DiagnosisCalls, VolumeCalls):
         """No rollback is possible afterwards, and the next deployment starts all services together."""
         self._shell.run_step("forget_releases")
 
-    # The members of etcd: `machine_tool.members` describes these steps
+    # The data of etcd and the keys, which a worker can have from its time as a master
 
-    def read_members(self) -> Etcd | None:
-        """Returns None if this machine's member has no quorum."""
-        return installation.parse_etcd(self._shell.call("members.describe", timeout_factor=self._timeout_factor))
-
-    def add_member(self, address: str) -> str:
-        return str(self._shell.call("members.add", address=address, timeout_factor=self._timeout_factor))
-
-    def promote_member(self, member: int) -> None:
-        self._shell.call("members.promote", member=member, timeout_factor=self._timeout_factor)
-
-    def move_member(self, member: int, address: str) -> None:
-        self._shell.call("members.move", member=member, address=address, timeout_factor=self._timeout_factor)
-
-    def elect_member(self, member: int, leader_address: str) -> None:
-        self._shell.call(
-            "members.elect", member=member, leader_address=leader_address, timeout_factor=self._timeout_factor
-        )
-
-    def remove_member(self, member: int) -> None:
-        self._shell.call("members.remove", member=member, timeout_factor=self._timeout_factor)
-
-    def start_member(self, files: Sequence[File], variables: Mapping[str, str]) -> None:
-        """Writes the member's files and unit, and restarts it. Only this start has the variables."""
-        first_start = File(layout.ETCD_FIRST_START, "".join(f"{name}={value}\n" for name, value in variables.items()))
-        # systemd has read the variables when `restart` returns.
-        steps = [
-            *build_write_commands([*files, first_start]),
-            "systemctl daemon-reload",
-            "systemctl restart etcd.service",
-        ]
-        command = f"trap '' HUP; trap 'rm -f {first_start.path}' EXIT; umask 022; {' && '.join(steps)}"
-        self._shell.run(command, stdin=archive([*files, first_start]))
-
-    def wait_for_member(self) -> None:
-        self._shell.call("members.wait", JOIN_S, timeout_factor=self._timeout_factor)
-
-    def compact_store(self) -> None:
-        self._shell.call("members.compact", timeout_factor=self._timeout_factor)
-
-    def defragment_member(self) -> None:
-        self._shell.call("members.defragment", timeout_factor=self._timeout_factor)
-
-    def clear_space_alarm(self) -> None:
-        self._shell.call("members.clear_space_alarm", timeout_factor=self._timeout_factor)
-
-    def discard_member(self) -> None:
-        """Stops the member, and moves its data into a folder `removed-TIME`."""
-        self._shell.run_step("discard_member")
-
-    # The cluster's data: `machine_tool.store` and `steps.sh` have these steps
-
-    def select_store_member(self) -> StoreMember:
-        return StoreMember(**self._shell.call("store.select_member"))
-
-    def download_snapshot(self, endpoint: str, output: IO[bytes]) -> str:
-        """Returns the text of the configuration that decrypts the snapshot's Secrets. Needs the lock."""
-        file = f"{layout.STATE}/snapshot.db"
-        try:
-            encryption = self._shell.call("store.save_snapshot", TRANSFER_S, file=file, endpoint=endpoint)
-            self.download(file, output)
-        finally:
-            self._shell.succeeds(f"rm -f {file}")
-        return str(encryption)
-
-    def read_store_content(self, access: Mapping[str, Any] | None = None) -> dict[str, Any]:
-        return dict(self._shell.call("store.read_content", TRANSFER_S, access=access))
-
+    @checking_answer
     def read_free_bytes(self) -> int:
         """Returns the room for etcd's data."""
         return int(self._shell.run_step("read_free_bytes"))
-
-    def stage_data(self, database: Path) -> None:
-        """Uploads a compressed database beside the present one. Removes it after a failure."""
-        self._shell.run_step("begin_staging")
-        try:
-            with database.open("rb") as source:
-                while chunk := source.read(CHUNK_MIB * 2**20):
-                    self._shell.run_step("stage_chunk", stdin=base64.b64encode(chunk).decode())
-            self._shell.run_step("end_staging", timeout_s=TRANSFER_S)
-        except StepFailed:
-            with suppress(StepFailed):
-                self._shell.run_step("cancel_staging")
-            raise
-
-    def use_staged_data(self) -> None:
-        self._shell.run_step("use_staged_data")
-
-    def block_deployments(self) -> None:
-        self._shell.run_step("block_deployments")
-
-    def allow_deployments(self) -> None:
-        self._shell.run_step("allow_deployments")
 
     def set_data_aside(self, folder: str) -> None:
         """Moves the data of a stopped member into a folder of its directory."""

@@ -7,15 +7,17 @@ when a command finds it missing. It lives in /run, so that reading a machine lea
 import base64
 import json
 import shlex
+import zlib
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from enum import Enum, auto
-from functools import cache
-from typing import Any, Protocol
+from functools import cache, wraps
+from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.packing import pack_tool
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed, Unreachable
 from k8sfromscratch.provisioning.paths import PACKAGE
 from k8sfromscratch.provisioning.shell import attempt
@@ -24,6 +26,11 @@ TOOL_DIRECTORY = "/run/k8sfromscratch-tool"
 SSH_FAILED = 255
 _NO_TOOL = "the machine tool is missing"
 _PATHS = {name: value for name, value in vars(layout).items() if name.isupper() and str(value).startswith("/")}
+_PARSING_ERRORS = (ValueError, LookupError, TypeError, AttributeError, EOFError, OverflowError, zlib.error)
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Caller = TypeVar("Caller", bound="HasShell")
 
 
 class Presence(Enum):
@@ -139,7 +146,18 @@ class Shell:
 
     def call(self, command: str, limit_s: float = 300, /, **arguments: Any) -> Any:
         """Returns the result of a function of the machine tool, such as `nodes.drain`."""
-        return json.loads(self.run_with_tool(_build_call(command), arguments, limit_s).rpartition("\n")[2])
+        answer = self.run_with_tool(_build_call(command), arguments, limit_s).rpartition("\n")[2]
+        try:
+            return json.loads(answer)
+        except ValueError as error:
+            raise self.reject_answer(command, error) from error
+
+    def reject_answer(self, call: str, error: Exception) -> StepFailed:
+        cause = ascii(error)[:200]
+        return StepFailed(
+            f"{self.name}: its answer to {call} is invalid ({cause}): reinstall the machine, or remove it from the file",
+            code=Code.INVALID_ANSWER,
+        )
 
     def run_with_tool(self, script: str, arguments: dict[str, Any], timeout_s: float = 300) -> str:
         """Runs a script that contains a call of the tool, with the arguments on its standard input."""
@@ -158,6 +176,23 @@ class Shell:
         if not result.succeeded:
             raise StepFailed(f"{self.name}: " + "\n".join(filter(None, (result.stdout.strip(), result.stderr))))
         return result.stdout
+
+
+class HasShell(Protocol):
+    _shell: Shell
+
+
+def checking_answer(method: Callable[Concatenate[Caller, P], T]) -> Callable[Concatenate[Caller, P], T]:
+    """Lets a call of `Remote` raise StepFailed if it cannot parse the machine's answer."""
+
+    @wraps(method)
+    def call(self: Caller, /, *arguments: P.args, **keywords: P.kwargs) -> T:
+        try:
+            return method(self, *arguments, **keywords)
+        except _PARSING_ERRORS as error:
+            raise self._shell.reject_answer(method.__name__, error) from error
+
+    return call
 
 
 def _build_call(command: str) -> str:

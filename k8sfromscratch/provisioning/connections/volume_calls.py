@@ -1,4 +1,4 @@
-"""The calls of `Remote` for the files and the objects of local volumes. `volumes.sh` and `machine_tool.volumes` do them."""
+"""The calls of `Remote` for the files of local volumes. `volumes.sh` and `machine_tool.volumes` do them."""
 
 import base64
 import re
@@ -8,7 +8,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
-from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.connections.shell import Shell, build_script
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
@@ -79,17 +78,3 @@ class VolumeCalls:
     def use_uploaded_volume(self, name: str, folder: str) -> None:
         """Sets the present files aside first."""
         self._run_volume_step("use_uploaded_volume", name, folder)
-
-    # The API of this master
-
-    def list_volume_objects(self) -> dict[str, list[Object]]:
-        return dict(self._shell.call("volumes.list_objects"))
-
-    def begin_volume_moves(self, volumes: Sequence[Object]) -> None:
-        self._shell.call("volumes.begin_moves", volumes=volumes)
-
-    def rebind_volume(self, volume: Object, node: str) -> None:
-        self._shell.call("volumes.rebind", volume=volume, node=node)
-
-    def end_volume_move(self, name: str) -> None:
-        self._shell.call("volumes.end_move", name=name)

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from k8sfromscratch.core.lifecycle.keys import DUE, EXPOSED, MACHINES, PARTS, REVOCATIONS, is_outdated
 from k8sfromscratch.core.lifecycle.rotation import is_exposed_by
 from k8sfromscratch.provisioning.backups.decisions.restored_volumes import add_moved_volumes
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Master, run_on_all
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -20,7 +20,7 @@ from k8sfromscratch.provisioning.notices import logger
 from k8sfromscratch.provisioning.plan import THIS_HOST
 
 
-def take_newer_keys(deployment: Deployment, masters: Iterable[Machine]) -> None:
+def take_newer_keys(deployment: Deployment, masters: Iterable[Master]) -> None:
     """Replaces the control host's keys if a master has newer ones of the same cluster."""
     store = deployment.key_store
     for master, other in run_on_all(lambda master: master.remote.read_keys(), masters).items():

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning import kubectl
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.manifests import downloads, steps
@@ -51,7 +51,7 @@ def _check(master: Machine) -> None:
             kubectl.find("helm")
 
 
-def _has_record(master: Machine) -> bool:
+def _has_record(master: Master) -> bool:
     try:
         return master.remote.has_object(f"/api/v1/namespaces/{steps.RECORD.namespace}/configmaps/{steps.RECORD.name}")
     except StepFailed:
@@ -62,7 +62,9 @@ def _has_record(master: Machine) -> bool:
 def _plan(master: Machine) -> list[Change]:
     """Also reports the deletions that need `prune`. A cluster without manifests needs no connection from this host."""
     deployment = master.deployment
-    if master is not deployment.leading_master or not (master.settings.manifests or _has_record(master)):
+    if master is not deployment.leading_master or not (
+        master.settings.manifests or _has_record(deployment.leading_master)
+    ):
         return []
     sources = _list_sources(deployment)
     try:

@@ -3,9 +3,9 @@
 from collections import Counter
 
 from k8sfromscratch.machine_tool.layout import ETCD_DATA, build_peer_url
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Master
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_departure
 from k8sfromscratch.provisioning.members.decisions.membership import find_holder, plan_members
@@ -105,7 +105,7 @@ def _perform(cluster: ObservedCluster, step: Step, *, is_last: bool) -> None:
             deployment.report.notify(text)
 
 
-def start_member(master: Machine, **variables: str) -> None:
+def start_member(master: Master, **variables: str) -> None:
     """Restarts the member with its wanted flags, so the rollout need not do that again."""
     master.remote.start_member(master.member_files, variables)
     if not master.pending.has_code and not master.pending.drop_ins:
@@ -113,7 +113,7 @@ def start_member(master: Machine, **variables: str) -> None:
         master.pending.reasons.pop(ETCD, None)
 
 
-def _select_voter(cluster: ObservedCluster, step: Step) -> Remote:
+def _select_voter(cluster: ObservedCluster, step: Step) -> MasterRemote:
     """Returns the machine of a healthy voter. It prefers one that the step does not concern, and that stays."""
     topology = cluster.topology
     assert topology.etcd is not None
@@ -128,4 +128,4 @@ def _select_voter(cluster: ObservedCluster, step: Step) -> Remote:
             code=Code.MACHINES_MISSING,
         )
     _, holder = min(holders, key=lambda pair: (pair[0].id == step.member_id, pair[1].role is not Role.MASTER))
-    return cluster.remotes[holder.name, holder.address]
+    return cluster.get_master(holder.name, holder.address)

@@ -12,7 +12,7 @@ from typing import Any
 
 from k8sfromscratch.core.lifecycle.backups import format_time
 from k8sfromscratch.machine_tool.layout import ETCD_DATA
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, once
 from k8sfromscratch.provisioning.cluster.sections.storage import ExternalEtcd
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -47,7 +47,7 @@ def _check_early(deployment: Deployment) -> bool:
     return bool(readers)
 
 
-def _check(deployment: Deployment, reader: Machine) -> None:
+def _check(deployment: Deployment, reader: Master) -> None:
     """Raises StepFailed if the apiservers must not use the store."""
     setting = _get_setting(deployment)
     masters = deployment.active_masters
@@ -86,7 +86,7 @@ def _check(deployment: Deployment, reader: Machine) -> None:
         raise StepFailed(f"{title}: {problem}")
 
 
-def _read_content(master: Machine, access: Mapping[str, Any] | None = None) -> Content:
+def _read_content(master: Master, access: Mapping[str, Any] | None = None) -> Content:
     """Without `access`, reads the store of the master's apiserver."""
     found = master.remote.read_store_content(access)
     is_foreign = bool(found["authority"]) and not has_common_authority(

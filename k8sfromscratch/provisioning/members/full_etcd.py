@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.check.decisions.store import NEARLY_FULL, advise_on_quota
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.members.decisions.membership import may_restart
@@ -45,7 +45,7 @@ def _plan(master: Machine) -> Iterator[Change]:
         yield Change(CLUSTER, "compact", "etcd", "it is full; the earlier versions of objects are deleted")
 
 
-def _read_members(master: Machine) -> Etcd:
+def _read_members(master: Master) -> Etcd:
     """Waits until this master's member has a leader."""
     for _ in master.deployment.clock.repeat(SETTLE_S * master.data.timeout_factor, POLL_S):
         if etcd := master.remote.read_members():
@@ -55,10 +55,10 @@ def _read_members(master: Machine) -> Etcd:
     )
 
 
-def _observe(deployment: Deployment) -> Mapping[Machine, Etcd | None]:
+def _observe(deployment: Deployment) -> Mapping[Master, Etcd | None]:
     """If etcd did not respond to the preflight, the roles may have started it, or renewed its certificates."""
     topology = observe_cluster(deployment).topology
-    found: Mapping[Machine, Etcd | None] = {master: master.installation.etcd for master in deployment.active_masters}
+    found: Mapping[Master, Etcd | None] = {master: master.installation.etcd for master in deployment.active_masters}
     if topology.is_etcd_unknown and any(machine.data for machine in topology.machines):
         for _ in deployment.clock.repeat(START_S * deployment.data.timeout_factor, POLL_S):
             found = run_on_all(lambda master: master.remote.read_members(), found)
@@ -94,7 +94,7 @@ def _repair(deployment: Deployment) -> None:
     deployment.report.notify(f"etcd was full. It now has {used_bytes / 1e6:.0f} MB, and accepts writes again")
 
 
-def _restart(master: Machine) -> None:
+def _restart(master: Master) -> None:
     etcd = _read_members(master)
     if not all(may_restart(etcd, member) for member in etcd.members if member.address == master.address):
         down = [member.name for member in etcd.members if not member.is_healthy]

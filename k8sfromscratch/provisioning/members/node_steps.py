@@ -11,7 +11,7 @@ from k8sfromscratch.core.apiserver.authn.revocation import is_covered
 from k8sfromscratch.provisioning.cluster.deployment import Deployment
 from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.drain import drain
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import retire_certificate
@@ -59,7 +59,7 @@ def _require_removal(cluster: ObservedCluster, step: Step) -> None:
         )
 
 
-def _get_api(cluster: ObservedCluster) -> Remote:
+def _get_api(cluster: ObservedCluster) -> MasterRemote:
     if (master := cluster.find_apiserver()) is None:
         raise StepFailed(
             "no apiserver responds: read `journalctl --unit kube-apiserver` on the masters", code=Code.NO_APISERVER

@@ -13,7 +13,7 @@ from pyinfra.api import BaseStateCallback, Host, State
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import ctx_host, ctx_state
 
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.recording import record_cluster
 from k8sfromscratch.provisioning.codes import Code
@@ -62,7 +62,9 @@ class Session(BaseStateCallback):
     def _load(self) -> None:
         for host, (data, settings) in load_inventory(self._state).items():
             remote = Remote(Shell(data.node_name, HostConnection(host), data.timeout_factor))
-            self.machines[host] = Machine(self.deployment, data, settings, remote, describe_login(host))
+            login = describe_login(host)
+            kind = Master if login.was_master else Machine
+            self.machines[host] = kind(self.deployment, data, settings, remote, login)
         self.deployment.machines = list(self.machines.values())
 
     def _connect_former(self, machine: KnownMachine) -> Remote:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from k8sfromscratch.provisioning.cluster.host_data import Node
-from k8sfromscratch.provisioning.connections.installation import ApiState, Installation
+from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, MasterInstallation
 from k8sfromscratch.provisioning.members.decisions import topology
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData, Role, Topology
 
@@ -37,8 +37,8 @@ def list_installations(machines: Iterable[Observation]) -> list[tuple[Observatio
     return [(machine, machine.found) for machine in machines if isinstance(machine.found, Installation)]
 
 
-def _list_masters(machines: Iterable[Observation]) -> list[tuple[Observation, Installation]]:
-    return list_installations(machine for machine in machines if machine.may_describe_cluster)
+def _list_masters(machines: Iterable[Observation]) -> list[tuple[Observation, MasterInstallation]]:
+    return [(machine, machine.found) for machine in machines if isinstance(machine.found, MasterInstallation)]
 
 
 def find_apiserver(machines: Iterable[Observation]) -> tuple[Observation, ApiState] | None:
@@ -84,7 +84,7 @@ def _convert(machine: Observation) -> topology.MachineState:
     # If the address is not the machine's, the list names a wrong machine, which `requirements` rejects.
     has_address = node.address in found.addresses or not found.addresses
     # Without an identity, data belong only to the member at the machine's own address.
-    data = found.etcd_data if machine.may_describe_cluster else EtcdData(0, 0)
+    data = found.etcd_data if isinstance(found, MasterInstallation) else EtcdData(0, 0)
     return topology.MachineState(
         *listed,
         is_read=True,

@@ -15,7 +15,9 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, once, run_on_all
 from k8sfromscratch.provisioning.cluster.host_data import Node
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine, read_known_machines
-from k8sfromscratch.provisioning.connections.installation import ApiState, Installation
+from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, MasterInstallation
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
@@ -89,10 +91,18 @@ class ObservedCluster:
     def revoked(self) -> Mapping[str, str]:
         return self._api_state.revoked
 
-    def find_apiserver(self) -> Remote | None:
+    def find_apiserver(self) -> MasterRemote | None:
         """Returns a master of the inventory whose apiserver has responded."""
         found = find_apiserver(self.observations)
-        return self.remotes[found[0].key] if found and found[0].node.is_master else None
+        return self.get_master(*found[0].key) if found and found[0].node.is_master else None
+
+    def get_master(self, name: str, address: str) -> MasterRemote:
+        """Raises StepFailed unless the machine is a master, or an earlier one that still has its control plane."""
+        if not any(seen.may_describe_cluster for seen in self.observations if seen.key == (name, address)):
+            raise StepFailed(
+                f"{name} is no master, and cannot change the cluster: start the masters", code=Code.MACHINES_MISSING
+            )
+        return MasterRemote.trust(self.remotes[name, address])
 
     def get_found(self, name: str, address: str) -> Installation | str:
         return next(observation.found for observation in self.observations if observation.key == (name, address))
@@ -107,7 +117,7 @@ class ObservedCluster:
             remote = self.remotes[observation.key]
             found = observation.found
             if isinstance(found, Installation) and (observation.node.is_master or found.has_control_plane):
-                found = _read(remote, with_nodes=with_nodes, with_release=False)
+                found = _read(remote, observation.may_describe_cluster, with_nodes=with_nodes, with_release=False)
             is_excluded = not observation.is_former and remote.presence is not Presence.ACTIVE
             return replace(observation, found=found, is_excluded=is_excluded)
 
@@ -139,26 +149,28 @@ def observe_cluster(deployment: Deployment) -> ObservedCluster:
         for machine in deployment.machines
         if not machine.is_master and machine.remote.presence is Presence.EXCLUDED
     ]
+    masters = {(master.name, master.address) for master in deployment.masters}
+    were_masters = {machine.address for machine in known if machine.was_master}
 
     def read(key: tuple[str, str]) -> Installation | str:
         _, address = key
         if key in formers and address in successors:
             return successors[address]
-        return _read(remotes[key])
+        is_master = formers[key].was_master if key in formers else key in masters or address in were_masters
+        return _read(remotes[key], is_master)
 
     found = dict(run_on_all(read, [key for key in remotes if key not in excluded_workers]))
     states = [state for key, state in found.items() if key not in formers]
     if not any(isinstance(state, Installation) and state.has_etcd_data for state in states):
         # Only the excluded workers can still show that a cluster exists.
         found |= run_on_all(read, excluded_workers)
-    were_masters = {machine.address for machine in known if machine.was_master}
     observations = []
     for machine in deployment.machines:
         key = (machine.name, machine.address)
         is_excluded = machine.remote.presence is Presence.EXCLUDED
         state = found.get(key, "--limit excludes it")
         observations.append(Observation(machine, state, is_excluded, was_master=machine.address in were_masters))
-        machine.installation = state if isinstance(state, Installation) else Installation()
+        machine.installation = state if isinstance(state, Installation) else MasterInstallation()
     if not deployment.is_before_restore:
         refuse(check_store(observations, has_own_etcd=deployment.settings.external_etcd is None))
         take_newer_keys(deployment, [master for master in deployment.masters if master.installation.keys])
@@ -217,14 +229,18 @@ def _judge(cluster: ObservedCluster) -> ObservedCluster:
     return cluster
 
 
-def _read(remote: Remote, *, with_nodes: bool = True, with_release: bool = True) -> Installation | str:
-    """Returns the machine's state, or the reason why it cannot be read."""
+def _read(remote: Remote, is_master: bool, *, with_nodes: bool = True, with_release: bool = True) -> Installation | str:
+    """Returns the machine's state, or the reason why it cannot be read. `is_master` includes earlier masters."""
     if remote.presence in (Presence.TO_CREATE, Presence.TO_START):
-        return Installation() if remote.presence is Presence.TO_CREATE else "it does not run"
+        return MasterInstallation() if remote.presence is Presence.TO_CREATE else "it does not run"
     try:
         if remote.presence is Presence.EXCLUDED and with_release:  # the lock has tested the others
             remote.require_response()
-        found = remote.read_installation(with_nodes=with_nodes, with_release=with_release)
+        if is_master:
+            master = MasterRemote.trust(remote)
+            found: Installation = master.read_master_installation(with_nodes=with_nodes, with_release=with_release)
+        else:
+            found = remote.read_installation(with_release=with_release)
     except Unreachable as error:
         return error.reason
     except StepFailed as error:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from k8sfromscratch.provisioning.check.diagnosis import NAMESPACES, build_addon_pods, fail_with, list_causes
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import CLUSTER, Change
@@ -18,12 +18,12 @@ MOVES_MAX = 2
 """For each Deployment. A replica that returns this often has no room on the other nodes."""
 
 
-def _find_master(deployment: Deployment) -> Machine | None:
+def _find_master(deployment: Deployment) -> Master | None:
     """Returns None if nothing can be checked. With `cni: none`, pods may be unable to start."""
     return next(iter(deployment.active_masters), None) if deployment.settings.cni == "flannel" else None
 
 
-def _read(master: Machine) -> AddonPods:
+def _read(master: Master) -> AddonPods:
     return build_addon_pods(
         master.remote.list_workloads(NAMESPACES), {machine.name for machine in master.deployment.active}
     )
@@ -46,9 +46,10 @@ def _describe_moves(workloads: Iterable[str]) -> list[Change]:
 
 def _plan(machine: Machine) -> Iterator[Change]:
     """A real run knows its moves only afterwards."""
-    if machine.deployment.is_dry and machine is _find_master(machine.deployment):
+    master = _find_master(machine.deployment)
+    if machine.deployment.is_dry and master is not None and machine is master:
         with suppress(StepFailed):  # the role `addons` announces that the apiserver does not respond
-            yield from _describe_moves(describe(workload) for workload, _ in _read(machine).list_crowded())
+            yield from _describe_moves(describe(workload) for workload, _ in _read(master).list_crowded())
 
 
 def settle(deployment: Deployment) -> None:

@@ -12,7 +12,7 @@ from functools import partial
 from k8sfromscratch.provisioning import shell
 from k8sfromscratch.provisioning.check.decisions.findings import list_broken
 from k8sfromscratch.provisioning.check.diagnosis import diagnose, fail_with, wait_or_explain
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.drain import drain, refuse_unmanaged_pods
@@ -87,7 +87,7 @@ def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) 
     deployment.report.notify(f"Rebooted: {', '.join(machine.name for machine in chosen)}")
 
 
-def _check(deployment: Deployment, chosen: Sequence[Machine]) -> tuple[Machine, list[Machine]]:
+def _check(deployment: Deployment, chosen: Sequence[Machine]) -> tuple[Master, list[Machine]]:
     """Returns a master for the drains, and the order. Broken machines are first, because a reboot may repair them."""
     found = diagnose(deployment, with_pods=False)
     broken = list_broken(found.findings)
@@ -120,7 +120,7 @@ def _require_spare_member(machine: Machine) -> None:
     require_quorum(machine, [ETCD] if "etcd" in list_checks(machine) else [])
 
 
-def _reboot(machine: Machine, master: Machine, has_update: bool, restart: Callable[[Machine], str]) -> None:
+def _reboot(machine: Machine, master: Master, has_update: bool, restart: Callable[[Machine], str]) -> None:
     """`restart` returns a text that identifies the boot which it ends."""
     if has_update:
         machine.remote.prepare_update()

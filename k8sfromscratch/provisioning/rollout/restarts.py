@@ -8,9 +8,10 @@ from contextlib import contextmanager
 
 from k8sfromscratch.machine_tool.layout import ETCD_CLIENT_PORT, PKI
 from k8sfromscratch.provisioning.check.diagnosis import FIRST_WAIT_S, wait_or_explain
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, run_on_all
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.connections.remote import Check, Remote
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
+from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.drain import drain, refuse_unmanaged_pods
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -56,7 +57,7 @@ def _read_health(master: Machine, within_s: float = 0) -> dict[str, bool]:
     return dict(zip((other.name for other in masters), master.remote.test_health(checks, within_s), strict=True))
 
 
-def _read_former_voters(master: Machine) -> dict[str, bool]:
+def _read_former_voters(master: Master) -> dict[str, bool]:
     """Returns the health of the members that have left the inventory. They count until the deployment's last step."""
     etcd = master.remote.read_members()
     listed = {other.address for other in master.deployment.masters}
@@ -69,6 +70,9 @@ def _read_former_voters(master: Machine) -> dict[str, bool]:
 
 
 def require_quorum(machine: Machine, units: Iterable[str]) -> None:
+    if not isinstance(machine, Master):
+        return
+
     def check(within_s: float) -> str | None:
         return check_quorum(machine.name, _read_health(machine, within_s) | _read_former_voters(machine))
 
@@ -76,7 +80,7 @@ def require_quorum(machine: Machine, units: Iterable[str]) -> None:
         raise StepFailed(problem)
 
 
-def _find_master(machine: Machine) -> Remote:
+def _find_master(machine: Machine) -> MasterRemote:
     if not (masters := machine.deployment.active_masters):
         raise StepFailed(
             f"{machine.name} must be drained, which needs a master: add one to --limit", code=Code.MACHINES_MISSING

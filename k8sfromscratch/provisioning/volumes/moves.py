@@ -20,6 +20,7 @@ from k8sfromscratch.provisioning.backups.opening import converting_errors
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.drain import drain, require_unused
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
@@ -66,7 +67,7 @@ def _move_all(deployment: Deployment) -> None:
         _begin_moves(cluster, api)
 
 
-def _begin_moves(cluster: ObservedCluster, api: Remote) -> None:
+def _begin_moves(cluster: ObservedCluster, api: MasterRemote) -> None:
     machines = {machine.name: machine for machine in cluster.deployment.machines}
     remaining = list_local_volumes(api.list_volume_objects()["persistentvolumes"])
     targets = {volume: machines[name] for volume, name in cluster.moves.targets.items() if volume in remaining}
@@ -96,7 +97,7 @@ def _begin_moves(cluster: ObservedCluster, api: Remote) -> None:
         cluster.deployment.report.notify(f"The {volume} has moved from {volume.node} to {targets[volume].name}")
 
 
-def _continue_moves(cluster: ObservedCluster, api: Remote) -> None:
+def _continue_moves(cluster: ObservedCluster, api: MasterRemote) -> None:
     deployment = cluster.deployment
     machines = {machine.name: machine for machine in deployment.machines}
     volumes = api.list_volume_objects()["persistentvolumes"]
@@ -123,7 +124,7 @@ def _continue_moves(cluster: ObservedCluster, api: Remote) -> None:
         )
 
 
-def _finish(cluster: ObservedCluster, api: Remote, moves: Sequence[tuple[InterruptedMove, Machine]]) -> None:
+def _finish(cluster: ObservedCluster, api: MasterRemote, moves: Sequence[tuple[InterruptedMove, Machine]]) -> None:
     """Completes interrupted moves. First updates each copy that pods cannot use yet."""
     recoveries = {move.source: _plan_recovery(cluster, move, target) for move, target in moves}
     targets = {move.source: target for move, target in moves if recoveries[move.source].needs_update}
@@ -176,7 +177,7 @@ def _has_source(cluster: ObservedCluster, volume: LocalVolume) -> bool:
     return remote is not None and bool(remote.list_volumes([volume.name]))
 
 
-def _cancel(cluster: ObservedCluster, api: Remote, move: InterruptedMove) -> str:
+def _cancel(cluster: ObservedCluster, api: MasterRemote, move: InterruptedMove) -> str:
     """Ends a move to a lost machine. The volume returns to its source if that still has it. Returns the result."""
     name = move.source.name
     node = move.source.node
@@ -194,7 +195,7 @@ def _cancel(cluster: ObservedCluster, api: Remote, move: InterruptedMove) -> str
 
 
 @contextmanager
-def _serving_after_failure(api: Remote, sources: Sources) -> Iterator[None]:
+def _serving_after_failure(api: MasterRemote, sources: Sources) -> Iterator[None]:
     try:
         yield
     except ProvisioningError as error:
@@ -206,7 +207,7 @@ def _serving_after_failure(api: Remote, sources: Sources) -> Iterator[None]:
         ) from error
 
 
-def _serve_again(api: Remote, node: str, source: Remote) -> None:
+def _serve_again(api: MasterRemote, node: str, source: Remote) -> None:
     source.restart_service("kubelet")
     api.uncordon(node)
 
@@ -253,7 +254,7 @@ def _copy(name: str, source: Remote, target: Remote) -> None:
         target.upload_volume(name, folder / "volume")
 
 
-def _complete(api: Remote, volume: Object, target: Machine, *, has_files: bool = True) -> None:
+def _complete(api: MasterRemote, volume: Object, target: Machine, *, has_files: bool = True) -> None:
     """The copy gets its name last, because the provisioner deletes an empty directory that belongs to another node."""
     api.rebind_volume(volume, target.name)
     deployment = target.deployment

@@ -36,9 +36,10 @@ from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-from k8sfromscratch.provisioning.connections.installation import Installation
+from k8sfromscratch.provisioning.connections.installation import Installation, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
-from k8sfromscratch.provisioning.connections.remote import Check, Remote
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
+from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.connections.shell import Presence, Shell
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.operations import session
@@ -90,7 +91,7 @@ class _Connector(BaseConnector):
         raise AssertionError("no role downloads a file")
 
 
-class _Remote(Remote):
+class _Remote(MasterRemote):
     """Answers the calls of the roles and of the preflight."""
 
     def __init__(self, shell: Shell, simulated: SimulatedHost) -> None:
@@ -118,6 +119,9 @@ class _Remote(Remote):
         if not self.simulated.has_sudo:
             raise StepFailed("a password is required")
         return Installation(release=self.simulated.describe_release())
+
+    def read_master_installation(self, **_: Any) -> MasterInstallation:
+        return MasterInstallation(**vars(self.read_installation()))
 
     def test_health(self, checks: Sequence[Check], within_s: float = 0) -> list[bool]:
         return [False] * len(checks)

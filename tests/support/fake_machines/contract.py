@@ -13,6 +13,7 @@ from k8sfromscratch.core.lifecycle.keys import MACHINES, list_encryption_keys
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.check.decisions.pod_tests import judge_pod_test
 from k8sfromscratch.provisioning.connections.installation import Installed
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.fingerprints import fingerprint_certificates
@@ -28,7 +29,7 @@ BROKEN = Check(f"{UNKNOWN}.service", f"http http://127.0.0.1:{CLOSED_PORT}/healt
 
 @dataclass(frozen=True)
 class Machines:
-    master: Remote
+    master: MasterRemote
     master_name: str
     master_address: str
     worker: Remote
@@ -37,7 +38,7 @@ class Machines:
 
 class RemoteContract:
     def test_a_master_shows_its_member_and_the_nodes(self, machines: Machines) -> None:
-        found = machines.master.read_installation()
+        found = machines.master.read_master_installation()
         assert (found.uid, found.node_name) == (0, machines.master_name) and machines.master_address in found.addresses
         assert found.has_control_plane and found.has_etcd_data and found.is_etcd_started and found.is_serving
         assert found.has_joined and found.has_python and found.is_remembered
@@ -55,8 +56,8 @@ class RemoteContract:
     def test_a_worker_has_only_the_clusters_authority(self, machines: Machines) -> None:
         found, keys = machines.worker.read_installation(with_release=False), machines.master.read_keys()
         assert keys and found.keys == {"ca.crt": fingerprint_certificates(keys.files["ca.crt"])}
-        assert (found.etcd, found.api, found.has_control_plane, found.release) == (None, None, False, Installed())
-        assert machines.worker.read_keys() is None and machines.worker.read_members() is None
+        assert (found.has_control_plane, found.release) == (False, Installed())
+        assert machines.worker.read_text(layout.KEYS) == ""
         assert machines.worker.read_text(f"{layout.PKI}/ca.crt") == keys.files["ca.crt"].removesuffix("\n")
 
     def test_a_deployment_leaves_a_committed_release_and_no_lock(self, machines: Machines) -> None:
@@ -138,7 +139,7 @@ class RemoteContract:
     def test_an_unfinished_restore_is_visible(self, machines: Machines) -> None:
         try:
             machines.master.block_deployments()
-            assert machines.master.read_installation(with_nodes=False, with_release=False).is_restore_unfinished
+            assert machines.master.read_installation(with_release=False).is_restore_unfinished
         finally:
             machines.master.allow_deployments()
         with pytest.raises(StepFailed, match="No such file"):

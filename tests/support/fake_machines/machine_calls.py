@@ -9,9 +9,10 @@ from typing import IO, Any, TypeVar, cast
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, Installed
+from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, Installed, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
-from k8sfromscratch.provisioning.connections.remote import Check, Remote
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
+from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File
@@ -53,7 +54,7 @@ def changing(method: F) -> F:
     return _recorded(method, changes=True)
 
 
-class MachineCalls(Remote):
+class MachineCalls(MasterRemote):
     def __init__(self, network: Network, name: str, address: str, presence: Presence = Presence.ACTIVE) -> None:
         self._network, self._world, self._name, self._presence = network, network.world, name, presence
         self._address, self._found = address, network.world.find_host(address)
@@ -130,7 +131,20 @@ class MachineCalls(Remote):
         return replace(usual, **host.facts)
 
     @reading
-    def read_installation(self, *, with_nodes: bool = True, with_release: bool = True) -> Installation:
+    def read_installation(self, *, with_release: bool = True) -> Installation:
+        return self._describe_installation(with_release)
+
+    @reading
+    def read_master_installation(self, *, with_nodes: bool = True, with_release: bool = True) -> MasterInstallation:
+        host = self._host
+        return MasterInstallation(
+            **vars(self._describe_installation(with_release)),
+            etcd_data=host.data if host.data and host.code else EtcdData(0, 0),
+            etcd=self._describe_members(),
+            api=self._describe_api() if with_nodes else None,
+        )
+
+    def _describe_installation(self, with_release: bool) -> Installation:
         host = self._host
         installed = read_files(host.files)
         return replace(
@@ -138,10 +152,7 @@ class MachineCalls(Remote):
             addresses=host.addresses,
             has_joined=host.has_joined and "kubelet" in installed.units,
             has_etcd_data=host.data is not None,
-            etcd_data=host.data if host.data and host.code else EtcdData(0, 0),
             is_etcd_started=ETCD in host.running,
-            etcd=self._describe_members(),
-            api=self._describe_api() if with_nodes else None,
             release=host.describe_release() if with_release else Installed(),
             has_python=host.code is not None,
             has_pods=host.has_joined,

@@ -13,7 +13,7 @@ from k8sfromscratch.core.lifecycle.rotation import find_unlisted_nodes
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.machine_tool.objects import ANNOTATION, MASTER_ROLE
-from k8sfromscratch.provisioning.connections.remote import StoreMember
+from k8sfromscratch.provisioning.connections.master_remote import StoreMember
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD

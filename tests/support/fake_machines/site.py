@@ -20,7 +20,7 @@ from k8sfromscratch.core.lifecycle.keys import list_encryption_keys, parse_key_s
 from k8sfromscratch.core.lifecycle.renewal import hash_without_dates
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.artifacts.build import Artifacts
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master
 from k8sfromscratch.provisioning.cluster.host_data import HostData
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.load import load_settings
@@ -75,6 +75,10 @@ class _Machine(Machine):
     def wanted_release(self) -> Release:
         """Tests also need other formats of the data than that of this code."""
         return self.release
+
+
+class _Master(_Machine, Master):
+    pass
 
 
 class Site:
@@ -178,7 +182,8 @@ class Site:
         )
         remote = FakeRemote(self.network, name, listed.address, presence)
         login = KnownMachine(name, listed.address, listed.is_master)
-        machine = _Machine(self.deployment, HostData.model_validate(data), settings, remote, login)
+        kind = _Master if listed.is_master else _Machine
+        machine = kind(self.deployment, HostData.model_validate(data), settings, remote, login)
         machine.release = self.release
         return machine
 

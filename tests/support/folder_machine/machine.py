@@ -24,7 +24,7 @@ import pytest
 
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.packing import pack_tool
-from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.shell import TOOL_DIRECTORY, Presence, Result, Shell
 from tests.conftest import skip_or_fail
 from tests.support.folder_machine import confinement, system
@@ -60,7 +60,7 @@ class FolderMachine(Folder):
         self.address = address
         self.local_process: int | None = None
         self.system = System(self)
-        self.remote = Remote(Shell("machine", self, TIMEOUT_FACTOR))
+        self.remote = MasterRemote(Shell("machine", self, TIMEOUT_FACTOR))
         self.commands: list[str] = []
         """What `remote` has sent as arguments, which each user of a machine can read."""
         self.stdin_bytes_max: int | None = None

@@ -37,7 +37,7 @@ class Release:
         return int(self.version.split(".")[1])
 
     def has_dependencies(self, dependencies_hash: str) -> bool:
-        return self.identity.split()[0] == dependencies_hash
+        return self.identity.split()[:1] == [dependencies_hash]
 
     def is_same_code(self, other: "Release | None") -> bool:
         """Ignores the first word of `identity`: the hash of the wheels and programs differs between architectures."""

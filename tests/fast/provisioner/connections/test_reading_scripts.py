@@ -43,7 +43,7 @@ def test_the_identity_of_a_stopped_member_is_read_from_its_file(machine: FolderM
     backend = LmdbBackend(machine.make_directory(layout.ETCD_DATA) / "db", 1 << 20, sync=False)
     backend.identify(Identity(10, 11))
     backend.close()
-    found = machine.remote.read_installation()
+    found = machine.remote.read_master_installation()
     assert found.has_etcd_data and (found.etcd_data.cluster_id, found.etcd_data.member_id) == (10, 11)
     assert found.etcd is None and not found.is_etcd_started and found.etcd_quota_bytes == 1024
     assert found.is_serving, "the apiserver starts with the machine"

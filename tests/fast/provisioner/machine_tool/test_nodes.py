@@ -94,7 +94,7 @@ class Running:
         return Api(self._directory / "user.conf"), hashlib.sha256(issued.public_bytes(Encoding.DER)).hexdigest()
 
     def describe(self) -> ApiState:
-        return self.remote.read_installation(with_release=False).api
+        return self.remote.read_master_installation(with_release=False).api
 
     def is_cordoned(self, name: str) -> bool:
         return bool(self.api.request("GET", f"/api/v1/nodes/{name}")["spec"].get("unschedulable"))

@@ -7,7 +7,7 @@ import pytest
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.machine_tool.layout import KEYS, NEXT_VENV
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.errors import Unreachable
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import THREE, both_shapes
@@ -31,11 +31,11 @@ def test_the_fake_overrides_each_call_with_the_same_signature() -> None:
     def describe(value: object) -> inspect.Signature:
         return inspect.signature(value.fget if isinstance(value, property) else value)
 
-    names = [name for name in dir(Remote) if not name.startswith("_")]
-    assert [name for name in names if getattr(FakeRemote, name) is getattr(Remote, name)] == []
-    assert {name: describe(getattr(FakeRemote, name)) for name in dir(FakeRemote) if not name.startswith("_")} == {
-        name: describe(getattr(Remote, name)) for name in names
-    }
+    names = [name for name in dir(MasterRemote) if not name.startswith("_") and name != "trust"]
+    assert [name for name in names if getattr(FakeRemote, name) is getattr(MasterRemote, name)] == []
+    assert {name for name in dir(FakeRemote) if not name.startswith("_")} == {*names, "trust"}
+    for name in names:
+        assert describe(getattr(FakeRemote, name)) == describe(getattr(MasterRemote, name))
 
 
 def test_a_machine_that_hangs_costs_its_time_limit(site: Site) -> None:

@@ -330,7 +330,7 @@ def test_only_the_cordon_of_a_deployment_is_lifted(site: Site) -> None:
 
 def test_a_voter_keeps_its_data_if_it_was_not_read_before_its_removal(three: Site) -> None:
     def fail_reads() -> None:
-        three.network.failing = ("master-3 read_installation",)
+        three.network.failing = ("master-3 read_master_installation",)
 
     three.change("master-3", is_master=False)
     with pytest.raises(StepFailed, match=naming(Code.MEMBER_CHANGE_FAILED, "master-3")):

@@ -1,5 +1,6 @@
 """Only masters describe the cluster: a worker's answers change no other node, volume, key or revocation."""
 
+import dataclasses
 import json
 from collections.abc import Callable
 from dataclasses import replace
@@ -40,13 +41,20 @@ def site(empty: Site) -> Site:
 def answer(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
     """Returns a function that replaces fields of the state that one machine reports."""
     read = FakeRemote.read_installation
+    read_master = FakeRemote.read_master_installation
+    own_fields = {field.name for field in dataclasses.fields(Installation)}
 
     def change(name: str, **fields: object) -> None:
         def read_changed(remote: FakeRemote, **options: bool) -> Installation:
-            found = read(remote, **options)
+            own = {field: value for field, value in fields.items() if field in own_fields and remote._name == name}
+            return replace(read(remote, **options), **own)
+
+        def read_changed_master(remote: FakeRemote, **options: bool) -> Installation:
+            found = read_master(remote, **options)
             return replace(found, **fields) if remote._name == name else found
 
         monkeypatch.setattr(FakeRemote, "read_installation", read_changed)
+        monkeypatch.setattr(FakeRemote, "read_master_installation", read_changed_master)
 
     return change
 

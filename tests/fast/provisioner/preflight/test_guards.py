@@ -12,7 +12,12 @@ import pytest
 from k8sfromscratch.provisioning.cluster.host_data import Node
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, parse_installation
+from k8sfromscratch.provisioning.connections.installation import (
+    ApiState,
+    Installation,
+    MasterInstallation,
+    parse_installation,
+)
 from k8sfromscratch.provisioning.keys.fingerprints import CERTIFICATES, ENCRYPTION_KEY, IDENTITY, SHIPPED_KEYS
 from k8sfromscratch.provisioning.members.decisions import topology
 from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
@@ -37,12 +42,12 @@ def install_node(name: str, address: str) -> Installation:
     return Installation(0, (address,), keys, SETTINGS, name, ips, has_joined=True, units=units)
 
 
-def install_master(number: int, masters: int) -> Installation:
+def install_master(number: int, masters: int) -> MasterInstallation:
     """The last master is the leader."""
     members = [Member(n, f"master-{n}", f"192.0.2.1{n}", False, True, n == masters) for n in range(1, masters + 1)]
     nodes = NODES | {each.name: {each.address} for each in members}
     return replace(
-        install_node(f"master-{number}", f"192.0.2.1{number}"),
+        MasterInstallation(**vars(install_node(f"master-{number}", f"192.0.2.1{number}"))),
         keys=KEYS,
         settings=SETTINGS | {"service_cidr": "10.96.0.0/16"},
         units=frozenset({"etcd", "kube-apiserver", "kubelet"}),

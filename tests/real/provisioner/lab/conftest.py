@@ -25,7 +25,7 @@ import yaml
 
 from k8sfromscratch.machine_tool.layout import SET_PATH, VENV
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
-from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.loader import load_spec
@@ -124,9 +124,9 @@ class Lab:
         """Runs a command as root on a machine."""
         return self.provider.access(self.spec.machine(machine)).argv(command)
 
-    def remote(self, machine: str) -> Remote:
+    def remote(self, machine: str) -> MasterRemote:
         """Returns the calls that procedures make on a machine."""
-        return Remote(
+        return MasterRemote(
             Shell(machine, SshCommand(machine, lambda command: self.ssh_argv(machine, command)), self.timeout_factor)
         )
 

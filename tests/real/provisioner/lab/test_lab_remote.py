@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.machine_tool.layout import PYTHON, VOLUMES
-from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from k8sfromscratch.provisioning.errors import StepFailed
 from tests.real.provisioner.lab.conftest import Lab
@@ -14,8 +14,8 @@ from tests.support.fake_machines.contract import Machines, RemoteContract
 
 @pytest.fixture(scope="module")
 def machines(lab: Lab) -> Machines:
-    def connect(name: str) -> Remote:
-        return Remote(
+    def connect(name: str) -> MasterRemote:
+        return MasterRemote(
             Shell(name, SshCommand(name, lab.provider.access(lab.spec.machine(name)).argv), lab.timeout_factor)
         )
 

@@ -6,7 +6,7 @@ import json
 from ipaddress import IPv4Address
 from typing import Any
 
-from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters
 
@@ -16,7 +16,7 @@ NEEDS_CONFIRMATION = 3
 
 def read_members(cluster: Cluster, machine: str) -> dict[str, Any]:
     """Returns the members by name. All must be healthy voters."""
-    etcd = Remote(Shell(machine, SshCommand(machine, cluster.access(machine).argv), 5)).read_members()
+    etcd = MasterRemote(Shell(machine, SshCommand(machine, cluster.access(machine).argv), 5)).read_members()
     assert etcd is not None and all(member.is_healthy and not member.is_learner for member in etcd.members), etcd
     return {member.name: member for member in etcd.members}
 
