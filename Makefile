@@ -165,7 +165,7 @@ box: $(FOR_LABS) ## build a box for Vagrant, if none can be downloaded
 	@$(BIN)/kfs cluster box
 
 long-test-tools: $(VENV)/ready clients console # install what the gate, `make nightly` and `make soak` need
-	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf qemu-user-static
+	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf postgresql-client qemu-user-static
 	@$(MAKE) --no-print-directory libvirt-python
 
 nightly: long-test-tools ## run the tests on virtual machines, or the group PART=pools; report in .nightly

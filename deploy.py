@@ -4,6 +4,7 @@ pyinfra runs this file once for each machine. All machines finish a step before 
 one machine, and starts the services that do not run. A *procedure* runs once, and handles all machines in a safe order.
 """
 
+from k8sfromscratch.provisioning.disruption.disruption import confirm_workloads
 from k8sfromscratch.provisioning.manifests.synchronize import apply_manifests
 from k8sfromscratch.provisioning.members.changes import (
     join_members,
@@ -87,6 +88,7 @@ def cluster() -> None:
     if machine.is_master:
         procedure(apply_manifests)
     procedure(remove_departed)
+    procedure(confirm_workloads)
     procedure(report_health)
     name_kubeconfig_at_end()
 

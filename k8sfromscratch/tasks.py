@@ -16,12 +16,14 @@ from k8sfromscratch.provisioning.backups.restore import restore_backup
 from k8sfromscratch.provisioning.backups.take_over import take_keys
 from k8sfromscratch.provisioning.check.check import check_cluster
 from k8sfromscratch.provisioning.check.support import collect_support
+from k8sfromscratch.provisioning.disruption.disruption import confirm_workloads
 from k8sfromscratch.provisioning.keys import rotation
 from k8sfromscratch.provisioning.members.reset import reset_machines
 from k8sfromscratch.provisioning.operations.decorators import checks_only, procedure
 from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import reboot_machines
 from k8sfromscratch.provisioning.rollout.rollback import go_back
+from k8sfromscratch.provisioning.volumes.requested import move_claim
 from k8sfromscratch.roles.checks import checks, node_ready
 
 
@@ -40,6 +42,12 @@ def check(file: str = "") -> None:
 def reboot(nodes: str | Sequence[str] = (), update: bool = False) -> None:
     """Reboots the machines `nodes`, by default all, one at a time. `update` installs the system's updates before."""
     procedure(reboot_machines(_split(nodes), has_update=update))
+
+
+def move_volume(claim: str, node: str = "") -> None:
+    """Moves the local volume of the claim `NAMESPACE/NAME` to `node`, by default to the most suitable other node."""
+    procedure(move_claim(claim, node))
+    procedure(confirm_workloads)
 
 
 def rollback() -> None:

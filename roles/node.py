@@ -23,7 +23,6 @@ from k8sfromscratch.machine_tool.layout import (
     PKI,
 )
 from k8sfromscratch.provisioning.cluster.decisions.reserves import (
-    TINY_THRESHOLD_MIB,
     select_memory_reserve_mib,
     select_protected_mib,
 )
@@ -85,8 +84,8 @@ def _find_stop_s(machine: Machine) -> int:
 def _kubelet(machine: Machine) -> Part:
     settings = machine.settings
     access = machine.kubeconfig("kubelet")
-    # Evicting pods would not help if others fill the disk that the machine shares with its host.
-    shared_disk: dict[str, Any] = {"eviction_hard": "memory.available<100Mi", "image_gc_high_threshold": 100}
+    # Deleting images would not help if others fill the disk that the machine shares with its host.
+    shared_disk: dict[str, Any] = {"image_gc_high_threshold": 100}
     flags = KubeletFlags(
         kubeconfig=access.path,
         hostname_override=machine.name,
@@ -109,11 +108,10 @@ def _kubelet(machine: Machine) -> Part:
         rotate_certificates=True,
         shutdown_grace_period=settings.shutdown_grace_s,
         shutdown_grace_period_critical_pods=settings.shutdown_grace_s * CRITICAL_PART,
+        eviction_hard=machine.eviction_hard,
         **_select_runtime(machine),
         **(shared_disk if machine.data.shares_disk else {}),
     )
-    if machine.is_tiny_master:
-        flags = replace(flags, eviction_hard=flags.eviction_hard.replace("<100Mi", f"<{TINY_THRESHOLD_MIB}Mi"))
     flags, protection = _reserve_memory(machine, flags)
     inputs = [machine.pki.authority(), *machine.pki.certificate(f"kubelet-server-{machine.name}", "root", at="kubelet")]
     if machine.find_program("kubelet"):  # upstream's kubelet has some settings only in a file

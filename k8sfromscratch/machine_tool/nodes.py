@@ -23,6 +23,8 @@ MASTER = "node-role.kubernetes.io/control-plane"
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 REVOKED = "revoked-nodes"
 """`core.apiserver.authn.revocation` describes the format."""
+DISRUPTED = "disrupted-workloads"
+"""`workloads` describes the format."""
 REPLACING_KINDS = ("ReplicaSet", "ReplicationController", "StatefulSet")
 REPLACEMENT_S = 60.0
 """Longest wait for the replacement of an evicted pod. After it, only disruption budgets protect the application."""
@@ -32,7 +34,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def _repeated(change: Callable[Concatenate[Api, P], T]) -> Callable[P, T]:
+def repeated(change: Callable[Concatenate[Api, P], T]) -> Callable[P, T]:
     """Passes a client to a command. Repeats it for `ANSWER_S` if the apiserver restarts or a write has a conflict."""
 
     @wraps(change)
@@ -55,10 +57,11 @@ def is_ready(found: Object) -> bool:
 
 
 def describe(timeout_s: float) -> dict[str, Any]:
-    """Returns the `nodes`, the `volumes` that are bound to each name, the `revoked` names, and unfinished `moves`."""
+    """Returns the fields of `ApiState`, with the `nodes` and the `volumes` that are bound to each name."""
     api = connect(timeout_s)
     nodes = api.list_items("/api/v1/nodes")
-    found = {"nodes": list(map(_describe_node, nodes)), "volumes": list_bound_volumes(api, nodes)}
+    found: dict[str, Any] = {"nodes": list(map(_describe_node, nodes)), "volumes": list_bound_volumes(api, nodes)}
+    found["has_disrupted_workloads"] = api.request("GET", f"{CONFIG_MAPS}/{DISRUPTED}") is not None
     return found | {"revoked": _read_revocations(api), "moves": read_moves(api)}
 
 
@@ -113,7 +116,7 @@ def list_workloads(namespaces: Sequence[str]) -> dict[str, list[Object]]:
     return found
 
 
-@_repeated
+@repeated
 def evict(api: Api, namespace: str, name: str) -> None:
     _evict(api, namespace, name)
 
@@ -130,7 +133,7 @@ def _cordon(api: Api, name: str) -> None:
         api.request("PATCH", f"/api/v1/nodes/{name}", patch)
 
 
-@_repeated
+@repeated
 def uncordon(api: Api, name: str) -> None:
     """Reverts the cordon of `drain`, but not that of a user."""
     node = api.request("GET", f"/api/v1/nodes/{name}")
@@ -147,7 +150,7 @@ def must_leave(pod: Object) -> bool:
     )
 
 
-@_repeated
+@repeated
 def list_unmanaged_pods(api: Api, name: str) -> list[str]:
     """Returns the pods that a drain would evict, and that no controller would replace."""
     return [
@@ -226,7 +229,7 @@ class Drain:
         return f"{namespace}/{name} has not ended"
 
 
-@_repeated
+@repeated
 def drain(api: Api, names: Sequence[str], timeout_s: float, only: Sequence[str] | None = None) -> None:
     """Cordons the nodes and evicts their pods, or `only` those with these keys.
 
@@ -262,21 +265,21 @@ def _write_revocation(api: Api, name: str, entry: str) -> str:
     return entry
 
 
-@_repeated
+@repeated
 def revoke(api: Api, name: str, time_s: float) -> str:
     """Rejects the node's certificates from before now, or from before the Unix time if it is later. Returns the entry."""
     moment = time.gmtime(math.floor(max(time_s, time.time())))
     return _write_revocation(api, name, time.strftime("%Y-%m-%dT%H:%M:%SZ", moment))
 
 
-@_repeated
+@repeated
 def admit(api: Api, name: str, fingerprint: str) -> str:
     """Accepts one certificate of a revoked name. Returns the entry, or "" if the name is not revoked."""
     entry = _read_revocations(api).get(name, "")
     return entry and _write_revocation(api, name, f"{entry.split()[0]} {fingerprint}")
 
 
-@_repeated
+@repeated
 def demote(api: Api, name: str) -> None:
     """Removes the label and the taint of a master."""
     if node := api.request("GET", f"/api/v1/nodes/{name}"):
@@ -286,6 +289,6 @@ def demote(api: Api, name: str) -> None:
         api.request("PATCH", f"/api/v1/nodes/{name}", {"metadata": metadata, "spec": {"taints": taints}})
 
 
-@_repeated
+@repeated
 def delete(api: Api, name: str) -> None:
     api.request("DELETE", f"/api/v1/nodes/{name}")

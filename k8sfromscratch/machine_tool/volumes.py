@@ -21,6 +21,7 @@ from k8sfromscratch.machine_tool.errors import ToolError
 VOLUMES = "/api/v1/persistentvolumes"
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 JOURNAL = "moving-volumes"
+PLACEMENT_PLURALS = ("nodes", "namespaces", "persistentvolumes", "pods")
 BLOCK_BYTES = 2**20
 POLL_S = 0.2
 
@@ -30,6 +31,12 @@ def list_objects() -> dict[str, list[Object]]:
     api = connect()
     found = {plural: api.list_items(f"/api/v1/{plural}") for plural in ("nodes", "persistentvolumes", "pods")}
     return found | {"pods": list(filter(has_claims, found["pods"])), "moving": list(read_moves(api).values())}
+
+
+def list_placement_objects() -> dict[str, list[Object]]:
+    """Returns what the scheduler's filters read: the `nodes`, `namespaces`, `persistentvolumes` and all `pods`."""
+    api = connect()
+    return {plural: api.list_items(f"/api/v1/{plural}") for plural in PLACEMENT_PLURALS}
 
 
 def has_claims(pod: Object) -> bool:
@@ -100,7 +107,7 @@ def digest(path: str) -> str:
         first = first_names.setdefault((found.st_dev, found.st_ino), name) if found.st_nlink > 1 else name
         target = os.readlink(file) if stat.S_ISLNK(found.st_mode) else found.st_rdev
         owners = found.st_mode, found.st_uid, found.st_gid, found.st_mtime_ns // 10**9
-        total.update(ascii((name, first, target, owners, _read_attributes(file))).encode())
+        total.update(ascii((name, first, target, owners, read_attributes(file))).encode())
         if stat.S_ISDIR(found.st_mode):
             waiting += sorted(file.iterdir())
         elif stat.S_ISREG(found.st_mode):
@@ -109,7 +116,7 @@ def digest(path: str) -> str:
     return total.hexdigest()
 
 
-def _read_attributes(file: Path) -> list[tuple[str, bytes]]:
+def read_attributes(file: Path) -> list[tuple[str, bytes]]:
     """Leaves out those that the machine sets itself."""
     names = sorted(os.listxattr(file, follow_symlinks=False))
     copied = (
@@ -119,17 +126,24 @@ def _read_attributes(file: Path) -> list[tuple[str, bytes]]:
 
 
 def _read_blocks(file: Path, size_bytes: int) -> Iterator[bytes]:
-    """Yields the size, and each block that has data with its offset. File systems differ in the places of holes."""
+    """Yields the size, and each block that has data with its offset."""
     yield b"%d:" % size_bytes
     with file.open("rb", buffering=0) as stream:
-        offset = 0
-        while offset < size_bytes:
-            try:
-                offset = stream.seek(offset, os.SEEK_DATA) // BLOCK_BYTES * BLOCK_BYTES
-            except OSError as error:
-                if error.errno != errno.ENXIO:
-                    raise
-                return
-            if block := os.pread(stream.fileno(), BLOCK_BYTES, offset).rstrip(b"\0"):
-                yield b"%d+%d:" % (offset, len(block)) + block
-            offset += BLOCK_BYTES
+        for offset, block in read_data(stream.fileno(), size_bytes, BLOCK_BYTES):
+            yield b"%d+%d:" % (offset, len(block))
+            yield block
+
+
+def read_data(file: int, size_bytes: int, block_bytes: int) -> Iterator[tuple[int, bytes]]:
+    """Yields the offset and the data of each block without its last zeros. File systems differ in the places of holes."""
+    offset = 0
+    while offset < size_bytes:
+        try:
+            offset = os.lseek(file, offset, os.SEEK_DATA) // block_bytes * block_bytes
+        except OSError as error:
+            if error.errno != errno.ENXIO:
+                raise
+            return
+        if block := os.pread(file, block_bytes, offset).rstrip(b"\0"):
+            yield offset, block
+        offset += block_bytes

@@ -85,6 +85,8 @@ class Code(Enum):
     NODE_CONFLICT = "A machine needs the name or the address of a node that cannot be removed in this run."
     UNMANAGED_PODS = "An eviction would end pods that no controller replaces."
     DRAIN_FAILED = "Pods remain on a node after its drain."
+    WORKLOAD_AT_RISK = "A node has the last ready replica of a workload whose other replicas are down."
+    WORKLOADS_MISSING = "Workloads that a command has disturbed are not as ready as before."
 
     # Versions, rollouts and reboots
     VERSION_PINNED = "The setting `kfs_version` names another version than that of the control host."

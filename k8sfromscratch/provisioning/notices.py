@@ -10,6 +10,7 @@ FAILED_ELSEWHERE = "the step has failed: see the other hosts"
 """The output of the other hosts if a step for all hosts fails. `kfs cluster` reports only the host with the cause."""
 
 logger = logging.getLogger("pyinfra")
+_last_activity: list[str] = []
 
 
 def notify(text: str) -> None:
@@ -26,3 +27,10 @@ def report_removal(subject: str) -> None:
 def report_fatal(text: str) -> None:
     """Reports the error that is about to end the run. pyinfra prints it, but has no callback for it."""
     logger.info("--> The run stops", extra={"notice": ("fatal", text)})
+
+
+def report_activity(text: str) -> None:
+    """Shows what a long step does at the moment. A text that repeats the previous one is left out."""
+    if _last_activity != [text]:
+        _last_activity[:] = [text]
+        logger.info("%s", text, extra={"notice": ("activity", text)})

@@ -10,12 +10,27 @@ OPTIONS='--numeric-owner --acls --xattrs --xattrs-include=user.* --xattrs-includ
 # Waits until a condition is true. A transfer ends after ten minutes without the control host.
 AWAIT='await() { n=12000; until eval "$1"; do [ $((n -= 1)) -gt 0 ] || exit 3; sleep 0.05; done; }'
 
+# Prints the path $1, or its nearest parent that exists.
+find_existing() (
+    directory=$1
+    until [ -d "$directory/" ]; do directory=${directory%/*}; done
+    echo "$directory/"
+)
+
+# du fails if a pod deletes a file meanwhile.
+measure() { if [ -d "$1" ]; then du -s -B1 "$1" 2>/dev/null | cut -f 1; else echo 0; fi; }
+
+is_shared() { [ "$(stat -c %d "$(find_existing "$VOLUMES")")" = "$(stat -c %d "$(find_existing "$1")")" ]; }
+
 measure_volumes() {
-    directory=$VOLUMES
-    until [ -d "$directory" ]; do directory=${directory%/*}; done
-    df -B1 --output=avail "$directory/" | tail -n 1
-    # du fails if a pod deletes a file meanwhile.
-    for name; do [ ! -d "$VOLUMES/$name" ] || (cd "$VOLUMES" && du -s -B1 "$name" 2>/dev/null) || :; done
+    df -B1 --output=size,avail,itotal,iavail "$(find_existing "$VOLUMES")" | tail -n 1
+    measure "$VOLUMES/.incoming"
+    images=/var/lib/containerd
+    [ ! -e "$UNITS/cri-dockerd.service" ] || images=/var/lib/docker
+    echo shared $(is_shared /var/lib/kubelet && echo nodefs) $(is_shared $images && echo imagefs)
+    for name in $(list_volumes "$@"); do
+        echo "$name $(measure "$VOLUMES/$name") $(find "$VOLUMES/$name" -printf '\n' 2>/dev/null | grep -c '')"
+    done
 }
 
 list_volumes() { for name; do [ ! -d "$VOLUMES/$name" ] || echo "$name"; done; }

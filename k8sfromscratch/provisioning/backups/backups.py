@@ -16,6 +16,7 @@ from k8sfromscratch.provisioning.backups.volumes import save_volumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Master, Procedure, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import StoreMember
+from k8sfromscratch.provisioning.disruption.disruption import confirm
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.preflight.volume_placement import Objects
@@ -98,6 +99,8 @@ def _create(
         f"contains {len(manifest.volumes)} local volumes" if objects else "does not contain the contents of volumes"
     )
     notify(f"Wrote {file} at revision {revision}. It {volumes}.")
+    if deployment.disrupted:
+        confirm(deployment)
     if not member.has_quorum:
         notify(f"etcd has no quorum. The snapshot is from {member.endpoint}, and may lack the last writes.")
 

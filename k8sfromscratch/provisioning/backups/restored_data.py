@@ -1,6 +1,7 @@
 """Builds the database of each member of a restored cluster on the control host, so that masters need no program for it.
 
-    snapshot ─► raise the revision, compact ─► add revocations, drop lost machines ─► one copy for each member, gzipped
+    snapshot ─► raise the revision, compact ─► add revocations and the workloads' record, drop lost machines
+             ─► one copy for each member, gzipped
 
 The members get a new cluster ID, so that they reject each member of the earlier cluster.
 """
@@ -26,7 +27,14 @@ from k8sfromscratch.components.etcd.restore import NewMember, RestoreFlags, rest
 from k8sfromscratch.core.apiserver.authn import revocation
 from k8sfromscratch.core.etcd.mvcc.key_index import Revision
 from k8sfromscratch.core.etcd.mvcc.types import KeyValue
-from k8sfromscratch.machine_tool.volumes import has_claims
+from k8sfromscratch.machine_tool import workloads
+from k8sfromscratch.machine_tool.nodes import DISRUPTED
+from k8sfromscratch.machine_tool.volumes import PLACEMENT_PLURALS
+from k8sfromscratch.provisioning.disruption.decisions.workloads import (
+    Workloads,
+    parse_workloads,
+    select_affected,
+)
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.members.decisions.revocations import Entries, merge_revocations
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import build_moved
@@ -40,6 +48,9 @@ LEASES = (
 )
 """Their holders are stopped. The new processes would wait until they expire, and Services would use old addresses."""
 REVOKED = f"/registry/configmaps/{revocation.NAMESPACE}/{revocation.NAME}".encode()
+RECORD = f"/registry/configmaps/kube-system/{DISRUPTED}".encode()
+FOLDERS = {"nodes": "minions", "replicationcontrollers": "controllers"}
+"""Where etcd has these resources. The others are below their plurals."""
 
 
 @dataclass(frozen=True)
@@ -64,7 +75,7 @@ def build_members(
     """Writes the files into `folder`. `lost_nodes` and their pods are left out, so that controllers replace the pods at
     once. `revoked` is added to the revocations of the snapshot. Raises ProvisioningError, SnapshotError, OSError.
 
-    `place_volumes` gets the `nodes`, `persistentvolumes` and `pods` with claims, and returns new nodes of volumes.
+    `place_volumes` gets the objects of `list_placement_objects`, and returns new nodes of volumes.
     """
     token = secrets.token_hex(16)
     cluster = ",".join(f"{name}={url}" for name, url in peer_urls.items())
@@ -83,7 +94,9 @@ def build_members(
         try:
             if revoked:
                 _add_revocations(backend, revoked, revision)
-            _move_volumes(backend, place_volumes(_list_volume_objects(backend)))
+            objects = _list_objects(backend)
+            _move_volumes(backend, place_volumes(objects))
+            _record_workloads(backend, objects, revision)
             _drop_lost(backend, lost_nodes)
             for name, member in members.items():
                 backend.identify(member.identity)
@@ -118,12 +131,23 @@ def _read_objects(backend: LmdbBackend, folder: str) -> Iterator[tuple[Revision,
             yield stored_at, kv, orjson.loads(kv.value)
 
 
-def _list_volume_objects(backend: LmdbBackend) -> dict[str, list[Object]]:
-    return {
-        "nodes": [node for *_, node in _read_objects(backend, "minions")],
-        "persistentvolumes": [volume for *_, volume in _read_objects(backend, "persistentvolumes")],
-        "pods": [pod for *_, pod in _read_objects(backend, "pods") if has_claims(pod)],
-    }
+def _list_objects(backend: LmdbBackend) -> dict[str, list[Object]]:
+    found = {}
+    for plural in (*PLACEMENT_PLURALS, *workloads.CONTROLLERS):
+        found[plural] = [stored for *_, stored in _read_objects(backend, FOLDERS.get(plural, plural))]
+    return found
+
+
+def _record_workloads(backend: LmdbBackend, objects: Mapping[str, list[Object]], revision: int) -> None:
+    """Lets the deployment after the restore wait until the workloads are as ready as in the snapshot."""
+    found = Workloads(parse_workloads(workloads.summarize(objects)), {})
+    affected = select_affected(found, lambda pod: True)
+    record = {key: readiness for key, readiness in affected.items() if not found.by_key[key].is_addon}
+    backend.drop([stored_at for stored_at, kv in backend.values() if kv.key == RECORD])
+    if record:
+        config_map = workloads.build_record(record)
+        config_map["metadata"] |= {"uid": str(uuid.uuid4()), "creationTimestamp": format_time(datetime.now(UTC))}
+        backend.put((revision, 1), KeyValue(RECORD, orjson.dumps(config_map), revision, revision, 1))
 
 
 def _move_volumes(backend: LmdbBackend, nodes: Mapping[str, str]) -> None:

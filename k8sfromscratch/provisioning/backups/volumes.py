@@ -14,11 +14,13 @@ from k8sfromscratch.provisioning.check.decisions.objects import describe_missing
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
-from k8sfromscratch.provisioning.drain import drain, require_unused
+from k8sfromscratch.provisioning.disruption.disruption import Disruption
+from k8sfromscratch.provisioning.disruption.drain import require_unused
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
-from k8sfromscratch.provisioning.preflight.volume_placement import Objects, place
+from k8sfromscratch.provisioning.preflight.volume_placement import Objects, measure_room, place
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
     LocalVolume,
+    Space,
     list_claimed_volumes,
     list_local_volumes,
     list_users,
@@ -83,13 +85,16 @@ def save_volumes(master: Master, objects: Objects, folder: Path, manifest: Manif
 @contextmanager
 def _stopping_pods(master: Master, node: str, pods: Sequence[str]) -> Iterator[None]:
     """The new pods wait as long as the only node with their volumes is cordoned."""
+    if not pods:
+        yield
+        return
+    disruption = Disruption(master.deployment, master.remote, node, only=pods)
+    disruption.evict()
     try:
-        if pods:
-            drain(master.remote, node, only=pods)
         yield
     finally:
-        if pods:
-            master.remote.uncordon(node)
+        master.remote.uncordon(node)
+    disruption.wait()
 
 
 def _save(remote: Remote, volume: LocalVolume, size_bytes: int, folder: Path, manifest: Manifest) -> str:
@@ -130,8 +135,9 @@ def plan_restore(
     volumes = list_local_volumes(objects["persistentvolumes"])
     names = [volume.name for volume in volumes]
     listed = {machine.name for machine in deployment.machines}
-    measured = run_on_all(lambda machine: machine.remote.measure_volumes(names), deployment.active if names else [])
+    measured = run_on_all(lambda machine: measure_room(machine, names), deployment.active if names else [])
     storages = {machine.name: storage for machine, storage in measured.items()}
     waiting = plan.locate(volumes, {name: volume.size_bytes for name, volume in saved.items()}, listed, storages)
-    plan.add_placement(place(deployment, objects, waiting, plan.taken_bytes))
+    needs = {volume: Space(size_bytes) for volume, size_bytes in waiting.items()}
+    plan.add_placement(place(deployment, objects, needs, plan.taken_bytes))
     return plan.nodes

@@ -17,6 +17,7 @@ from gevent.lock import Semaphore
 
 from k8sfromscratch import DATA_FORMAT
 from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.core.kubelet.pressure.thresholds import DEFAULT_HARD
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning import system
@@ -25,7 +26,7 @@ from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bun
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.cluster.clock import Clock
 from k8sfromscratch.provisioning.cluster.decisions.containerd_places import Containerd
-from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB
+from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB, TINY_THRESHOLD_MIB
 from k8sfromscratch.provisioning.cluster.host_data import HostData, Node
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
@@ -42,6 +43,7 @@ from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.disruption.decisions.workloads import Record
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
@@ -272,6 +274,12 @@ class Machine(Node):
     def etcd_quota_bytes(self) -> int:
         return int(self.read_flag("etcd_flags", "quota_backend_bytes") or 0) or QUOTA_BYTES
 
+    @property
+    def eviction_hard(self) -> str:
+        """The kubelet's thresholds without the user's flags. Evictions do not help if the host's other files fill the disk."""
+        thresholds = "memory.available<100Mi" if self.data.shares_disk else DEFAULT_HARD
+        return thresholds.replace("<100Mi", f"<{TINY_THRESHOLD_MIB}Mi") if self.is_tiny_master else thresholds
+
     def build_argv(self, flags: Flags) -> list[str]:
         """Returns the arguments of a component, with the user's flags for it."""
         setting = next(
@@ -325,6 +333,8 @@ class Deployment:
     """The workloads that were not available before the first restart."""
     old_failures: list[str] = field(default_factory=list)
     """What has failed before the restarts and after them. The last step reports it."""
+    disrupted: Record = field(default_factory=dict)
+    """How ready the workloads were before this run disturbed them."""
     _results: dict[Hashable, tuple[Semaphore, list[Any]]] = field(default_factory=dict)
 
     @property

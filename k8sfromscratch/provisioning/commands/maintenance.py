@@ -1,12 +1,17 @@
-"""`kfs cluster rollback`, `reboot`, `take-over` and `support`. Each runs one of the `tasks`, whose procedure does the work."""
+"""`kfs cluster rollback`, `reboot`, `volume move`, `take-over` and `support`. Each runs one of the `tasks`."""
 
 import argparse
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.provisioning.backups.commands.backup import ask_passphrase
 from k8sfromscratch.provisioning.commands import selection
 
+if TYPE_CHECKING:
+    from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
+
+MOVE_VOLUME = "k8sfromscratch.tasks.move_volume"
 REBOOT = "k8sfromscratch.tasks.reboot"
 ROLLBACK = "k8sfromscratch.tasks.rollback"
 SUPPORT = "k8sfromscratch.tasks.support"
@@ -29,6 +34,8 @@ def reboot(arguments: argparse.Namespace) -> int:
     cluster.require_machines()
     for name in arguments.nodes:
         cluster.require_machine_name(name)
+    if arguments.dry_run:
+        return _print_plan(cluster, arguments, REBOOT, nodes=arguments.nodes, update=arguments.update)
     names = ", ".join(arguments.nodes or cluster.machine_names)
     verb = "Update and reboot" if arguments.update else "Reboot"
     if not selection.confirm(f"{verb} {names}, one at a time? Their pods restart.", arguments):
@@ -37,6 +44,28 @@ def reboot(arguments: argparse.Namespace) -> int:
     if arguments.json:
         selection.print_json(cluster.describe_outcome())
     return status
+
+
+def move_volume(arguments: argparse.Namespace) -> int:
+    cluster = selection.select(arguments)
+    cluster.require_machines()
+    if arguments.node:
+        cluster.require_machine_name(arguments.node)
+    if arguments.dry_run:
+        return _print_plan(cluster, arguments, MOVE_VOLUME, claim=arguments.claim, node=arguments.node)
+    question = f"Move the volume of {arguments.claim} to {arguments.node or 'another node'}? Its pods restart."
+    if not selection.confirm(question, arguments):
+        return selection.report_refusal(arguments, name=cluster.name)
+    status = cluster.run_on_running(MOVE_VOLUME, claim=arguments.claim, node=arguments.node)
+    if arguments.json:
+        selection.print_json(cluster.describe_outcome())
+    return status
+
+
+def _print_plan(cluster: "ManagedCluster", options: argparse.Namespace, task: str, /, **arguments: Any) -> int:
+    plan = cluster.plan_task(task, **arguments)
+    print(plan.dump_json() if options.json else "\n".join(plan.format_lines()))
+    return selection.FAILED if plan.problems else 0
 
 
 def take_over(arguments: argparse.Namespace) -> int:

@@ -79,6 +79,9 @@ def _add_deployment(group: Any) -> None:
     summary = "drain and reboot one machine at a time"
     reboot = _add(group, "reboot", "commands.maintenance:reboot", summary, add_cluster, _add_yes, _add_json, _add_nodes)
     reboot.add_argument("--update", action="store_true", help="install the system's updates before each reboot")
+    _add_dry_run(reboot)
+
+    _add_volume(_add(group, "volume", "", "move the data of local volumes"))
 
     summary = "return to the version before the last upgrade"
     _add(group, "rollback", "commands.maintenance:roll_back", summary, add_cluster, _add_yes, _add_json)
@@ -97,6 +100,21 @@ def _add_deployment(group: Any) -> None:
         action="store_true",
         help="succeed if this host has no state of the cluster, instead of searching for its machines",
     )
+
+
+def _add_dry_run(parser: Parser) -> None:
+    parser.add_argument(
+        "--dry-run", action="store_true", help="list the steps and the workloads that they interrupt; change nothing"
+    )
+
+
+def _add_volume(parser: Parser) -> None:
+    actions = parser.add_subparsers(required=True, metavar="ACTION")
+    summary = "move the local volume of a claim to another node; its pods stop for the last changes"
+    move = _add(actions, "move", "commands.maintenance:move_volume", summary, add_cluster, _add_yes, _add_json)
+    move.add_argument("claim", metavar="CLAIM", help="NAMESPACE/NAME, or the name of a claim in the namespace default")
+    move.add_argument("node", nargs="?", default="", metavar="NODE", help="default: the suitable node with most room")
+    _add_dry_run(move)
 
 
 def _add_power(group: Any) -> None:

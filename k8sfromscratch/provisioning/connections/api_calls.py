@@ -5,6 +5,7 @@ from typing import Any
 
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.connections.shell import Shell
+from k8sfromscratch.provisioning.disruption.decisions.workloads import Record, Workloads, parse_record, parse_workloads
 
 
 class ApiCalls:
@@ -49,10 +50,25 @@ class ApiCalls:
     def read_cluster_state(self) -> dict[str, Any]:
         return dict(self._shell.call("cluster_state.read"))
 
+    # Workloads: `machine_tool.workloads` describes these steps
+
+    def read_workloads(self, expected: Sequence[str]) -> Workloads:
+        found = self._shell.call("workloads.read", expected=expected)
+        return Workloads(parse_workloads(found["workloads"]), parse_record(found["record"]), tuple(found["drained"]))
+
+    def read_workload_record(self) -> Record:
+        return parse_record(self._shell.call("workloads.read_record"))
+
+    def write_workload_record(self, record: Record) -> None:
+        self._shell.call("workloads.write_record", record=record)
+
     # Local volumes: `machine_tool.volumes` describes these steps
 
     def list_volume_objects(self) -> dict[str, list[Object]]:
         return dict(self._shell.call("volumes.list_objects"))
+
+    def list_placement_objects(self) -> dict[str, list[Object]]:
+        return dict(self._shell.call("volumes.list_placement_objects"))
 
     def begin_volume_moves(self, volumes: Sequence[Object]) -> None:
         self._shell.call("volumes.begin_moves", volumes=volumes)

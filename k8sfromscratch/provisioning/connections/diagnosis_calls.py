@@ -8,7 +8,7 @@ from k8sfromscratch.api.backup_status import parse_status
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
 from k8sfromscratch.provisioning.check.decisions.observations import Disk, Examination, Service
 from k8sfromscratch.provisioning.connections.installation import parse_etcd, parse_release
-from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call
+from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call, checking_answer
 
 EXAMINE_S = 45
 
@@ -16,6 +16,7 @@ EXAMINE_S = 45
 class DiagnosisCalls:
     _shell: Shell
 
+    @checking_answer
     def examine(
         self, checks: Mapping[str, tuple[str, str]], ports: Sequence[tuple[str, int]], sysctls: Mapping[str, str]
     ) -> Examination | None:

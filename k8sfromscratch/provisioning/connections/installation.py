@@ -86,6 +86,8 @@ class ApiState:
     """The entries of `core.apiserver.authn.revocation`."""
     moves: Mapping[str, dict[str, Any]] = field(default_factory=dict)
     """The result of `machine_tool.volumes.read_moves`."""
+    has_disrupted_workloads: bool = False
+    """True if the workloads that a command has disturbed are not confirmed yet."""
 
 
 @dataclass(frozen=True)
@@ -140,11 +142,7 @@ class MasterInstallation(Installation):
 
 def parse_release(found: Mapping[str, Any] | None) -> Installed:
     """Converts the result of `machine_tool.releases.describe`. Raises ValueError if a field has another type."""
-    installed = _build_adapter().validate_python(found or {})
-    for release in filter(None, (installed.current, installed.next, installed.earlier)):
-        if not re.match(r"\d{1,9}\.\d{1,9}(\.|$)", release.version):
-            raise ValueError(f"{release.version!r} is no version")
-    return installed
+    return _build_adapter().validate_python(found or {})
 
 
 @cache
@@ -160,9 +158,8 @@ def parse_etcd(found: Mapping[str, Any]) -> Etcd | None:
 
 def _parse_api(found: Mapping[str, Any]) -> ApiState:
     nodes = tuple(Node(**node | {"addresses": frozenset(node["addresses"])}) for node in found["nodes"])
-    return ApiState(
-        nodes, {name: tuple(volumes) for name, volumes in found["volumes"].items()}, found["revoked"], found["moves"]
-    )
+    volumes = {name: tuple(volumes) for name, volumes in found["volumes"].items()}
+    return ApiState(nodes, volumes, found["revoked"], found["moves"], found["has_disrupted_workloads"])
 
 
 def _parse_units(lines: Sequence[str]) -> tuple[set[str], dict[tuple[str, str], str]]:

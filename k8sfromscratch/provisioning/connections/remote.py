@@ -245,9 +245,8 @@ class Remote(DiagnosisCalls, VolumeCalls):
     @checking_answer
     def test_health(self, checks: Sequence[Check], within_s: float = 0) -> list[bool]:
         words = [check.words for check in checks]
-        return list(
-            self._shell.call("probe.test", checks=words, within_s=within_s, timeout_factor=self._timeout_factor)
-        )
+        results = self._shell.call("probe.test", checks=words, within_s=within_s, timeout_factor=self._timeout_factor)
+        return [bool(result) for result, _ in zip(results, checks, strict=True)]
 
     @checking_answer
     def list_rotation_obstacles(self, expected: Expectation) -> list[str]:

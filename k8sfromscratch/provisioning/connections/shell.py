@@ -10,10 +10,12 @@ import shlex
 import zlib
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass, is_dataclass
 from enum import Enum, auto
 from functools import cache, wraps
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
+
+from pydantic import TypeAdapter
 
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.packing import pack_tool
@@ -182,13 +184,25 @@ class HasShell(Protocol):
     _shell: Shell
 
 
+def check_types(answer: T) -> T:
+    """Raises ValueError if a field of a dataclass has another type than its declaration."""
+    if is_dataclass(answer) and not isinstance(answer, type):
+        _build_adapter(type(answer)).validate_python(asdict(answer))
+    return answer
+
+
+@cache
+def _build_adapter(kind: type) -> TypeAdapter[Any]:
+    return TypeAdapter(kind)
+
+
 def checking_answer(method: Callable[Concatenate[Caller, P], T]) -> Callable[Concatenate[Caller, P], T]:
-    """Lets a call of `Remote` raise StepFailed if it cannot parse the machine's answer."""
+    """Lets a call of `Remote` raise StepFailed if it cannot parse the machine's answer, or if a field has a wrong type."""
 
     @wraps(method)
     def call(self: Caller, /, *arguments: P.args, **keywords: P.kwargs) -> T:
         try:
-            return method(self, *arguments, **keywords)
+            return check_types(method(self, *arguments, **keywords))
         except _PARSING_ERRORS as error:
             raise self._shell.reject_answer(method.__name__, error) from error
 

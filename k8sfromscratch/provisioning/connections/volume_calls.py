@@ -1,15 +1,20 @@
 """The calls of `Remote` for the files of local volumes. `volumes.sh` and `machine_tool.volumes` do them."""
 
 import base64
+import json
 import re
 import shlex
+import zlib
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
-from k8sfromscratch.provisioning.connections.shell import Shell, build_script
+from pydantic import TypeAdapter
+
+from k8sfromscratch.provisioning.connections.shell import Shell, build_script, checking_answer
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.volumes.decisions.differences import Entry, Step
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
 
 CHUNK_MIB = 4
@@ -27,14 +32,25 @@ class VolumeCalls:
             raise StepFailed(f"{invalid[0]!r} is not the name of a volume")
         return self._shell.run(build_script("volumes") + shlex.join((function, *words)), stdin=stdin, timeout_s=STEP_S)
 
+    @checking_answer
     def measure_volumes(self, names: Sequence[str]) -> Storage:
-        """Leaves out the volumes that this machine lacks."""
-        free, *lines = self._run_volume_step("measure_volumes", *names).splitlines()
-        return Storage(int(free), {name: int(size) for size, name in map(str.split, lines)})
+        """Leaves out the volumes that this machine lacks. Uploaded copies count as free space, because moves reuse them."""
+        disk, uploads, shared, *lines = self._run_volume_step("measure_volumes", *names).splitlines()
+        total_bytes, free_bytes, total_inodes, free_inodes = map(int, disk.replace("-", "0").split())
+        rows = {name: (int(size), int(count)) for name, size, count in map(str.split, lines) if name in names}
+        return Storage(
+            free_bytes + int(uploads),
+            {name: size_bytes for name, (size_bytes, _) in rows.items()},
+            total_bytes,
+            free_inodes,
+            total_inodes,
+            {name: count for name, (_, count) in rows.items()},
+            tuple(shared.split()[1:]),
+        )
 
     def list_volumes(self, names: Sequence[str]) -> set[str]:
         """Returns those of the volumes that have a directory on this machine. It reads no files."""
-        return set(self._run_volume_step("list_volumes", *names).split())
+        return set(self._run_volume_step("list_volumes", *names).split()) & set(names)
 
     def has_uploaded_volume(self, name: str) -> bool:
         """Returns whether `upload_volume` has left a complete copy that is not in use yet."""
@@ -44,6 +60,7 @@ class VolumeCalls:
         """Returns whether a container has it mounted."""
         return bool(self._run_volume_step("list_volume_users", name))
 
+    @checking_answer
     def download_volume(self, name: str, output: IO[bytes]) -> bool:
         """Writes a compressed tar archive. Returns whether tar has noticed that files changed meanwhile."""
         self._run_volume_step("begin_download", name, str(CHUNK_MIB))
@@ -68,8 +85,33 @@ class VolumeCalls:
                 self._run_volume_step("cancel_upload", name)
             raise
 
+    def discard_upload(self, name: str) -> None:
+        """Deletes the copy that is not in use yet."""
+        self._run_volume_step("cancel_upload", name)
+
     def hash_volume(self, name: str, *, is_uploaded: bool) -> str:
-        return str(self._shell.call("volumes.digest", HASH_S, path=f".incoming/{name}" if is_uploaded else name))
+        return str(self._shell.call("volumes.digest", HASH_S, path=_locate(name, is_uploaded)))
+
+    def stamp_volume(self, name: str) -> str:
+        """Returns a text that changes with each write to the volume. It reads no contents."""
+        return str(self._shell.call("volume_patch.stamp", HASH_S, name=name))
+
+    @checking_answer
+    def list_volume_entries(self, name: str, *, is_uploaded: bool) -> list[Entry]:
+        packed = self._shell.call("volume_patch.list_entries", HASH_S, path=_locate(name, is_uploaded))
+        adapter = TypeAdapter(Entry)
+        lines = zlib.decompress(base64.b64decode(packed)).splitlines()
+        return [adapter.validate_python(json.loads(line)) for line in lines]
+
+    @checking_answer
+    def read_volume_blocks(self, name: str, blocks: Sequence[tuple[str, int]]) -> list[str]:
+        """Returns the `data` for each file and offset."""
+        found = self._shell.call("volume_patch.read_blocks", STEP_S, name=name, blocks=blocks)
+        return [str(data) for data, _ in zip(found, blocks, strict=True)]
+
+    def patch_upload(self, name: str, steps: Sequence[Step], *, is_last: bool) -> None:
+        """Changes the uploaded copy. It counts as missing from the first call until the end of the last one."""
+        self._shell.call("volume_patch.apply", STEP_S, name=name, steps=steps, is_last=is_last)
 
     def set_volume_aside(self, name: str, folder: str) -> None:
         """If the volume has files, kills their containers, and moves them into the hidden `folder`."""
@@ -78,3 +120,7 @@ class VolumeCalls:
     def use_uploaded_volume(self, name: str, folder: str) -> None:
         """Sets the present files aside first."""
         self._run_volume_step("use_uploaded_volume", name, folder)
+
+
+def _locate(name: str, is_uploaded: bool) -> str:
+    return f".incoming/{name}" if is_uploaded else name

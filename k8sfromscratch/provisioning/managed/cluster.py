@@ -17,7 +17,7 @@ from k8sfromscratch.provisioning.cluster.state_directory import IS_MANAGED, KEEP
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
-from k8sfromscratch.provisioning.plan import Change
+from k8sfromscratch.provisioning.plan import Change, Plan
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra, build_call
 
 DEPLOY = "k8sfromscratch.deploy.cluster"
@@ -165,6 +165,10 @@ class ManagedCluster(ABC):
         """The same as `run_deploy`, but the function decides which machines it needs: others may be unreachable."""
         pyinfra = replace(self.build_pyinfra(), tolerates_unreachable=True)
         return self._finish(pyinfra.run(build_call(function, arguments), host_data or {}))
+
+    def plan_task(self, function: str, /, **arguments: Any) -> Plan:
+        """Returns what `run_task` would change."""
+        return self.build_pyinfra().plan(build_call(function, arguments), {"skip_unreachable": True})
 
     def run_on_running(self, function: str, /, **arguments: Any) -> int:
         """The same as `run_task`, but it neither starts nor creates a machine of a lab."""

@@ -14,6 +14,7 @@ from k8sfromscratch.machine_tool.layout import KEYS
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
 from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.disruption.disruption import note_interruptions
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_machines, record_revocations
 from k8sfromscratch.provisioning.members import node_steps
@@ -31,6 +32,8 @@ def _describe(deployment: Deployment, steps: Iterable[Step]) -> Iterator[Change]
     for step in steps:
         verb, _, effect = step.action.value
         yield Change(step.name, verb, step.subject, effect)
+        if step.action is Action.DRAIN:
+            note_interruptions(deployment, step.name, "the drain")
         if step.action is Action.FORGET:
             yield from _describe_retired_certificates(deployment, step.name)
 

@@ -12,7 +12,7 @@ from k8sfromscratch.provisioning.cluster.deployment import Deployment
 from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
-from k8sfromscratch.provisioning.drain import drain
+from k8sfromscratch.provisioning.disruption.disruption import Disruption, uncordon_all
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import retire_certificate
 from k8sfromscratch.provisioning.keys.key_copies import (
@@ -37,13 +37,13 @@ def perform(cluster: ObservedCluster, steps: Sequence[Step]) -> None:
         record_departure(
             cluster.deployment, is_master=any(machine.was_master or machine.has_control_plane for machine in gone)
         )
-    # All nodes of the plan are drained together, so that no pod moves to one of them.
-    drained = [step.name for step in steps if step.action is Action.DRAIN]
     for step in steps:
         if step.action in (Action.LEAD, Action.REMOVE_MEMBER):
             _require_removal(converge(cluster, with_removals=True), step)
+        elif step.action is Action.DRAIN:
+            _drain(cluster, step.name, steps)
         else:
-            _perform(cluster, step, drained)
+            _perform(cluster, step)
             report_step(cluster.deployment, step)
 
 
@@ -67,12 +67,31 @@ def _get_api(cluster: ObservedCluster) -> MasterRemote:
     return master
 
 
-def _perform(cluster: ObservedCluster, step: Step, drained: Sequence[str]) -> None:
+def _drain(cluster: ObservedCluster, name: str, steps: Sequence[Step]) -> None:
+    """No pod moves to another node of the plan. A node leaves only if its workloads have returned elsewhere.
+
+    The pods of a node that gets a new name or machine may fit only there, so only the end of the run waits for them.
+    """
+    api = _get_api(cluster)
+    drained = [step.name for step in steps if step.action is Action.DRAIN]
+    disruption = Disruption(cluster.deployment, api, name)
+    lost_claims = [step.claim for step in steps if step.action is Action.DISCARD_VOLUME]
+    if bare := api.list_unmanaged_pods(name):
+        cluster.deployment.report.notify(f"The pods {', '.join(bare)} have no controller, and end with {name}")
+    try:
+        disruption.evict(closed=drained, lost_claims=lost_claims)
+        if any(step.action is Action.CLEAN for step in steps):
+            disruption.wait_before_removal()
+    except StepFailed as error:
+        cordoned = uncordon_all(api, drained)
+        state = f"Still cordoned: {', '.join(cordoned)}" if cordoned else "They accept pods again"
+        raise StepFailed(f"{error}\nThese nodes stay in the cluster: {', '.join(drained)}. {state}") from error
+
+
+def _perform(cluster: ObservedCluster, step: Step) -> None:
     deployment = cluster.deployment
     key = (step.name, step.address)
     match step.action:
-        case Action.DRAIN:
-            drain(_get_api(cluster), *drained)
         case Action.UNCORDON:
             _get_api(cluster).uncordon(step.name)
         case Action.STOP_NODE:

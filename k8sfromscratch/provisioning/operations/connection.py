@@ -1,10 +1,10 @@
 """Runs the commands of a `Remote` through pyinfra's connector of a host."""
 
 import os
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager
 from typing import Any
 
+from gevent.lock import Semaphore
 from paramiko import SSHException
 from pyinfra.api import Host, StringCommand
 from pyinfra.api.exceptions import ConnectError
@@ -40,20 +40,17 @@ def find_presence(host: Host) -> Presence:
     return Presence.ACTIVE if host in state.active_hosts else Presence.FAILED
 
 
-@contextmanager
-def connected(host: Host) -> Iterator[None]:
-    """Connects for a while to a host that this run does not deploy. Raises ConnectError."""
+def connect_excluded(host: Host) -> None:
+    """Connects to a host that this run does not deploy. Raises ConnectError.
+
+    The connection ends with this process. A firewall can limit the number of new ones, as `ufw limit ssh` does.
+    """
     if host.connected:
-        yield
         return
     # Connecting to a machine of the lab would create or start it.
     if not getattr(host.connector, "is_running", lambda: True)():
         raise ConnectError("it does not run, and --limit excludes it")
     host.connect(reason="to check the cluster", show_errors=False, raise_exceptions=True)
-    try:
-        yield
-    finally:
-        host.disconnect()
 
 
 class HostConnection:
@@ -61,6 +58,7 @@ class HostConnection:
 
     def __init__(self, host: Host) -> None:
         self._host = host
+        self._connecting = Semaphore()
         self.local_process = os.getpid() if host.name == "@local" else None
 
     @property
@@ -76,7 +74,9 @@ class HostConnection:
             if value := host.data.get(name, getattr(host.state.config, name[1:].upper(), None)):
                 arguments[name] = value
         try:
-            with connected(host), ctx_host.use(host):
+            with self._connecting:
+                connect_excluded(host)
+            with ctx_host.use(host):
                 succeeded, output = host.run_shell_command(StringCommand(command), **arguments)
         except ConnectError as error:
             raise Unreachable(host.data.node_name, str(error)) from error

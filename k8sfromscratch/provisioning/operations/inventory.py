@@ -30,7 +30,7 @@ from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, descri
 from k8sfromscratch.provisioning.connections.shell import Presence, read_timeout_factor
 from k8sfromscratch.provisioning.dry_run import is_dry_run
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.operations.connection import connected, find_presence
+from k8sfromscratch.provisioning.operations.connection import connect_excluded, find_presence
 from k8sfromscratch.provisioning.operations.identity import Identity, Login, ReadLogin, select_identities
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
@@ -144,7 +144,8 @@ def _identify(machines: list[Host]) -> dict[Host, Identity]:
 
 def _read_login(machine: Host) -> tuple[str, Login] | None:
     try:
-        with connected(machine), ctx_host.use(machine):
+        connect_excluded(machine)
+        with ctx_host.use(machine):
             name = machine.get_fact(Hostname, _sudo=False, _ignore_errors=True)
             login = machine.get_fact(ReadLogin, _sudo=False, _ignore_errors=True)
     except ConnectError:

@@ -69,6 +69,11 @@ class ObservedCluster:
         }
 
     @property
+    def responding(self) -> dict[str, Remote]:
+        """The machines of this run by their names, and those that have left the file and still respond."""
+        return self.leaving | {machine.name: machine.remote for machine in self.deployment.active}
+
+    @property
     def _api_state(self) -> ApiState:
         """It is empty if no apiserver responds."""
         found = find_apiserver(self.observations)
@@ -209,7 +214,7 @@ def _add_moves(cluster: ObservedCluster) -> ObservedCluster:
     leaving = {name: remote for name, remote in cluster.leaving.items() if cluster.topology.volumes.get(name)}
     if api is None or not leaving or deployment.is_before_restore or deployment.is_limited:
         return cluster
-    return replace(cluster, moves=plan_moves(deployment, api.list_volume_objects(), leaving))
+    return replace(cluster, moves=plan_moves(deployment, api.list_placement_objects(), leaving))
 
 
 def _judge(cluster: ObservedCluster) -> ObservedCluster:

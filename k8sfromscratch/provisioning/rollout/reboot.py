@@ -1,6 +1,7 @@
 """Reboots one machine at a time, masters first. Virtual machines get a new size in the same way.
 
     the package manager is free ─► etcd can spare it ─► drain ─► install updates ─► reboot ─► healthy ─► uncordon
+    ─► its workloads are as ready as before
 
 It stops at the first failure, so at most one machine is down because of it. A cluster of one machine is not drained.
 """
@@ -15,9 +16,11 @@ from k8sfromscratch.provisioning.check.diagnosis import diagnose, fail_with, wai
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.drain import drain, refuse_unmanaged_pods
+from k8sfromscratch.provisioning.disruption.disruption import Disruption, confirm, note_interruptions
+from k8sfromscratch.provisioning.disruption.drain import refuse_unmanaged_pods
 from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock, lock_again
+from k8sfromscratch.provisioning.notices import report_activity
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 from k8sfromscratch.provisioning.rollout.restarts import require_quorum
@@ -33,14 +36,20 @@ def reboot_machines(names: Sequence[str], *, has_update: bool) -> Procedure:
 
     def plan(machine: Machine) -> Iterator[Change]:
         if machine.name in names or not names:
+            note_interruptions(machine.deployment, machine.name, "the reboot", is_drained=_is_drained(machine))
             yield Change(machine.name, "reboot", "machine", "with the system's updates" if has_update else "")
 
     run = partial(_reboot_all, names=names, has_update=has_update)
     return Procedure("Reboot | One machine at a time", run, plan, lambda machine: hold_lock(machine.deployment))
 
 
+def _is_drained(machine: Machine) -> bool:
+    return len(machine.deployment.machines) > 1
+
+
 def _plan_resize(machine: Machine) -> Iterator[Change]:
     if sizes := machine.data.machine_resize:
+        note_interruptions(machine.deployment, machine.name, "the resize", is_drained=_is_drained(machine))
         yield Change(machine.name, "resize", "machine", f"{sizes}; it restarts after a drain")
 
 
@@ -85,10 +94,14 @@ def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) 
                 f" that `kfs cluster check` names, and continue with `{command}`"
             ) from error
     deployment.report.notify(f"Rebooted: {', '.join(machine.name for machine in chosen)}")
+    confirm(deployment)
 
 
 def _check(deployment: Deployment, chosen: Sequence[Machine]) -> tuple[Master, list[Machine]]:
-    """Returns a master for the drains, and the order. Broken machines are first, because a reboot may repair them."""
+    """Returns a master for the drains, and the order. Broken machines are first, because a reboot may repair them.
+
+    Those that an interrupted command has drained follow, because their pods are down already.
+    """
     found = diagnose(deployment, with_pods=False)
     broken = list_broken(found.findings)
     if absent := [machine.name for machine in chosen if not machine.is_active]:
@@ -105,7 +118,10 @@ def _check(deployment: Deployment, chosen: Sequence[Machine]) -> tuple[Master, l
             found.failures,
         )
     master = min(deployment.active_masters, key=lambda master: master.name in broken)
-    ordered = sorted(chosen, key=lambda machine: (machine.name not in broken, not machine.is_master))
+    drained = master.remote.read_workloads([]).drained
+    ordered = sorted(
+        chosen, key=lambda machine: (machine.name not in broken, machine.name not in drained, not machine.is_master)
+    )
     try:
         _require_spare_member(next((machine for machine in ordered if machine.is_master), ordered[0]))
         if len(deployment.machines) > 1:
@@ -125,11 +141,15 @@ def _reboot(machine: Machine, master: Master, has_update: bool, restart: Callabl
     if has_update:
         machine.remote.prepare_update()
     _require_spare_member(machine)
-    if len(machine.deployment.machines) > 1:
-        drain(master.remote, machine.name)
+    disruption = Disruption(machine.deployment, master.remote, machine.name)
+    if _is_drained(machine):
+        disruption.evict()
+    else:
+        disruption.record()
     if has_update:
         machine.remote.update_system()
     _require_spare_member(machine)  # minutes may have passed
+    report_activity(f"{machine.name}: restarting the machine")
     _wait_for_boot(machine, restart(machine))
     lock_again(machine)
     checks = list_checks(machine)
@@ -138,6 +158,7 @@ def _reboot(machine: Machine, master: Master, has_update: bool, restart: Callabl
     master.remote.uncordon(machine.name)
     if dns:
         wait_or_explain(machine, [dns])
+    disruption.wait_after_reboot()
 
 
 def _wait_for_boot(machine: Machine, before: str) -> None:

@@ -13,7 +13,8 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.connections.shell import Presence
-from k8sfromscratch.provisioning.drain import drain, refuse_unmanaged_pods
+from k8sfromscratch.provisioning.disruption.disruption import Disruption, record_if_possible
+from k8sfromscratch.provisioning.disruption.drain import refuse_unmanaged_pods
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.notices import logger
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, History, check_quorum, order_machines
@@ -28,6 +29,16 @@ class MachineBroken(StepFailed):
     def __init__(self, machine: Machine, cause: StepFailed) -> None:
         super().__init__(str(cause))
         self.machine = machine.name
+
+
+class RollbackStopped(StepFailed):
+    """The first of the machines `left` has failed while it went back."""
+
+    def __init__(self, cause: StepFailed, *, done: Sequence[str], left: Sequence[str]) -> None:
+        untouched = f" Not begun: {', '.join(left[1:])}." if left[1:] else ""
+        state = f"Gone back: {', '.join(done) or 'no machine'}. Unfinished, and perhaps cordoned: {left[0]}.{untouched}"
+        super().__init__(f"{cause}\n{state}")
+        self.machine = left[0]
 
 
 @contextmanager
@@ -88,9 +99,10 @@ def _find_master(machine: Machine) -> MasterRemote:
     return masters[0].remote
 
 
-def _drain(machine: Machine) -> None:
-    logger.info(f"{machine.name}: draining the node")
-    drain(_find_master(machine), machine.name)
+def _drain(machine: Machine) -> Disruption:
+    disruption = Disruption(machine.deployment, _find_master(machine), machine.name)
+    disruption.evict()
+    return disruption
 
 
 def _require_all_prepared(deployment: Deployment) -> None:
@@ -123,7 +135,9 @@ def roll_forward(deployment: Deployment) -> None:
         require_quorum(machine, pending.units)
         if pending.needs_drain:
             refuse_unmanaged_pods(_find_master(machine), name)
-            _drain(machine)
+            disruption: Disruption | None = _drain(machine)
+        else:
+            disruption = None if machine.is_new else record_if_possible(deployment, name)
         logger.info(f"{name}: restarting {', '.join(pending.units) or 'nothing'}")
         with raising_machine_broken(machine):
             machine.remote.switch(
@@ -132,6 +146,9 @@ def roll_forward(deployment: Deployment) -> None:
         wait_until_healthy(machine, checks)
         if pending.needs_drain or (pending.unfinished and machine.installation.release.was_drained):
             _find_master(machine).uncordon(name)
+        if disruption:
+            with raising_machine_broken(machine):
+                disruption.wait_after_restart()
 
 
 def read_histories(deployment: Deployment) -> dict[str, History]:
@@ -153,23 +170,34 @@ def roll_back(deployment: Deployment, names: Sequence[str], histories: Mapping[s
     """Takes the unfinished deployment or the last upgrade back on these machines, in this order, and then the add-ons.
 
     `first` is a machine that is broken. It goes back before all others and is not drained, since its kubelet may not run.
-    The machines that a deployment has not restarted yet get their earlier files.
+    The machines that a deployment has not restarted yet get their earlier files. A failure names what is left.
     """
     machines = {machine.name: machine for machine in deployment.active}
-    for name in sorted(names, key=lambda name: name != first):
-        machine = machines[name]
-        if not histories[name].is_unfinished:
-            machine.remote.reopen()
-        installed = machine.remote.read_release()
-        require_quorum(machine, installed.unfinished or ())
-        if installed.was_drained and name != first:
-            _drain(machine)
-        logger.info(f"{name}: going back")
-        wait_until_healthy(machine, machine.remote.undo())
-        if installed.was_drained:
-            _find_master(machine).uncordon(name)
+    ordered = sorted(names, key=lambda name: name != first)
+    for number, name in enumerate(ordered):
+        try:
+            _go_back(machines[name], histories[name], is_broken=name == first)
+        except StepFailed as error:
+            raise RollbackStopped(error, done=ordered[:number], left=ordered[number:]) from error
     others = [machine for name, machine in machines.items() if name not in names and not histories[name].is_unfinished]
     run_on_all(lambda machine: machine.remote.undo(), others)
     if deployment.leading_master.is_active:  # the manifests of other masters can be outdated
         deployment.leading_master.remote.restore_objects()
     run_on_all(lambda machine: machine.remote.commit(), deployment.active)
+
+
+def _go_back(machine: Machine, history: History, *, is_broken: bool) -> None:
+    """Waits only for pods that it has evicted. The others may work again only when all machines have gone back."""
+    if not history.is_unfinished:
+        machine.remote.reopen()
+    installed = machine.remote.read_release()
+    require_quorum(machine, installed.unfinished or ())
+    eviction = _drain(machine) if installed.was_drained and not is_broken else None
+    if eviction is None and not is_broken:
+        record_if_possible(machine.deployment, machine.name)
+    logger.info(f"{machine.name}: going back")
+    wait_until_healthy(machine, machine.remote.undo())
+    if installed.was_drained:
+        _find_master(machine).uncordon(machine.name)
+    if eviction:
+        eviction.wait_after_restart()

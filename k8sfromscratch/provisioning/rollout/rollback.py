@@ -10,11 +10,12 @@ from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.diagnosis import fail_with, observe_machines
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
 from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.disruption.disruption import confirm
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.rollout.decisions.rollout import History, plan_rollback
-from k8sfromscratch.provisioning.rollout.restarts import MachineBroken, read_histories, roll_back
+from k8sfromscratch.provisioning.rollout.restarts import RollbackStopped, read_histories, roll_back
 
 
 @once
@@ -59,7 +60,7 @@ def _run(deployment: Deployment) -> None:
     names, histories = _select_machines(deployment)
     try:
         roll_back(deployment, names, histories)
-    except MachineBroken as error:
+    except RollbackStopped as error:
         result = Code.ROLLBACK_FAILED.mark(
             f"The rollback has stopped at {error.machine}. Repair it and repeat the command, or run `kfs cluster"
             " apply`, which installs this host's version and settings"
@@ -67,6 +68,7 @@ def _run(deployment: Deployment) -> None:
         raise StepFailed(f"{error}\n{result}") from error
     release = histories[names[-1]].earlier or histories[names[-1]].current
     deployment.report.notify(f"The cluster runs {release} again. The next deployment installs this host's version")
+    confirm(deployment)
 
 
 go_back = Procedure(

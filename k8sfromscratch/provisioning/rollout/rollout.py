@@ -16,6 +16,7 @@ from k8sfromscratch.provisioning.check.diagnosis import CRASHES_MAX, fail_with, 
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.disruption.disruption import note_interruptions, wait_for_disrupted
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.rollout import addon_pods, restarts
@@ -25,6 +26,8 @@ from k8sfromscratch.provisioning.rollout.decisions.rollout import STOPPED, check
 def _plan(machine: Machine) -> Iterator[Change]:
     pending = machine.pending
     name = machine.name
+    if pending.needs_drain:
+        note_interruptions(machine.deployment, name, "the drain")
     for unit, reason in pending.reasons.items():
         effect = describe_effect(unit, masters=len(machine.deployment.masters), is_drained=pending.needs_drain)
         yield Change(name, "start", unit) if reason == STOPPED else Change(name, "restart", unit, f"{reason}; {effect}")
@@ -78,6 +81,7 @@ def _check_cluster(deployment: Deployment) -> None:
     for master in deployment.active_masters[:1]:
         with restarts.raising_machine_broken(master):
             addon_pods.settle(deployment)
+            wait_for_disrupted(deployment)
     run_on_all(_repeat_old_checks, deployment.active)
 
 
@@ -118,6 +122,12 @@ def _go_back(deployment: Deployment, broken: str) -> str:
         return f"Going back has failed too: {error}\n{remedy}"
     lasting = "; ".join(deployment.irreversible_steps)
     result = f"but these steps remain done: {lasting}" if lasting else "and the cluster runs as before"
+    try:
+        wait_for_disrupted(deployment)
+    except StepFailed as error:
+        done = f" These steps remain done: {lasting}." if lasting else ""
+        title = Code.ROLLED_BACK.mark(f"The deployment has gone back on {', '.join(changed) or 'no machine'}.{done}")
+        return f"{title}\nAlso afterwards, {error}"
     return Code.ROLLED_BACK.mark(
         f"The deployment has gone back on {', '.join(changed) or 'no machine'}, {result}. Repair the cause and deploy"
         " again"

@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import IO, Literal
 
-EventKind = Literal["begin", "step", "wait", "done", "failed", "notice", "removal"]
+EventKind = Literal["begin", "step", "wait", "done", "failed", "notice", "removal", "activity"]
 THIS_HOST = "this host"
 EVENTS_VARIABLE = "KFS_EVENTS_FD"
 """Contains the file descriptor to which pyinfra writes the events."""
@@ -32,6 +32,7 @@ class Event:
     failed    the host stops; for THIS_HOST, the whole run ends
     notice    a role has a message for the user, in `cause`
     removal   a role has kept what `cause` names, because `prune` is not set
+    activity  a long step reports in `cause` what it does at the moment
     """
 
     what: EventKind

@@ -52,6 +52,7 @@ class Progress:
         self.messages: dict[str, dict[str, None]] = {"notice": {}, "removal": {}}
         """The texts of each kind in their order, without repetitions."""
         self._rows: dict[str, Row] = {}
+        self._activity = ""
         self._spinner = Spinner("dots")
         self._live: Live | None = None
         self._stream: IO[str] | None = None
@@ -81,6 +82,11 @@ class Progress:
         self._write(event)
         if event.what in self.messages:
             self.messages[event.what][event.cause] = None
+            return
+        self._activity = event.cause if event.what == "activity" else ""
+        if self._activity:
+            if self._live is None:
+                self.console.print(self._activity, highlight=False, markup=False)
             return
         row = self._rows.setdefault(event.host, Row())
         span = self.timings.handle(event)
@@ -181,5 +187,5 @@ class Progress:
                 row.phase,
                 f"[dim]{escape(row.operation)}[/]",
             )
-        table.add_row("", f"{time.monotonic() - self.began_s:.0f} s", "", "", "")
+        table.add_row("", f"{time.monotonic() - self.began_s:.0f} s", "", "", escape(self._activity))
         return table

@@ -6,7 +6,8 @@
 
 The deploy, the procedures, the roles and their operations are the real ones. The fake does single steps, and decides
 nothing. Its services run with the flags and files that the roles have written (`processes`). `network` records each
-call, injects faults, and checks the `invariants` after it. `contract` has the tests that run against a fake machine and
+call, injects faults, and checks the `invariants` after it. `applications` run on the machines, and `lies` changes a
+worker's answers. `contract` has the tests that run against a fake machine and
 against a real one.
 """
 

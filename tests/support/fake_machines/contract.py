@@ -15,6 +15,7 @@ from k8sfromscratch.provisioning.check.decisions.pod_tests import judge_pod_test
 from k8sfromscratch.provisioning.connections.installation import Installed
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
+from k8sfromscratch.provisioning.disruption.decisions.workloads import Readiness
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.fingerprints import fingerprint_certificates
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
@@ -190,6 +191,26 @@ class RemoteContract:
         ):
             step()
         assert (etcd := machines.master.read_members()) and not etcd.is_full
+
+    def test_the_record_of_the_workloads_is_read_again(self, machines: Machines) -> None:
+        record = {f"apps/v1 Deployment default/{UNKNOWN}": Readiness(2, 1)}
+        try:
+            machines.master.write_workload_record(record)
+            found = machines.master.read_workloads([*record])
+            assert found.record == machines.master.read_workload_record() == record
+            assert found.by_key.keys().isdisjoint(record) and not found.drained
+            api = machines.master.read_master_installation().api
+            assert api and api.has_disrupted_workloads
+        finally:
+            machines.master.write_workload_record({})
+        assert machines.master.read_workload_record() == {}
+
+    def test_the_objects_for_a_placement_include_the_nodes(self, machines: Machines) -> None:
+        found = machines.master.list_placement_objects()
+        assert found.keys() == {"nodes", "namespaces", "persistentvolumes", "pods"}
+        assert machines.worker_name in [node["metadata"]["name"] for node in found["nodes"]]
+        storage = machines.worker.measure_volumes([])
+        assert 0 < storage.free_bytes <= storage.total_bytes
 
     def test_a_missing_volume_cannot_be_copied(self, machines: Machines, tmp_path: Path) -> None:
         worker = machines.worker

@@ -5,6 +5,7 @@ A step is one piece of advice that the operator follows. `kfs cluster check` sho
 
 import itertools
 import random
+import re
 import tempfile
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -15,6 +16,7 @@ from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
 from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
+from tests.support.fake_machines.applications import START_S
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.operator import COMMANDS, RECIPIENT, Operator
 from tests.support.fake_machines.site import Saved, Site
@@ -27,6 +29,8 @@ SHAPES = {
 OBJECTS = {"configmaps/orders": "17 orders"}
 STEPS_MAX = 3
 """For each damage."""
+FREE_STEPS = "`kfs cluster check`|--discard-volumes|Repair these workloads|Repair the other replicas"
+"""A diagnosis, and the decisions about the data and the replicas of an application, are no steps."""
 NOTHING_TO_REPAIR = "no machine has an earlier version"
 
 Damage = Callable[[Operator, random.Random], None]
@@ -115,6 +119,9 @@ STATES: dict[str, Damage] = {
     "an interrupted upgrade": partial(_interrupt, command="upgrade", changes_per_machine=3),
     "an interrupted rotation": partial(_interrupt, command="rotate", changes_per_machine=12),
     "an interrupted restore": partial(_interrupt, command="restore", changes_per_machine=8),
+    "an interrupted reboot": partial(_interrupt, command="reboot", changes_per_machine=5),
+    "an interrupted removal": partial(_interrupt, command="remove_worker", changes_per_machine=8),
+    "an interrupted move": partial(_interrupt, command="move_volume", changes_per_machine=5),
     "an edited unit": _edit,
     "deleted add-ons": _delete_addons,
     "missed changes": _miss_changes,
@@ -130,6 +137,7 @@ def _install(shape: str) -> tuple[Saved, bytes]:
         site.list_machines(*SHAPES[shape])
         site.apply()
         site.store.objects |= OBJECTS
+        site.start_applications()
         site.run(lambda: tasks.backup(str(file), RECIPIENT))
         return site.save(), file.read_bytes()
 
@@ -155,10 +163,14 @@ def play(shape: str, rounds: Sequence[tuple[Sequence[str], str]], seed: object) 
 def _repair(operator: Operator, message: str, steps_max: int) -> None:
     site, message = operator.site, "" if NOTHING_TO_REPAIR in message else message
     steps = 0
+    seen = set()
     while message := message or operator.attempt(operator.check):
         start = len(operator.log)
-        before, message = message, operator.follow(message)
-        steps += "`kfs cluster check`" not in operator.log[start] or message == before
+        seen.add(message)
+        message = operator.follow(message)
+        steps += not re.search(FREE_STEPS, operator.log[start]) or message in seen
         assert steps <= steps_max, "the advice does not lead to a healthy cluster"
     site.require_health(site[next(iter(site.listed))].code)
     assert site.store.objects == OBJECTS and not site.store.has_alarm
+    site.world.applications.advance(site.world, START_S)
+    site.require_applications()

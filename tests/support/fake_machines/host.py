@@ -25,6 +25,7 @@ class Host(Releases):
     facts: dict[str, Any] = field(default_factory=dict)
     """Fields of `MachineFacts` that differ from those of a suitable machine."""
     free_bytes: int = 2**34
+    disk_bytes: int = 2**35
     clock_offset_s: float = 0
     blocked_ports: tuple[int, ...] = ()
     crashes: dict[str, str] = field(default_factory=dict)

@@ -181,7 +181,7 @@ class MachineCalls(MasterRemote):
         volumes = {name: each.volumes for name, each in store.nodes.items() if each.volumes}
         for name, node in store.volumes.items():
             volumes[node] = (*volumes.get(node, ()), f"{name} of the claim default/{name}")
-        return ApiState(nodes, volumes, {**store.revoked}, {**store.moves})
+        return ApiState(nodes, volumes, {**store.revoked}, {**store.moves}, bool(store.record))
 
     def _probe(self, address: str, port: int) -> str:
         host = self._world.find_host(address)

@@ -60,13 +60,18 @@ class Network:
         if not host.is_root:
             raise StepFailed(f"{name}: sudo: a password is required")
         before = invariants.observe(self.world, host) if changes else None
+        applications = self.world.applications
+        spread = applications.observe(self.world)
         try:
             yield
         finally:
             if before:
                 found = invariants.check(self.world, host, method, before, self.pki_directory)
-                self.violations += [f"call {len(self.calls)}, {call}: {each}" for each in found]
+                self.violations += [f"call {len(self.calls)}, {call}: {problem}" for problem in found]
                 self.world.settle()
+                applications.write_rows(self.world)
+                found = applications.check(self.world, spread)
+                self.violations += [f"call {len(self.calls)}, {call}: {problem}" for problem in found]
         for key in (str(call), "*" if changes else ""):
             if key in self.after:
                 self.after[key]()

@@ -75,6 +75,10 @@ class Operator:
         self.site.list_machines(*(name for name in self.site.listed if name not in workers[-1:]))
         self.apply(prune=True, skip_unreachable=True)
 
+    def move_volume(self) -> None:
+        if len(self.site.listed) > 1:
+            self._run(lambda: tasks.move_volume("db-0"))
+
     def rollback(self) -> None:
         self._run(tasks.rollback)
         self.site.release = self.site[self.site.deployment.masters[0].name].code or self.site.release
@@ -129,6 +133,8 @@ class Operator:
             if "before any change" in str(error):
                 assert not self.site.list_calls(), "the command has changed a machine, and denies it"
             return str(error)
+        if "until they get a new claim" in self.site.notes:
+            self.site.world.applications.replace_lost_claims(self.site.store)
         return ""
 
     def follow(self, message: str) -> str:
@@ -155,6 +161,16 @@ class Operator:
         else:
             self.apply(prune=True)
 
+    def _repair_workloads(self, found: Sequence[str], message: str) -> None:
+        """Starts the machines of the pods, or gives up their data or the replicas on lost machines."""
+        applications = self.site.world.applications
+        down = {*re.findall(rf"its node ({NAME}) is not ready", message)}
+        for name in down - self.lost:
+            self.site[name].is_on = True
+            self.site[name].hangs = False
+        applications.replicas = [replica for replica in applications.replicas if replica.node not in down & self.lost]
+        applications.replace_lost_claims(self.site.store)
+
     def _correct(self, found: Sequence[Sequence[str]], message: str, **fields: Any) -> None:
         for name in map(max, found):
             vars(self.site[name]).update(fields)
@@ -177,6 +193,7 @@ def _running(command: Callable[..., None], **options: Any) -> Callable[[Operator
 
 
 ADVICE: Sequence[tuple[Callable[[Operator, Any, str], None], str]] = (
+    (Operator._repair_workloads, "Repair these workloads|Repair the other replicas"),
     (Operator._start, rf"start ({NAME}(?:, {NAME})*)"),
     (partial(Operator._correct, clock_offset_s=0), rf"correct the clock of ({NAME})|({NAME}): the clock .* correct it"),
     (
@@ -190,6 +207,7 @@ ADVICE: Sequence[tuple[Callable[[Operator, Any, str], None], str]] = (
         lambda operator, found, _: operator.apply(without=found[0].split(", ")),
         r"machines, and exclude (.+) with --limit",
     ),
+    (_running(Operator.apply, prune=True, discard_volumes=True), "repeat your command with --discard-volumes"),
     (_running(Operator.restore, replace_keys=True), "use --replace-keys"),
     (_running(Operator.restore), "(?:run|use) `kfs cluster restore`"),
     (_running(Operator.rollback), ": run `kfs cluster rollback`"),
@@ -202,6 +220,7 @@ COMMANDS: dict[str, Callable[[Operator], object]] = {
     name: getattr(Operator, name)
     for name in (
         *("plan", "apply", "change_a_flag", "upgrade", "add_worker", "add_masters", "remove_worker", "rollback"),
+        "move_volume",
         *("rotate", "back_up", "restore", "reboot", "take_over", "support", "check"),
     )
 }

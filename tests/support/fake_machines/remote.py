@@ -13,7 +13,9 @@ from k8sfromscratch.core.lifecycle.rotation import find_unlisted_nodes
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.machine_tool.objects import ANNOTATION, MASTER_ROLE
+from k8sfromscratch.machine_tool.workloads import summarize
 from k8sfromscratch.provisioning.connections.master_remote import StoreMember
+from k8sfromscratch.provisioning.disruption.decisions.workloads import Record, Workloads, parse_workloads
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
@@ -120,7 +122,8 @@ class FakeRemote(RepairCalls):
 
     @reading
     def download_snapshot(self, endpoint: str, output: IO[bytes]) -> str:
-        self._select_store()[1].write_snapshot(output)
+        store = self._select_store()[1]
+        store.write_snapshot(output, self._world.applications.build_objects(self._world, store))
         return self._host.files.get(layout.ENCRYPTION, "")
 
     @reading
@@ -188,7 +191,7 @@ class FakeRemote(RepairCalls):
         store = self._get_api(writes=True)
         nodes = {name: store.nodes[name] for name in names if name in store.nodes}
         ready = [node for name, node in nodes.items() if self._world.is_ready(store, name)]
-        if protected := [pod for node in ready for pod in node.protected_pods]:
+        if protected := [pod for node in ready for pod in node.protected_pods if only is None]:
             self._network.clock.sleep(timeout_s)
             raise self._fail(f"{protected[0]}: its disruption budget allows no eviction")
         for node in nodes.values():
@@ -198,6 +201,25 @@ class FakeRemote(RepairCalls):
             for other in free[-1:]:
                 other.pods += node.pods
             node.pods = node.unmanaged_pods = ()
+        working = [name for name in nodes if self._world.is_ready(store, name)]
+        for duration_s in self._world.applications.evict(self._world, working, only):
+            self._network.clock.sleep(duration_s)
+
+    @reading
+    def read_workloads(self, expected: Sequence[str]) -> Workloads:
+        store = self._get_api()
+        found = summarize(self._world.applications.build_objects(self._world, store))
+        cordoned = [name for name, node in store.nodes.items() if node.cordoned_by == "deployment"]
+        drained = tuple(name for name in cordoned if self._world.is_ready(store, name))
+        return Workloads(parse_workloads(found), store.record, drained)
+
+    @reading
+    def read_workload_record(self) -> Record:
+        return self._get_api().record
+
+    @changing
+    def write_workload_record(self, record: Record) -> None:
+        self._get_api(writes=True).record = dict(record)
 
     @changing
     def uncordon(self, name: str) -> None:

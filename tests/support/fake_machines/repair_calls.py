@@ -1,6 +1,7 @@
 """The calls of `Remote` for a damaged cluster: its diagnosis, a full etcd, reboots, and the data of volumes."""
 
 import io
+import stat
 import tarfile
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -12,10 +13,11 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.check.decisions.observations import Disk, Examination, Service
 from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.volumes.decisions.differences import Entry, Step
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
 from tests.support.fake_machines.machine_calls import PORTS, MachineCalls, changing, reading
 from tests.support.fake_machines.releases import list_differences
-from tests.support.fake_machines.store import build_volume_object
+from tests.support.fake_machines.store import Store, build_volume_object
 from tests.support.fake_machines.system import SYSTEMD, name_timer
 
 YEAR_S = 365 * 86400
@@ -119,9 +121,8 @@ class RepairCalls(MachineCalls):
 
     @reading
     def measure_volumes(self, names: Sequence[str]) -> Storage:
-        return Storage(
-            self._host.free_bytes, {name: len(data) for name, data in self._host.volumes.items() if name in names}
-        )
+        sizes_bytes = {name: len(data) for name, data in self._host.volumes.items() if name in names}
+        return Storage(self._host.free_bytes, sizes_bytes, self._host.disk_bytes)
 
     @reading
     def list_volumes(self, names: Sequence[str]) -> set[str]:
@@ -135,6 +136,8 @@ class RepairCalls(MachineCalls):
     def is_volume_used(self, name: str) -> bool:
         """Each volume has a pod, which runs unless the node is drained."""
         host = self._host
+        if replica := self._world.applications.find(name):
+            return self._world.applications.find_host(self._world, replica) is host
         stores = [each for each in self._world.stores.values() if self._world.has_quorum(each)]
         nodes = [store.nodes.get(self._name) for store in stores if store.volumes.get(name) == self._name]
         return name in host.pinned_volumes or any(node and not node.cordoned_by for node in nodes)
@@ -167,6 +170,31 @@ class RepairCalls(MachineCalls):
         return self._get_volume(name, is_uploaded=is_uploaded).hex()
 
     @changing
+    def discard_upload(self, name: str) -> None:
+        self._host.uploaded.pop(name, None)
+
+    @reading
+    def stamp_volume(self, name: str) -> str:
+        return self._get_volume(name).hex()
+
+    @reading
+    def list_volume_entries(self, name: str, *, is_uploaded: bool) -> list[Entry]:
+        """A volume has one file with one block."""
+        data = self._get_volume(name, is_uploaded=is_uploaded)
+        return [Entry("data", stat.S_IFREG, size_bytes=len(data), blocks=((0, data.hex()),))]
+
+    @reading
+    def read_volume_blocks(self, name: str, blocks: Sequence[tuple[str, int]]) -> list[str]:
+        return [self._get_volume(name).decode() for _ in blocks]
+
+    @changing
+    def patch_upload(self, name: str, steps: Sequence[Step], *, is_last: bool) -> None:
+        self._get_volume(name, is_uploaded=True)
+        for step in steps:
+            if step["action"] == "write":
+                self._host.uploaded[name] = step["data"].encode()
+
+    @changing
     def set_volume_aside(self, name: str, folder: str) -> None:
         self._host.volumes_aside += tuple(filter(None, [self._host.volumes.pop(name, None)]))
 
@@ -181,11 +209,20 @@ class RepairCalls(MachineCalls):
     @reading
     def list_volume_objects(self) -> dict[str, list[Object]]:
         store = self._get_api()
+        return self._list_volume_objects(store) | {"moving": list(store.moves.values())}
+
+    @reading
+    def list_placement_objects(self) -> dict[str, list[Object]]:
+        return self._list_volume_objects(self._get_api()) | {"namespaces": []}
+
+    def _list_volume_objects(self, store: Store) -> dict[str, list[Object]]:
+        applications = self._world.applications
+        objects = applications.build_objects(self._world, store)
+        others = [pod for pod in store.list_volume_pods() if not applications.find(pod["metadata"]["name"])]
         return {
-            "nodes": [node.build_object(name) for name, node in store.nodes.items()],
-            "persistentvolumes": [build_volume_object(*each) for each in store.volumes.items()],
-            "pods": store.list_volume_pods(),
-            "moving": list(store.moves.values()),
+            "nodes": objects["nodes"],
+            "persistentvolumes": [build_volume_object(name, node) for name, node in store.volumes.items()],
+            "pods": [*objects["pods"], *others],
         }
 
     @changing

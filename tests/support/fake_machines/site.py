@@ -9,6 +9,7 @@ site.require_health()
 """
 
 import pickle
+from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
@@ -148,9 +149,13 @@ class Site:
         self.executor = Executor(self.deployment, network)
         addons = self._list_running_addons()
         keys = read_tree(self.directory)
+        serving = self._count_serving()
         try:
             with reading_keys_once():
                 self.executor.run(task)
+            missing = serving - self._count_serving()
+            if missing and "new claim" not in self.notes:
+                network.violations.append(f"the command has succeeded, but replicas are missing: {dict(missing)}")
         finally:
             self.elapsed_s = clock.elapsed_s
             self.release_locks()
@@ -159,6 +164,22 @@ class Site:
             if is_dry and (self.list_calls() or read_tree(self.directory) != keys):
                 network.violations.append("a dry run has changed something")
             assert not network.violations, "\n".join((*network.violations, *map(str, network.calls)))
+
+    def _count_serving(self) -> Counter[str]:
+        return Counter(replica.application for replica in self.world.applications.list_serving(self.world))
+
+    def start_applications(self) -> None:
+        """Starts a database whose two replicas have volumes, and a web server with two replicas."""
+        self.world.applications.create("db", 2, has_volume=True)
+        self.world.applications.create("web", 2, has_volume=False)
+        self.world.applications.advance(self.world, PAUSE_S)
+
+    def require_applications(self) -> None:
+        """Checks that all replicas serve, and have each row that they have acknowledged."""
+        applications = self.world.applications
+        assert applications.list_serving(self.world) == applications.replicas
+        applications.write_rows(self.world)
+        assert not applications.lost_rows
 
     def _list_running_addons(self) -> dict[int, str]:
         """Returns their version in each store. They do not wait for all machines if a master is new or restored."""

@@ -3,6 +3,7 @@
 import gzip
 import json
 import tempfile
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any
@@ -10,8 +11,10 @@ from typing import IO, Any
 from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.volume_fields import LOCAL_NODE
 from k8sfromscratch.core.etcd.mvcc.types import KeyValue
-from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.backups.restored_data import REVOKED
+from k8sfromscratch.machine_tool import layout, workloads
+from k8sfromscratch.machine_tool.nodes import CORDONED
+from k8sfromscratch.provisioning.backups.restored_data import RECORD, REVOKED
+from k8sfromscratch.provisioning.disruption.decisions.workloads import Record, parse_record
 from k8sfromscratch.provisioning.members.decisions.topology import EtcdData
 from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta, read_identity
 from k8sfromscratch.storage.engine.snapshot import write_snapshot
@@ -44,8 +47,9 @@ class FakeNode:
     """Those of other provisioners, which cannot move."""
 
     def build_object(self, name: str) -> Object:
-        keys = ["node-role.kubernetes.io/control-plane"] * self.is_master + ["unschedulable"] * bool(self.cordoned_by)
-        return {"metadata": {"name": name}, "spec": {"taints": [{"key": key, "effect": "NoSchedule"} for key in keys]}}
+        taints = [{"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}] * self.is_master
+        metadata = {"name": name, "annotations": {CORDONED: "true"} if self.cordoned_by == "deployment" else {}}
+        return {"metadata": metadata, "spec": {"taints": taints, "unschedulable": bool(self.cordoned_by)}}
 
 
 def build_volume_object(name: str, node: str) -> Object:
@@ -71,6 +75,8 @@ class Store:
     volumes: dict[str, str] = field(default_factory=dict)
     """The node of each local volume."""
     moves: dict[str, Object] = field(default_factory=dict)
+    record: Record = field(default_factory=dict)
+    """Of the workloads that a command has disturbed."""
     objects_bytes: int = 10**6
     history_bytes: int = 0
     has_alarm: bool = False
@@ -88,7 +94,11 @@ class Store:
                     "namespace": "default",
                     "ownerReferences": [{"uid": name, "controller": True}],
                 },
-                "spec": {"nodeName": node, "volumes": [{"persistentVolumeClaim": {"claimName": name}}]},
+                "spec": {
+                    "nodeName": node,
+                    "volumes": [{"persistentVolumeClaim": {"claimName": name}}],
+                    "containers": [],
+                },
             }
             for name, node in self.volumes.items()
         ]
@@ -101,13 +111,15 @@ class Store:
     def revision(self) -> int:
         return 10 + len(self.objects)
 
-    def write_snapshot(self, output: IO[bytes]) -> None:
-        """Writes a snapshot in etcd's format, because a restore reads and edits it."""
+    def write_snapshot(self, output: IO[bytes], objects: Mapping[str, list[Object]]) -> None:
+        """Writes a snapshot in etcd's format, because a restore reads and edits it. `objects` are those of `Applications`."""
         content = {name: getattr(self, name) for name in ("objects", "secret_key", "authority", "addons")}
         values = {CONTENT: content, REVOKED: {"data": self.revoked}}
         values |= {
-            NODES + name.encode(): node.build_object(name) | {"fake": vars(node)} for name, node in self.nodes.items()
+            NODES + key_of(node).encode(): node | {"fake": vars(self.nodes[key_of(node)])} for node in objects["nodes"]
         }
+        for plural in ("pods", "statefulsets"):
+            values |= {f"/registry/{plural}/{key_of(found)}".encode(): found for found in objects[plural]}
         values |= {VOLUMES + name.encode(): build_volume_object(name, node) for name, node in self.volumes.items()}
         with tempfile.TemporaryDirectory() as folder, Path(folder, "snapshot").open("w+b") as file:
             backend = LmdbBackend(Path(folder, "db"), QUOTA_BYTES, sync=False)
@@ -137,6 +149,7 @@ def read_database(compressed: Path) -> tuple[EtcdData, Store]:
         if key.startswith(NODES)
     }
     store = Store(identity.cluster_id, nodes=nodes, revoked=values[REVOKED]["data"], **values[CONTENT])
+    store.record = parse_record(workloads.parse_record(values.get(RECORD, {})))
     store.volumes = {
         key_of(each): annotations_of(each)[LOCAL_NODE] for key, each in values.items() if key.startswith(VOLUMES)
     }

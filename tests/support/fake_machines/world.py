@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from k8sfromscratch.core.apiserver.authn.revocation import is_covered
 from k8sfromscratch.provisioning.cluster.clock import Clock
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
+from tests.support.fake_machines.applications import Applications
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.store import FakeNode, Store
 
@@ -26,6 +27,7 @@ class World:
     broken_addons: str = ""
     """The version of the add-ons whose pods never start."""
     rotation_obstacles: tuple[str, ...] = ()
+    applications: Applications = field(default_factory=Applications)
     last_id: int = 0
 
     def create_id(self) -> int:
@@ -165,3 +167,4 @@ class VirtualClock(Clock):
     def sleep(self, duration_s: float) -> None:
         self.elapsed_s += duration_s
         self._world.finish_starts()
+        self._world.applications.advance(self._world, duration_s)

@@ -26,13 +26,14 @@ from k8sfromscratch.machine_tool import (
     probe,
     releases,
     store,
+    volume_patch,
     volumes,
 )
 from k8sfromscratch.machine_tool.api import Api
 from tests.support.folder_machine.folder import Folder
 from tests.support.folder_machine.system import Reply
 
-USERS_OF_LAYOUT = (api, examination, facts, objects, probe, store, volumes)
+USERS_OF_LAYOUT = (api, examination, facts, objects, probe, store, volume_patch, volumes)
 RunProgram = Callable[[list[str], str], Reply]
 """Gets the words of a command and its standard input."""
 

@@ -85,7 +85,9 @@ class RestoredVolumes:
                     )
                 )
             elif storages[node].free_bytes < size_bytes + SPARE_BYTES:
-                needed = f"{(size_bytes + SPARE_BYTES) // 2**20} MiB beside its present volumes"
+                needed = (
+                    f"{(size_bytes + SPARE_BYTES) // 2**20} MiB beside its present volumes and its kubelet's reserve"
+                )
                 self.problems.append(
                     Code.DISK_LOW.mark(f"{node} needs {needed}: free some space on {node}, or use --keep-volumes")
                 )

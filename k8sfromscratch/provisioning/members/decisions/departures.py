@@ -44,6 +44,8 @@ def _plan(topology: Topology) -> Plan:
     leaving = [machine for machine in topology.select(Role.FORMER) if not _has_successor(topology, machine)]
     demoted = [worker for worker in topology.select(Role.WORKER) if worker.is_usable and _is_master(topology, worker)]
     staying = {machine.name for machine in topology.listed if machine.is_usable} - {step.name for step in replacements}
+    if not topology.may_prune:  # an interrupted removal may have drained them
+        staying |= {machine.name for machine in leaving if machine.is_read}
     repairs = tuple(
         Step(Action.UNCORDON, node.name) for node in topology.nodes if node.is_drained and node.name in staying
     )
@@ -149,6 +151,14 @@ def _list_replacement_steps(topology: Topology, node: Node) -> Iterator[Step]:
     if namesake and (namesake.node_name == node.name or not node.addresses or namesake.ips & node.addresses):
         return
     renamed = next((machine for machine in usable if machine.node_name == node.name), None)
+    if renamed and not _has_been_node(topology, renamed, node):
+        raise Refused(
+            Code.NODE_CONFLICT.mark(
+                f"{renamed.name} ({renamed.address}) reports that it is the node {node.name}, which has another"
+                f" address. If you have changed its name and its address, {CONFIRM}. If the report is wrong,"
+                f" reinstall {renamed.name}, or remove it from the file"
+            )
+        )
     successor = renamed or namesake or neighbor
     if successor is None:
         return
@@ -171,6 +181,16 @@ def _list_replacement_steps(topology: Topology, node: Node) -> Iterator[Step]:
     yield Step(Action.REVOKE, node.name)
     yield Step(Action.DELETE_NODE, node.name)
     yield from _discard_volumes(topology, [node.name])
+
+
+def _has_been_node(topology: Topology, machine: MachineState, node: Node) -> bool:
+    """A worker can report any name. It counts only if the node had the worker's address, or is to be removed anyway."""
+    if machine.was_master or machine.ips & node.addresses:
+        return True
+    return any(
+        former.name == node.name and (former.address == machine.address or (topology.may_prune and not former.is_read))
+        for former in topology.select(Role.FORMER)
+    )
 
 
 def _list_freed_names(topology: Topology, leaving: list[MachineState]) -> list[str]:

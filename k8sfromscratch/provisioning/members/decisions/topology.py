@@ -169,6 +169,11 @@ class Step:
     def subject(self) -> str:
         return f"{self.action.value[1]} {self.volume}".strip()
 
+    @property
+    def claim(self) -> str:
+        """NAMESPACE/NAME of the volume's claim, or ""."""
+        return self.volume.partition(" of the claim ")[2]
+
 
 @dataclass(frozen=True)
 class Plan:

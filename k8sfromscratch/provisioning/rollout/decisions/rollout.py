@@ -32,6 +32,10 @@ class Release:
     data_format: int
     identity: str
 
+    def __post_init__(self) -> None:
+        if not re.match(r"\d{1,9}\.\d{1,9}(\.|$)", self.version):
+            raise ValueError(f"{self.version!r} is no version")
+
     @property
     def minor(self) -> int:
         return int(self.version.split(".")[1])

@@ -1,25 +1,21 @@
-"""Chooses new nodes for the local volumes of nodes that leave or are lost, and builds their objects.
+"""Lists the local volumes, and builds their objects for other nodes. Only the directories of our own provisioner move.
 
-A node is suitable if it has room, and if the pods of the claim may run on it. Volumes that one pod uses stay together.
-Replicas of one workload get different nodes if possible. Only the directories of our own provisioner move.
-`plan_recovery` decides how a move continues after an interruption.
+`placement` chooses the nodes. `plan_recovery` decides how a move continues after an interruption.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from k8sfromscratch.api import volume_fields
-from k8sfromscratch.api.objects import Object, annotations_of, controller_of, key_of, spec_of, status_of
+from k8sfromscratch.api.objects import Object, annotations_of, key_of, spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
-from k8sfromscratch.core.pods.node_selection import is_selected_by_pod
-from k8sfromscratch.core.pods.tolerations import find_tolerations
 from k8sfromscratch.core.volumes.provisioning import build_node_affinity, must_delete
 from k8sfromscratch.provisioning.codes import Code
 
 DIRECTORY = "/var/lib/k8sfromscratch/volumes"
 SPARE_BYTES = 512 * 2**20
-"""What a node keeps free beside its new volumes."""
+"""What a node keeps free beside its new volumes and its kubelet's thresholds, for the pods' images and growth."""
 
 
 @dataclass(frozen=True)
@@ -38,6 +34,20 @@ class Storage(NamedTuple):
 
     free_bytes: int
     sizes_bytes: Mapping[str, int]
+    total_bytes: int = 0
+    free_inodes: int = 0
+    total_inodes: int = 0
+    """0 if the file system has no fixed number."""
+    file_counts: Mapping[str, int] = {}
+    shared_with: tuple[str, ...] = ("nodefs", "imagefs")
+    """Which of the kubelet's file systems is that of the volumes."""
+
+
+class Space(NamedTuple):
+    """What a volume needs, or what a node can spare."""
+
+    size_bytes: int
+    inodes: int = 0
 
 
 class Placement(NamedTuple):
@@ -48,7 +58,7 @@ class Placement(NamedTuple):
 def list_local_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
     """Returns those of our provisioner, unless it is about to delete them."""
     return [
-        LocalVolume(key_of(volume), annotations_of(volume)[volume_fields.LOCAL_NODE], _name_claim(volume))
+        LocalVolume(key_of(volume), annotations_of(volume)[volume_fields.LOCAL_NODE], name_claim(volume))
         for volume in volumes
         if volume_fields.LOCAL_NODE in annotations_of(volume)
         and spec_of(volume).get("local") == {"path": f"{DIRECTORY}/{key_of(volume)}"}
@@ -61,7 +71,7 @@ def list_claimed_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
     return list_local_volumes([volume for volume in volumes if status_of(volume).get("phase") == "Bound"])
 
 
-def _name_claim(volume: Object) -> str:
+def name_claim(volume: Object) -> str:
     claim = spec_of(volume).get("claimRef", {})
     return f"{claim.get('namespace', '')}/{claim.get('name', '')}"
 
@@ -69,70 +79,20 @@ def _name_claim(volume: Object) -> str:
 def list_users(volumes: Sequence[LocalVolume], pods: Sequence[Object]) -> list[Object]:
     """Returns the pods that need one of the volumes."""
     claims = {volume.claim for volume in volumes}
-    return [pod for pod in pods if not is_terminal(pod) and not claims.isdisjoint(_list_claims(pod))]
+    return [pod for pod in pods if not is_terminal(pod) and not claims.isdisjoint(list_claims(pod))]
 
 
-def _list_claims(pod: Object) -> Iterator[str]:
-    for volume in spec_of(pod).get("volumes", ()):
-        if "persistentVolumeClaim" in volume:
-            yield f"{pod['metadata']['namespace']}/{volume['persistentVolumeClaim']['claimName']}"
-        elif "ephemeral" in volume:
-            yield f"{pod['metadata']['namespace']}/{volume_fields.ephemeral_claim_name(pod, volume)}"
+def list_claims(pod: Object) -> list[str]:
+    return [f"{pod['metadata']['namespace']}/{name}" for name in volume_fields.claim_names(pod)]
 
 
-def place_volumes(
-    sizes_bytes: Mapping[LocalVolume, int],
-    staying: Sequence[LocalVolume],
-    pods: Sequence[Object],
-    nodes: Sequence[Object],
-    free_bytes: Mapping[str, int],
-) -> Placement:
-    """`sizes_bytes` has the volumes that need one of the `nodes`. `staying` are the cluster's other local volumes."""
-    result = Placement({}, {})
-    free = dict(free_bytes)
-    places = {key_of(pod): spec_of(pod).get("nodeName") for pod in pods}
-
-    def measure(group: Sequence[LocalVolume]) -> int:
-        return sum(sizes_bytes[volume] for volume in group)
-
-    for group in sorted(_group(list(sizes_bytes), pods), key=measure, reverse=True):
-        users = list_users(group, pods)
-        size_bytes = measure(group)
-        owners = [controller_of(pod) for pod in users if controller_of(pod)]
-        crowded = {places[key_of(pod)] for pod in pods if pod not in users and controller_of(pod) in owners}
-        fixed = {volume.node for volume in staying if list_users([volume], users)}  # an interrupted run has moved these
-        allowed = [key_of(node) for node in nodes if _accepts(node, users, key_of(node) in crowded)]
-        allowed = [name for name in allowed if name in fixed or not fixed]
-        if fitting := [name for name in allowed if free[name] >= size_bytes + SPARE_BYTES]:
-            target = max(fitting, key=lambda name: (name not in crowded, free[name]))
-            free[target] -= size_bytes
-            places |= dict.fromkeys(map(key_of, users), target)
-            result.targets.update(dict.fromkeys(group, target))
-        else:
-            room = f"no node that accepts its pods has {(size_bytes + SPARE_BYTES) // 2**20} MiB free"
-            result.obstacles.update(dict.fromkeys(group, room if allowed else "no other node accepts its pods"))
-    return result
-
-
-def _group(volumes: Sequence[LocalVolume], pods: Sequence[Object]) -> list[list[LocalVolume]]:
+def group_volumes(volumes: Sequence[LocalVolume], pods: Sequence[Object]) -> list[list[LocalVolume]]:
+    """Returns the volumes that must stay on one node, because a pod uses them together."""
     groups = [[volume] for volume in volumes]
     for pod in list_users(volumes, pods):
         used = [group for group in groups if list_users(group, [pod])]
         groups = [*(group for group in groups if group not in used), [volume for group in used for volume in group]]
     return groups
-
-
-def _accepts(node: Object, pods: Sequence[Object], has_replica: bool) -> bool:
-    """A claim without pods gets a node for a pod without tolerations."""
-    taints = [taint for taint in spec_of(node).get("taints", ()) if taint["effect"] != "PreferNoSchedule"]
-    for spec in [*map(spec_of, pods)] or [{}]:
-        avoids = (
-            spec.get("affinity", {}).get("podAntiAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution")
-        )
-        is_tolerated = all(find_tolerations(spec.get("tolerations", ()), taint) for taint in taints)
-        if (avoids and has_replica) or not (is_tolerated and is_selected_by_pod(node, spec)):
-            return False
-    return True
 
 
 def build_moved(volume: Object, node: str) -> Object:
@@ -163,7 +123,7 @@ def describe_move(moved: Object, volumes: Sequence[Object]) -> InterruptedMove:
     source = annotations_of(moved).get(volume_fields.MOVED_FROM, "")
     if bound_to and bound_to != target:
         source = bound_to
-    return InterruptedMove(moved, LocalVolume(name, source, _name_claim(moved)), target, bound_to)
+    return InterruptedMove(moved, LocalVolume(name, source, name_claim(moved)), target, bound_to)
 
 
 class MoveFiles(NamedTuple):

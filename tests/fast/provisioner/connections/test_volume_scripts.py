@@ -8,12 +8,16 @@ import tarfile
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.connections import volume_calls
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.volumes.copies import complete_copy
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume
 from tests.support.folder_machine.folder import Broken, Killed
 from tests.support.folder_machine.machine import FolderMachine
 
@@ -178,8 +182,23 @@ def test_a_name_from_a_backup_cannot_leave_the_folder_of_the_volumes(node: Folde
 
 
 def test_volumes_are_measured_with_the_room_on_their_disk(node: FolderMachine) -> None:
-    node.replace_program("df", "Avail\n7\n")
+    node.replace_program("df", "1B-blocks Avail Inodes IFree\n9 7 - -\n")
     node.write(f"{VOLUME}/more", random.Random(1).randbytes(2**16).hex())
     storage = node.remote.measure_volumes(["db", "absent"])
-    assert storage.free_bytes == 7 and node.steps[-1].endswith(f" {layout.VOLUMES}/")
+    assert (storage.total_bytes, storage.free_bytes, storage.total_inodes) == (9, 7, 0)
+    assert node.steps[-1].endswith(f" {layout.VOLUMES}/")
+    assert (storage.file_counts, storage.shared_with) == ({"db": 3}, ("nodefs", "imagefs"))
     assert storage.sizes_bytes.keys() == {"db"} and storage.sizes_bytes["db"] >= 2**16
+
+
+def test_the_changes_of_a_volume_reach_its_uploaded_copy(node: FolderMachine, archive: Path) -> None:
+    node.install_python()
+    node.remote.upload_volume("db", archive)
+    node.write(f"{VOLUME}/new/rows", NEW)
+    other = MasterRemote(node.remote._shell)
+    complete_copy(
+        LocalVolume("db", "worker-1", "default/db"), node.remote, SimpleNamespace(name="worker-2", remote=other)
+    )
+    assert node.read_tree(UPLOADED) == {f"{UPLOADED}/rows": OLD, f"{UPLOADED}/new/rows": NEW}
+    node.remote.discard_upload("db")
+    assert not node.remote.has_uploaded_volume("db")

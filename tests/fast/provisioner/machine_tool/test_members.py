@@ -97,7 +97,7 @@ class Processes:
         remotes = {(each.name, self.boxes[each.name].address): each.remote for each in masters}
 
         def read_again(*, with_nodes: bool) -> SimpleNamespace:
-            return SimpleNamespace(deployment=deployment, topology=self.observe(), remotes=remotes)
+            return SimpleNamespace(deployment=deployment, topology=self.observe(), get_master=lambda *key: remotes[key])
 
         with patch.object(etcd_steps, "record_departure"):
             etcd_steps.converge(Mock(deployment=deployment, read_again=read_again), with_removals=with_removals)

@@ -109,15 +109,20 @@ def test_no_machine_is_removed_while_the_members_are_unknown() -> None:
     ("machines", "steps"),
     [
         ([machine("new", "a9", node_name="w")], "DRAIN w, STOP_NODE new, REVOKE w, DELETE_NODE w, FORGET w"),
-        ([machine("new", "a8", node_name="w")], "STOP_NODE new, REVOKE w, DELETE_NODE w, FORGET w"),
         ([machine("w", "a8")], "FORGET w"),
         ([machine("w", "a8", node_name="")], "REVOKE w, FORGET w"),
         ([machine("new", "a9", node_name="")], "REVOKE w, DELETE_NODE w, FORGET w"),
     ],
-    ids=["renamed", "renamed and moved", "moved", "another machine has its name", "another machine has its address"],
+    ids=["renamed", "moved", "another machine has its name", "another machine has its address"],
 )
 def test_a_changed_name_or_address_is_followed(machines: list[MachineState], steps: str) -> None:
     assert plan(master(1), *machines, unread("w", "a9")) == steps
+
+
+def test_only_a_confirmation_lets_a_worker_end_a_node_with_another_address() -> None:
+    machines = (master(1), machine("new", "a8", node_name="w"), unread("w", "a9"))
+    assert Code.NODE_CONFLICT.name in plan(*machines)
+    assert plan(*machines, prune=True) == "STOP_NODE new, REVOKE w, DELETE_NODE w, FORGET w"
 
 
 def test_a_replacement_that_loses_something_needs_confirmation() -> None:

@@ -52,7 +52,11 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
     end = ["renewal", "backup", "node_ready", "Checks | The add-ons' pods are available", "checks"]
     end += ["Rollout | The cluster is healthy", "Resize | One machine at a time"]
     end += ["Members | Volumes of machines that leave", "Members | Machines that leave", apply_manifests.title]
-    end += ["Members | Machines that leave", "Checks | Earlier failures"]
+    end += [
+        "Members | Machines that leave",
+        "Checks | The workloads are as ready as before",
+        "Checks | Earlier failures",
+    ]
     empty.list_machines(*ONE)
     empty.apply()
     assert empty.executor.done == [*start, "addons", *nodes, *end]

@@ -16,7 +16,7 @@ from tests.fast.provisioner.on_fakes.test_volumes import ROWS, require_rows
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.interruptions import Interrupt, kill
 from tests.support.fake_machines.site import Site
-from tests.support.fake_machines.store import build_volume_object
+from tests.support.fake_machines.store import Store, build_volume_object
 
 
 @pytest.fixture
@@ -94,9 +94,13 @@ def test_a_copy_that_cannot_be_compared_needs_the_consent_of_the_user(site: Site
 
 
 def test_volumes_stay_together_if_their_node_returns_after_an_interrupted_move(
-    site: Site, interrupt: Interrupt
+    site: Site, interrupt: Interrupt, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    site.store.volumes["log"], site["worker-1"].volumes["log"] = "worker-1", b"log"
+    site.store.volumes["log"] = "worker-1"
+    site["worker-1"].volumes["log"] = b"log"
+    (pod, _) = site.store.list_volume_pods()
+    pod["spec"]["volumes"].append({"persistentVolumeClaim": {"claimName": "log"}})
+    monkeypatch.setattr(Store, "list_volume_pods", lambda _: [pod])
     site.list_machines("master-1", "worker-2")
     for _ in interrupt(site, partial(site.apply, prune=True)):
         site.list_machines("master-1", "worker-1", "worker-2")

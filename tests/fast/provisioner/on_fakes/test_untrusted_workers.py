@@ -13,6 +13,8 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.backups.decisions.restored_volumes import read_moved_volumes
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation
+from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
+from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.directory import read_key_set
 from k8sfromscratch.provisioning.members.decisions.machine_list import format_machine_list, read_machine_list
@@ -24,7 +26,7 @@ from tests.fast.provisioner.on_fakes.test_volumes import ROWS
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.remote import FakeRemote
 from tests.support.fake_machines.site import Site
-from tests.support.fake_machines.store import build_volume_object
+from tests.support.fake_machines.store import FakeNode, build_volume_object
 
 REVOKED = {"worker-1": "2099-01-01T00:00:00Z"}
 
@@ -159,3 +161,16 @@ def test_an_earlier_master_is_an_ordinary_worker(three: Site, answer, is_from_0_
         three[name].stop(APISERVER)
     three.apply(is_dry=True)
     assert not observe_cluster(three.deployment).revoked
+
+
+@pytest.mark.parametrize("prune", [False, True])
+def test_a_worker_does_not_end_a_node_by_reporting_its_name(site: Site, answer, prune: bool) -> None:
+    site.store.nodes["own"] = FakeNode(("192.0.2.200",))
+    answer("worker-2", node_name="own")
+    refuse(site, naming(Code.NODE_CONFLICT, "worker-2", "own"), prune=prune)
+
+
+def test_a_worker_has_no_call_and_no_field_for_the_cluster() -> None:
+    for name in ("read_keys", "read_members", "drain", "revoke_node", "list_volume_objects", "read_workloads"):
+        assert hasattr(MasterRemote, name) and not hasattr(Remote, name)
+    assert not {"api", "etcd", "etcd_data"} & vars(Installation()).keys()

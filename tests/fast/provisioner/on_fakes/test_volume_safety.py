@@ -137,7 +137,7 @@ def test_a_restore_names_a_volume_whose_node_is_missing(site: Site) -> None:
 # Moves
 
 
-def test_no_pod_can_start_during_a_move_and_the_source_keeps_a_hidden_copy(site: Site) -> None:
+def test_no_pod_can_start_when_a_volume_changes_its_node_and_the_source_keeps_a_hidden_copy(site: Site) -> None:
     source = site["worker-1"]
     states: list[tuple[bool, tuple[bytes, ...]]] = []
 
@@ -145,8 +145,9 @@ def test_no_pod_can_start_during_a_move_and_the_source_keeps_a_hidden_copy(site:
         states.append((KUBELET in source.running, source.volumes_aside))
 
     site.list_machines("master-1", "worker-2")
-    site.apply(prune=True, after=dict.fromkeys(("worker-1 download_volume", "master-1 end_volume_move"), record))
-    assert states == [(False, ()), (False, (ROWS,))] and "has moved from worker-1 to worker-2" in site.notes
+    calls = ("worker-1 download_volume", "master-1 rebind_volume", "master-1 end_volume_move")
+    site.apply(prune=True, after=dict.fromkeys(calls, record))
+    assert states == [(True, ()), (False, ()), (True, (ROWS,))] and "has moved from worker-1 to worker-2" in site.notes
 
 
 def test_a_move_without_source_and_copy_ends_with_the_consent_of_the_user(site: Site) -> None:
@@ -157,17 +158,13 @@ def test_a_move_without_source_and_copy_ends_with_the_consent_of_the_user(site: 
     assert "worker-2 has no copy" in site.notes and site.store.moves == {}
 
 
-def test_a_write_during_the_copy_of_another_volume_stops_the_move(site: Site) -> None:
-    site.store.volumes["log"] = "worker-1"
-    site["worker-1"].volumes["log"] = b"1 line"
+def test_a_write_after_the_comparison_stops_the_move(site: Site) -> None:
     site.list_machines("master-1", "worker-2")
-
-    def write_after_both_copies() -> None:
-        if len(uploaded := site["worker-2"].uploaded) == 2:
-            site["worker-1"].volumes[next(iter(uploaded))] = b"later"
-
-    with pytest.raises(StepFailed, match=naming(Code.VOLUME_COPY_FAILED)):
-        site.apply(prune=True, after={"*": write_after_both_copies})
+    write = {"master-1 begin_volume_moves": lambda: site["worker-1"].volumes.update(db=b"later")}
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_COPY_FAILED, "after its comparison")):
+        site.apply(prune=True, after=write)
+    site.apply(prune=True)
+    assert site["worker-2"].volumes == {"db": b"later"}
 
 
 def test_no_machine_leaves_before_a_move_that_the_preflight_could_not_see(site: Site) -> None:

@@ -67,11 +67,62 @@ def test_a_volume_without_a_place_keeps_its_node(site: Site) -> None:
 def test_the_source_serves_again_after_a_failed_copy(site: Site, cause: str, code: Code) -> None:
     site.list_machines("master-1", "worker-2")
     site["worker-1"].pinned_volumes = ("db",) * (cause == "still uses")
-    damage = {"worker-2 upload_volume": lambda: site["worker-2"].uploaded.update(db=b"16 rows")}
-    with pytest.raises(StepFailed, match=naming(code, "No volume has moved")):
+    damage = {"worker-1 hash_volume": lambda: site["worker-2"].uploaded.update(db=b"16 rows")}
+    with pytest.raises(StepFailed, match=naming(code, "has not moved", "worker-1 accepts pods")):
         site.apply(prune=True, discard_volumes=True, after=damage)
     assert site["worker-1"].volumes == {"db": ROWS} and site.store.volumes == {"db": "worker-1"}
+    assert site["worker-2"].uploaded == {}
     assert KUBELET in site["worker-1"].running and not site.store.nodes["worker-1"].cordoned_by
+
+
+@pytest.mark.parametrize(("flags", "is_moved"), [((), False), (("--eviction-hard=nodefs.available<5%",), True)])
+def test_a_volume_leaves_its_target_above_the_eviction_thresholds(
+    site: Site, flags: tuple[str], is_moved: bool
+) -> None:
+    site.flags[KUBELET] = flags
+    site.apply()
+    site["worker-2"].free_bytes = int(site["worker-2"].disk_bytes * 0.156)
+    site.list_machines("master-1", "worker-2")
+    if is_moved:
+        site.apply(prune=True)
+    else:
+        refuse(site, naming(Code.VOLUME_HAS_NO_NODE, "worker-2", "eviction thresholds"), prune=True)
+
+
+def test_the_room_is_measured_again_before_the_copy(site: Site) -> None:
+    site.list_machines("master-1", "worker-2")
+    fill = {"worker-2 measure_volumes": lambda: setattr(site["worker-2"], "free_bytes", 2**32)}
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_HAS_NO_NODE, "no volume has moved")):
+        site.apply(prune=True, after=fill)
+    assert site.list_calls("drain", "upload_volume") == []
+
+
+def test_a_failed_move_names_a_kubelet_that_stays_stopped(site: Site) -> None:
+    site.list_machines("master-1", "worker-2")
+    with pytest.raises(StepFailed, match=naming(Code.VOLUME_MOVE_INTERRUPTED, "kubelet of worker-1 may be stopped")):
+        site.apply(prune=True, failing=("master-1 rebind_volume", "worker-1 restart_service"))
+
+
+def test_a_user_moves_a_volume_to_another_node_and_back(site: Site) -> None:
+    site.run(partial(tasks.move_volume, "db"), is_dry=True)
+    assert "to worker-2" in str(site.deployment.report.changes)
+    for node in ("", "worker-2", "worker-1"):
+        site.run(partial(tasks.move_volume, "default/db", node))
+        require_rows(site, node or "worker-2")
+
+
+@pytest.mark.parametrize(
+    ("claim", "node", "problem"),
+    [
+        ("other", "", naming(Code.INVALID_ARGUMENTS, "default/other", "default/db")),
+        ("db", "worker-9", naming(Code.UNKNOWN_MACHINE, "worker-9")),
+        ("db", "master-1", naming(Code.VOLUME_HAS_NO_NODE, "untolerated taint")),
+        ("db", "worker-2", naming(Code.MACHINES_MISSING, "worker-2 is not ready")),
+    ],
+)
+def test_a_move_that_cannot_succeed_changes_nothing(site: Site, claim: str, node: str, problem: str) -> None:
+    site["worker-2"].stop(KUBELET)
+    refuse(site, problem, partial(site.run, partial(tasks.move_volume, claim, node)))
 
 
 def test_a_volume_that_is_created_during_the_run_keeps_its_node(site: Site) -> None:

@@ -11,7 +11,7 @@ from k8sfromscratch.provisioning.codes import Code, find_codes
 from k8sfromscratch.provisioning.preflight.guards import check_store, find_problems
 from k8sfromscratch.provisioning.preflight.observed import Observation
 from k8sfromscratch.provisioning.preflight.volume_placement import place
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume, Storage
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume, Space, Storage
 from tests.fast.provisioner.preflight.test_guards import FRESH, HERE, MASTER, OFF, former, judge, master, worker
 from tests.fast.provisioner.preflight.test_requirements import GOOD, WANTED, judged
 
@@ -62,13 +62,15 @@ def test_a_plan_uses_a_machine_that_the_lab_has_yet_to_create() -> None:
 
 @pytest.mark.parametrize(("disk", "targets"), [("ssd", ["worker-2"]), ("hdd", [])])
 def test_a_volume_follows_the_labels_that_the_user_has_set_on_a_node(disk: str, targets: list[str]) -> None:
-    machine = Mock(labels={}, taints=[], is_absent=False)
+    machine = Mock(labels={}, taints=[], is_absent=False, eviction_hard="", read_user_flags=lambda _: {})
     machine.name, machine.remote.measure_volumes.return_value = "worker-2", Storage(2**34, {})
     spec = {"nodeSelector": {"disk": "ssd"}, "volumes": [{"persistentVolumeClaim": {"claimName": "db"}}]}
+    spec["containers"] = []
     objects: dict[str, Any] = {
         "nodes": [{"metadata": {"name": "worker-2", "labels": {"disk": disk}}}],
         "pods": [{"metadata": {"name": "db", "namespace": "shop"}, "spec": spec}],
         "persistentvolumes": [],
+        "namespaces": [],
     }
-    placement = place(Mock(machines=[machine]), objects, {LocalVolume("db", "worker-1", "shop/db"): 1}, {})
+    placement = place(Mock(machines=[machine]), objects, {LocalVolume("db", "worker-1", "shop/db"): Space(1)}, {})
     assert list(placement.targets.values()) == targets

@@ -121,7 +121,7 @@ def rename_and_move(cluster: Cluster) -> None:
     credentials = read_credentials(cluster)
     first, second = move(cluster, "master-1", "master-1"), move(cluster, "worker-1", "second")
     cluster.write(masters=[first], workers=[second])
-    cluster.apply()
+    cluster.apply("--prune")
     assert read_members(cluster, "master-1")["master-1"].address == first["address"]
     assert list_nodes(cluster) == {"master-1": True, "second": False} and not is_accepted(cluster, credentials)
     assert {"type": "InternalIP", "address": first["address"]} in cluster.get("node", "master-1")["status"]["addresses"]

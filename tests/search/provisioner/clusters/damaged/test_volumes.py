@@ -117,6 +117,7 @@ def test_the_rows_survive(clusters: Clusters, image: Path) -> None:
     ssh = {"user": new.user, "key": str(new.key), "known_hosts": str(new.known_hosts)}
     cluster.write(masters=[new.listed("master-1")], workers=[new.listed("worker-1", name="new")], ssh=ssh)
     new.addresses["new"] = new.addresses["worker-1"]
-    cluster.kfs(*RESTORE)
+    assert "[WORKLOADS_MISSING]" in cluster.kfs(*RESTORE, status=1).stderr, "the new machine lacks the image"
     load(cluster, image)
+    cluster.apply()
     assert read_rows(cluster) == saved and cluster.get("pod", "db-0")["spec"]["nodeName"] == "new"

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from k8sfromscratch.machine_tool.nodes import CORDONED
-from k8sfromscratch.provisioning.drain import DRAIN_TIMEOUT_S
+from k8sfromscratch.provisioning.disruption.drain import DRAIN_TIMEOUT_S
 from k8sfromscratch.provisioning.errors import StepFailed
 from tests.real.provisioner.lab.conftest import Lab, Namespace
 from tests.real.provisioner.lab.workloads import web

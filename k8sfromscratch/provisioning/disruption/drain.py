@@ -1,4 +1,4 @@
-"""Drains nodes through a master's apiserver. All functions raise StepFailed."""
+"""Drains nodes through a master's apiserver. Procedures use `Disruption`, which adds the waits. All functions raise StepFailed."""
 
 from collections.abc import Sequence
 
@@ -35,6 +35,11 @@ def drain(master: MasterRemote, *names: str, only: Sequence[str] | None = None) 
             " disruption budgets or delete them, then run the command again",
             code=Code.DRAIN_FAILED,
         ) from error
+
+
+def cordon(master: MasterRemote, *names: str) -> None:
+    if names:
+        drain(master, *names, only=[])
 
 
 def require_unused(remote: Remote, volumes: Sequence[LocalVolume]) -> None:

@@ -1,0 +1,167 @@
+"""Reads how ready the workloads of the cluster are, and stores how ready they were before a command disturbed them.
+
+A workload is the topmost controller of pods that should run all the time, such as a Deployment or an operator's object.
+Its key is `APIVERSION KIND NAMESPACE/NAME`. `provisioning.disruption` judges the results.
+All functions raise ToolError, and OSError if the apiserver does not respond.
+"""
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from k8sfromscratch.api.conditions import condition_of
+from k8sfromscratch.api.objects import annotations_of, controller_of, is_deleting, key_of, spec_of, status_of
+from k8sfromscratch.api.pods.spec import is_terminal
+from k8sfromscratch.machine_tool.api import Api, Object, connect
+from k8sfromscratch.machine_tool.errors import ToolError
+from k8sfromscratch.machine_tool.nodes import CONFIG_MAPS, CORDONED, DISRUPTED, is_ready, repeated
+from k8sfromscratch.machine_tool.objects import ANNOTATION
+
+CONTROLLERS = {
+    "deployments": ("apps/v1", "Deployment"),
+    "replicasets": ("apps/v1", "ReplicaSet"),
+    "statefulsets": ("apps/v1", "StatefulSet"),
+    "daemonsets": ("apps/v1", "DaemonSet"),
+    "replicationcontrollers": ("v1", "ReplicationController"),
+}
+RECORD_KEY = "workloads"
+LASTING_REASONS = ("Unschedulable", "ErrImageNeverPull")
+"""Waiting does not help a pod in these states."""
+MESSAGE_CHARS_MAX = 400
+
+
+def read(expected: Sequence[str]) -> dict[str, Any]:
+    """Returns the `workloads`, the `record`, and the nodes that a command has `drained` and that are ready.
+
+    A workload of an operator can have no pod for a moment. It is listed anyway if `expected` or the record has its key.
+    """
+    api = connect()
+    objects = {plural: api.list_items(f"/api/v1/{plural}") for plural in ("nodes", "pods")}
+    for plural, (version, _) in CONTROLLERS.items():
+        objects[plural] = api.list_items(f"/{'apis' if '/' in version else 'api'}/{version}/{plural}")
+    record = parse_record(api.request("GET", f"{CONFIG_MAPS}/{DISRUPTED}") or {})
+    workloads = summarize(objects)
+    for key in {*expected, *record} - workloads.keys():
+        if _has_owner(api, key):
+            workloads[key] = {"pods": []}
+    drained = [key_of(node) for node in objects["nodes"] if CORDONED in annotations_of(node) and is_ready(node)]
+    return {"workloads": workloads, "record": record, "drained": drained}
+
+
+@repeated
+def read_record(api: Api) -> dict[str, list[int]]:
+    return parse_record(api.request("GET", f"{CONFIG_MAPS}/{DISRUPTED}") or {})
+
+
+def parse_record(config_map: Object) -> dict[str, list[int]]:
+    """Returns the numbers of ready and of missing pods by the workload's key. Raises ToolError."""
+    try:
+        entries = json.loads(config_map.get("data", {}).get(RECORD_KEY, "{}"))
+        return {key: [int(ready), int(missing)] for key, (ready, missing) in entries.items()}
+    except (ValueError, TypeError, AttributeError) as error:
+        raise ToolError(f"the ConfigMap kube-system/{DISRUPTED} is damaged ({error}): delete it") from error
+
+
+def build_record(record: Mapping[str, Sequence[int]]) -> Object:
+    metadata = {"name": DISRUPTED, "namespace": "kube-system"}
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {RECORD_KEY: json.dumps(record)}}
+
+
+@repeated
+def write_record(api: Api, record: Mapping[str, Sequence[int]]) -> None:
+    """Replaces the record. An empty one is deleted."""
+    if not record:
+        api.request("DELETE", f"{CONFIG_MAPS}/{DISRUPTED}")
+    elif api.request("PUT", f"{CONFIG_MAPS}/{DISRUPTED}", build_record(record)) is None:
+        api.request("POST", CONFIG_MAPS, build_record(record))
+
+
+def _has_owner(api: Api, key: str) -> bool:
+    version, _, rest = key.partition(" ")
+    kind, _, path = rest.partition(" ")
+    namespace, _, name = path.partition("/")
+    if (version, kind) in CONTROLLERS.values():
+        return False
+    owner = api.get({"apiVersion": version, "kind": kind, "metadata": {"namespace": namespace, "name": name}})
+    return owner is not None and not is_deleting(owner)
+
+
+def summarize(objects: Mapping[str, Sequence[Object]]) -> dict[str, dict[str, Any]]:
+    """Returns the fields of each `Workload` by its key. `objects` has the `nodes`, the `pods` and the CONTROLLERS."""
+    workloads: dict[str, dict[str, Any]] = {}
+    parents = {}
+    for plural, (version, kind) in CONTROLLERS.items():
+        for controller in objects[plural]:
+            key = f"{version} {kind} {key_of(controller)}"
+            if kind == "ReplicaSet" and controller_of(controller):
+                parents[key] = _name_owner(controller)
+            elif not is_deleting(controller):
+                workloads[key] = _describe_controller(controller, kind)
+    ready_nodes = {key_of(node) for node in objects["nodes"] if is_ready(node)}
+    for pod in filter(_is_kept_running, objects["pods"]):
+        key = _name_owner(pod)
+        key = parents.get(key, key)
+        if key in workloads or tuple(key.split()[:2]) not in CONTROLLERS.values():
+            workloads.setdefault(key, {"pods": []})["pods"].append(_describe_pod(pod, ready_nodes))
+    return workloads
+
+
+def _is_kept_running(pod: Object) -> bool:
+    runs_always = spec_of(pod).get("restartPolicy", "Always") == "Always"
+    return runs_always and controller_of(pod) is not None and not is_terminal(pod)
+
+
+def _name_owner(owned: Object) -> str:
+    owner = controller_of(owned) or {}
+    return f"{owner['apiVersion']} {owner['kind']} {owned['metadata']['namespace']}/{owner['name']}"
+
+
+def _describe_controller(controller: Object, kind: str) -> dict[str, Any]:
+    if kind == "DaemonSet":
+        wanted = status_of(controller).get("desiredNumberScheduled", 0)
+    else:
+        wanted = spec_of(controller).get("replicas", 1)
+    failure = condition_of(controller, "ReplicaFailure") or {}
+    return {
+        "pods": [],
+        "wanted": wanted,
+        "is_addon": ANNOTATION in annotations_of(controller),
+        "problem": failure.get("message", "")[:MESSAGE_CHARS_MAX],
+    }
+
+
+def _describe_pod(pod: Object, ready_nodes: Iterable[str]) -> dict[str, Any]:
+    node = spec_of(pod).get("nodeName", "")
+    namespace = pod["metadata"]["namespace"]
+    claims = [volume.get("persistentVolumeClaim") for volume in spec_of(pod).get("volumes", ())]
+    if node and node not in ready_nodes:
+        reason = f"its node {node} is not ready"
+        message = ""
+    else:
+        reason, message = _explain(pod)
+    containers = status_of(pod).get("containerStatuses", ())
+    return {
+        "name": key_of(pod),
+        "node": node,
+        "problem": ": ".join(filter(None, (reason, message[:MESSAGE_CHARS_MAX]))),
+        "is_stuck": reason in LASTING_REASONS,
+        "containers": " ".join(container.get("containerID", "") for container in containers).strip(),
+        "claims": [f"{namespace}/{claim['claimName']}" for claim in claims if claim],
+    }
+
+
+def _explain(pod: Object) -> tuple[str, str]:
+    """Returns the reason why the pod is not ready, and its details. Both are empty for a ready pod."""
+    if is_ready(pod):
+        return "", ""
+    if is_deleting(pod):
+        return "it has not ended", ""
+    if not spec_of(pod).get("nodeName"):
+        scheduled = condition_of(pod, "PodScheduled") or {}
+        return scheduled.get("reason") or "it has no node", scheduled.get("message", "")
+    status = status_of(pod)
+    containers = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
+    for container in containers:
+        if waiting := container.get("state", {}).get("waiting"):
+            return waiting.get("reason") or "it waits", waiting.get("message", "")
+    return "it runs, but is not ready" if containers else "it has not started", ""

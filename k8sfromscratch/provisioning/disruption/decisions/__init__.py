@@ -1,0 +1,1 @@
+"""Pure decisions: which workloads a step disturbs, and whether they have returned."""

@@ -1,0 +1,90 @@
+"""Copies the files of a volume to another machine, through the control host. All functions raise StepFailed.
+
+the pods run:   `copy_while_running`: the whole volume, and then what has changed meanwhile
+they are gone:  `complete_copy`: the last changes, and a comparison of the hashes
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+from k8sfromscratch.component_base.temporary_folder import temporary_folder
+from k8sfromscratch.provisioning.backups.opening import converting_errors
+from k8sfromscratch.provisioning.cluster.deployment import Machine, run_on_all
+from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.notices import report_activity
+from k8sfromscratch.provisioning.volumes.decisions.differences import Step, list_steps
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume
+
+BLOCKS_PER_CALL = 64
+"""Each call starts a program, and holds its blocks in memory: 16 MiB."""
+STEPS_PER_CALL = 5000
+
+
+@contextmanager
+def _naming_failures(volume: LocalVolume) -> Iterator[None]:
+    try:
+        yield
+    except StepFailed as error:
+        raise StepFailed(f"the {volume} cannot be copied: {error}", code=Code.VOLUME_COPY_FAILED) from error
+
+
+def copy_while_running(volume: LocalVolume, source: Remote, target: Machine) -> None:
+    report_activity(f"Copying the {volume} to {target.name}, while its pods run")
+    with _naming_failures(volume):
+        _upload_if_missing(volume.name, source, target.remote)
+        _send_changes(volume.name, source, target.remote)
+
+
+def complete_copy(volume: LocalVolume, source: Remote, target: Machine) -> None:
+    report_activity(f"Sending the last changes of the {volume}")
+    with _naming_failures(volume):
+        _upload_if_missing(volume.name, source, target.remote)
+        _send_changes(volume.name, source, target.remote)
+        hashes = run_on_all(
+            lambda remote: remote.hash_volume(volume.name, is_uploaded=remote is not source), (source, target.remote)
+        )
+    if len({*hashes.values()}) > 1:
+        raise StepFailed(
+            f"the copy of the {volume} on {target.name} differs from it: stop the program that writes to it, or use a"
+            " file system with ACLs and extended attributes",
+            code=Code.VOLUME_COPY_FAILED,
+        )
+
+
+def _upload_if_missing(name: str, source: Remote, target: Remote) -> None:
+    if target.has_uploaded_volume(name):
+        return
+    with converting_errors(), temporary_folder() as folder:
+        with (folder / "volume").open("wb") as output:
+            source.download_volume(name, output)
+        target.upload_volume(name, folder / "volume")
+
+
+def _send_changes(name: str, source: Remote, target: Remote) -> None:
+    entries = run_on_all(
+        lambda remote: remote.list_volume_entries(name, is_uploaded=remote is target), (source, target)
+    )
+    batches = list(_split(list_steps(entries[source], entries[target])))
+    for batch in batches:
+        if writes := [step for step in batch if step["action"] == "write"]:
+            blocks = source.read_volume_blocks(name, [(step["name"], step["offset"]) for step in writes])
+            for step, data in zip(writes, blocks, strict=True):
+                step["data"] = data
+        target.patch_upload(name, batch, is_last=batch is batches[-1])
+        batch.clear()  # a volume can be larger than this host's memory
+
+
+def _split(steps: Sequence[Step]) -> Iterator[list[Step]]:
+    batch: list[Step] = []
+    writes = 0
+    for step in steps:
+        batch.append(dict(step))
+        writes += step["action"] == "write"
+        if writes == BLOCKS_PER_CALL or len(batch) == STEPS_PER_CALL:
+            yield batch
+            batch = []
+            writes = 0
+    if batch:
+        yield batch
