@@ -210,7 +210,9 @@ def _applied(machine: Machine, manifests: Sequence[File]) -> Commands:
     api = deployment.leading_master.installation.api
     new_nodes = {other.name for other in deployment.machines} - {node.name for node in api.nodes} if api else ()
     for change in changes:
-        action, _, subject = change.partition(" ")
-        machine.announce("create" if subject.removeprefix("Node/") in new_nodes else action, subject, place=CLUSTER)
+        action, _, rest = change.partition(" ")
+        subject, _, reason = rest.partition(" ")
+        is_new_node = subject.removeprefix("Node/") in new_nodes
+        machine.announce("create" if is_new_node else action, subject, reason.strip("()"), place=CLUSTER)
     if changes:
         yield FunctionCommand(lambda state, host: None, (), {})  # pyinfra counts a command as a change

@@ -7,6 +7,7 @@
     probe            waits until services are healthy
     members, store   changes the members of etcd; reads its content and snapshots. `etcd_file` needs no running member
     nodes, objects   drains and removes nodes; applies the add-ons. Both use the client in `api`
+    drift            decides which changes by hand `objects` takes back
     workloads        reads how ready the workloads are, and records that before a disruption
     volumes          moves the object of a local volume, and hashes its files. `volume_patch` updates a copy of them
     examination      reads the machine for a diagnosis; `cluster_objects` reads the API, and `pod_test` runs pods

@@ -84,9 +84,12 @@ class Api:
             return None
         if answer.status < 300:
             return text
+        fields = []
         with contextlib.suppress(ValueError, KeyError, TypeError):
-            text = json.loads(text)["message"]
-        raise ApiFailure(answer.status, text, f"{method} {path.partition('?')[0]}")
+            status = json.loads(text)
+            text = status["message"]
+            fields = [cause["field"] for cause in status["details"]["causes"] if "field" in cause]
+        raise ApiFailure(answer.status, text, f"{method} {path.partition('?')[0]}", fields)
 
     def execute(self, pod: str, command: Sequence[str]) -> str:
         """Runs a command in the pod with this path, and returns its output. Raises ToolError and OSError."""

@@ -6,7 +6,7 @@ from typing import Any
 from k8sfromscratch.api import heavy_writer
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import annotations_of, key_of, spec_of
-from k8sfromscratch.machine_tool import nodes, objects, volumes
+from k8sfromscratch.machine_tool import drift, nodes, objects, volumes
 from k8sfromscratch.machine_tool.api import Object, connect
 
 REPLACEABLE_KINDS = ("Deployment", "DaemonSet", "Service", "ConfigMap", "Role", "RoleBinding")
@@ -63,12 +63,4 @@ def _describe(manifest: Object) -> str:
 
 def is_edited(manifest: Object, live: Object) -> bool:
     """The replicas belong to the user, and fields that only the live object has may be defaults."""
-    return manifest["kind"].endswith(REPLACEABLE_KINDS) and not _contains(live, manifest)
-
-
-def _contains(live: Any, wanted: Any) -> bool:
-    if isinstance(wanted, dict) and isinstance(live, dict):
-        return all(_contains(live.get(key), value) for key, value in wanted.items() if key != "replicas")
-    if isinstance(wanted, list) and isinstance(live, list):
-        return len(live) == len(wanted) and all(map(_contains, live, wanted))
-    return bool(live == wanted or not (live or wanted))
+    return manifest["kind"].endswith(REPLACEABLE_KINDS) and not drift.contains(live, manifest)

@@ -1,7 +1,7 @@
 """Creates, updates and deletes the objects of the add-ons. Runs on a master.
 
-Each object has an annotation with the hash of its manifest. Comparing it needs only one GET, and the apiserver's
-defaults do not matter. Unchanged objects are not written.
+Each object has an annotation with the hash of its manifest, and is written if the hash differs. Otherwise, a dry run
+shows whether a user has changed it by hand (`drift`). Unchanged objects are not written.
 
 A manifest with the annotation `k8sfromscratch.io/removed` names an object of an add-on that is turned off.
 It is deleted if it has a hash. An object without a hash was created by a user and remains. So does a
@@ -15,8 +15,7 @@ that a user has changed in another way, such as `kubectl edit`. The tool writes 
 A workload with the annotation `k8sfromscratch.io/starts-on-demand` is created without pods (`api.on_demand`). A manifest
 without it starts such a workload. A new object gets the `status` of its manifest.
 
-The replicas of an existing Deployment belong to the user. Of a Node, only the labels and taints that a manifest has
-declared belong to the tool (`build_node_patch`).
+Of a Node, only the labels and taints that a manifest has declared belong to the tool (`build_node_patch`).
 """
 
 import hashlib
@@ -27,8 +26,8 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.api import on_demand
-from k8sfromscratch.api.objects import annotations_of, labels_of, spec_of
-from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.api.objects import annotations_of, is_deleting, labels_of, spec_of
+from k8sfromscratch.machine_tool import drift, layout
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect, read_manifests
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.nodes import list_bound_volumes
@@ -45,7 +44,9 @@ MASTER_ROLE = "node-role.kubernetes.io/control-plane"
 MASTER_TAINT = f"{MASTER_ROLE}:NoSchedule"
 TAINT_WAITS = "k8sfromscratch.io/taint-waits-for-volumes"
 """Annotation in the manifest of a master. If it has run pods, it gets its taint only when it has no local volumes."""
-ACTIONS = {"POST": "create", "PATCH": "update", "DELETE": "delete"}
+ACTIONS = {"POST": "create", "PATCH": "update", "DELETE": "delete", "REPLACE": "replace"}
+DISPOSABLE_KINDS = ("Deployment", "DaemonSet", "Service", "ConfigMap", "Binding", "Class")
+"""Endings of the kinds whose objects hold no data, so that the tool can delete them and create them again."""
 POLICIES = {
     "ValidatingAdmissionPolicyBinding": "validatingadmissionpolicybindings",
     "ValidatingAdmissionPolicy": "validatingadmissionpolicies",
@@ -62,12 +63,30 @@ def method_for(manifest: Mapping[str, Any], digest: str, live: Mapping[str, Any]
     found = present.get(ANNOTATION)
     if live is None:
         return None if REMOVED in annotations else "POST"
-    is_replaced = REPLACEABLE in annotations and (
-        found is None or LAST_APPLIED in present or (annotations[REPLACEABLE] == "edited" and is_edited(live))
-    )
+    is_replaced = _is_replaced(manifest, live)
     if REMOVED in annotations:
         return "DELETE" if found and not is_replaced and "deletionTimestamp" not in live["metadata"] else None
     return None if found == digest or is_replaced else "PATCH"
+
+
+def _is_replaced(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> bool:
+    rule = annotations_of(manifest).get(REPLACEABLE)
+    present = annotations_of(live)
+    is_users = ANNOTATION not in present or LAST_APPLIED in present
+    return rule is not None and (is_users or (rule == "edited" and is_edited(live)))
+
+
+def may_repair(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> bool:
+    """Returns whether a deployment takes back the changes by hand of an object whose manifest is unchanged.
+
+    Users may edit a replaceable ConfigMap and enlarge a claim. An older definition could remove fields from its objects.
+    """
+    is_replaceable = REPLACEABLE in annotations_of(manifest)
+    if is_replaceable and manifest["kind"] in ("ConfigMap", "CustomResourceDefinition"):
+        return False
+    if manifest["kind"] == "PersistentVolumeClaim" or is_removed(manifest) or is_deleting(live):
+        return False
+    return not (_is_replaced(manifest, live) or drift.is_customized(live))
 
 
 def build_node_patch(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> Object | None:
@@ -150,47 +169,116 @@ def is_removed(manifest: Mapping[str, Any]) -> bool:
 def converge(api: Api, manifests: Sequence[Object], absent: Collection[str] = (), *, is_dry: bool) -> Iterator[str]:
     """Writes the objects that differ, unless `is_dry`. Yields each change, such as `update Deployment/coredns`.
 
+    After a change by hand, the fields follow: `update Service/kube-dns (changed by hand: spec.selector.k8s-app)`.
     Does not create the Nodes in `absent`, whose machines this deployment does not install. Raises ApiFailure.
     """
+    inspector = _Inspector(api)
     for manifest in manifests:
+        name = manifest["metadata"]["name"]
+        fields: Sequence[str] = ()
         if manifest["kind"] == "Node":
-            method = _converge_node(api, manifest, manifest["metadata"]["name"] in absent, is_dry)
+            method = _converge_node(api, manifest, name in absent, is_dry)
         else:
-            method = _converge_object(api, manifest, is_dry)
+            method, fields = _converge_object(api, inspector, manifest, is_dry)
         if method:
-            yield f"{ACTIONS[method]} {manifest['kind']}/{manifest['metadata']['name']}"
+            reason = f" (changed by hand: {', '.join(fields)})" if fields else ""
+            yield f"{ACTIONS[method]} {manifest['kind']}/{name}{reason}"
 
 
-def _converge_object(api: Api, manifest: Object, is_dry: bool) -> str | None:
+class _Inspector:
+    """Finds changes by hand with dry runs. It sends no further ones after a failure, because a dead webhook delays each."""
+
+    def __init__(self, api: Api) -> None:
+        self._api = api
+        self._has_dry_runs = True
+
+    def find_repair(self, manifest: Object, live: Object) -> tuple[str | None, Sequence[str]]:
+        """Returns the key of ACTIONS that repairs the object, or None, and the changed fields."""
+        wanted = drift.omit_choices(manifest, live)
+        result = None
+        try:
+            if self._has_dry_runs:
+                result = _update(self._api, manifest, live, is_dry=True)
+        except ApiFailure as error:
+            if error.code == 422 and error.fields and manifest["kind"].endswith(DISPOSABLE_KINDS):
+                return "REPLACE", error.fields
+            self._has_dry_runs = error.code < 500
+        fields = drift.list_changed_fields(wanted, live, result) if result else drift.list_lost_fields(wanted, live)
+        return "PATCH" if fields else None, fields
+
+
+def _converge_object(
+    api: Api, inspector: _Inspector, manifest: Object, is_dry: bool
+) -> tuple[str | None, Sequence[str]]:
+    """Returns the key of ACTIONS, or None, and the fields that a user has changed."""
     digest = hashlib.sha256(json.dumps(manifest, sort_keys=True).encode()).hexdigest()[:16]
     manifest["metadata"].setdefault("annotations", {})[ANNOTATION] = digest
     live = api.get(manifest)
     method = method_for(manifest, digest, live)
+    fields: Sequence[str] = ()
+    if live and method is None and may_repair(manifest, live):
+        method, fields = inspector.find_repair(manifest, live)
     if live and method == "DELETE" and manifest["kind"] == "CustomResourceDefinition" and api.list_instances(live):
-        return None
-    if method is None or is_dry:
-        return method
+        return None, ()
+    if method and not is_dry:
+        _write(api, method, manifest, live)
+    return method, fields
+
+
+def _write(api: Api, method: str, manifest: Object, live: Object | None) -> None:
     path = _wait_for_kind(api, manifest)
-    annotations = manifest["metadata"]["annotations"]
     if method == "DELETE":
         api.request("DELETE", path)
-    elif REPLACEABLE in annotations:
-        api.request("PATCH", f"{path}?fieldManager={MANAGER}&force=true", manifest, "application/apply-patch+yaml")
-    elif method == "POST":
-        created = on_demand.build_waiting(manifest) if on_demand.ON_DEMAND in annotations else manifest
-        api.request("POST", path.rpartition("/")[0], created)
-    elif live and manifest["kind"] == "PersistentVolumeClaim":
+    elif live is None:
+        _create(api, path, manifest)
+    elif method == "REPLACE":
+        api.request("DELETE", path)
+        _wait_for_deletion(api, path)
+        _create(api, path, manifest)
+    elif manifest["kind"] == "PersistentVolumeClaim":
         _update_claim(api, path, manifest, live)
     else:
-        if live and on_demand.is_waiting(live) and on_demand.ON_DEMAND not in annotations:
+        if on_demand.is_waiting(live) and on_demand.ON_DEMAND not in annotations_of(manifest):
             api.request("PATCH", path, on_demand.build_start(live))
-        if manifest["kind"] == "Deployment":
-            manifest["spec"].pop("replicas", None)
-        # A merge patch replaces whole lists. Merging ports by their number would mix up DNS's UDP and TCP ports.
-        api.request("PATCH", path, manifest)
-    if method == "POST" and "status" in manifest:
+        _update(api, manifest, live, is_dry=False)
+
+
+def _create(api: Api, path: str, manifest: Object) -> None:
+    annotations = annotations_of(manifest)
+    if REPLACEABLE in annotations:
+        _apply(api, path, manifest, is_dry=False)
+    else:
+        created = on_demand.build_waiting(manifest) if on_demand.ON_DEMAND in annotations else manifest
+        api.request("POST", path.rpartition("/")[0], created)
+    if "status" in manifest:
         api.request("PATCH", f"{path}/status", {"status": manifest["status"]})
-    return method
+
+
+def _update(api: Api, manifest: Object, live: Object, *, is_dry: bool) -> Object | None:
+    """Returns the resulting object. Fields that the manifest lacks stay in a user's object and in a customized one."""
+    path = str(api.locate(manifest))
+    patch = drift.omit_choices(manifest, live)
+    if REPLACEABLE in annotations_of(manifest):
+        return _apply(api, path, patch, is_dry=is_dry)
+    if ANNOTATION in annotations_of(live) and not drift.is_customized(live):
+        patch = drift.build_patch(patch, live)
+    # A merge patch replaces whole lists. Merging ports by their number would mix up DNS's UDP and TCP ports.
+    result: Object | None = api.request("PATCH", path + ("?dryRun=All" if is_dry else ""), patch)
+    return result
+
+
+def _apply(api: Api, path: str, manifest: Object, *, is_dry: bool) -> Object | None:
+    query = f"fieldManager={MANAGER}&force=true" + ("&dryRun=All" if is_dry else "")
+    result: Object | None = api.request("PATCH", f"{path}?{query}", manifest, "application/apply-patch+yaml")
+    return result
+
+
+def _wait_for_deletion(api: Api, path: str) -> None:
+    deadline_s = time.monotonic() + ANSWER_S
+    while api.request("GET", path):
+        if time.monotonic() > deadline_s:
+            raise ApiFailure(409, f"{path} still exists: check its finalizers, then deploy again")
+        time.sleep(POLL_S)
 
 
 def _update_claim(api: Api, path: str, manifest: Object, live: Object) -> None:
