@@ -127,6 +127,7 @@ class Code(Enum):
     # The setting `manifests`
     MANIFEST_INVALID = "An entry of `manifests` cannot be read, or repeats an object of another one."
     MANIFEST_REJECTED = "The cluster does not accept an object of `manifests`."
+    MANIFEST_IMMUTABLE = "`manifests` changes an immutable field of an object that holds data, so it is not replaced."
     MANIFEST_TIMEOUT = "An object of `manifests` has not become ready, or was not deleted, in time."
 
     # Files that the control host builds

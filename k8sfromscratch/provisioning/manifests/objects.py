@@ -2,7 +2,7 @@
 
 import json
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
@@ -52,6 +52,17 @@ def refer_to(api: Api | None, manifest: Mapping[str, Any]) -> Reference:
     is_global = manifest["kind"] in _FIRST or (collection is not None and "/namespaces/" not in collection)
     namespace = "" if is_global else manifest["metadata"].get("namespace", "")
     return Reference(group, manifest["kind"], namespace, manifest["metadata"]["name"], version)
+
+
+def index_objects(api: Api | None, objects: Iterable[Object]) -> dict[Reference, Object]:
+    return {refer_to(api, manifest): manifest for manifest in objects}
+
+
+def fit_to_scope(api: Api, manifest: Object) -> Object:
+    """Returns the manifest without a namespace if its kind has none."""
+    if refer_to(api, manifest).namespace:
+        return manifest
+    return manifest | {"metadata": _omit(manifest["metadata"], ["namespace"])}
 
 
 def run_program(
@@ -131,8 +142,7 @@ def apply_object(api: Api, manifest: Object, *, is_dry: bool = False, manager: s
     path = api.locate(manifest)
     if path is None:
         return None
-    if not refer_to(api, manifest).namespace:
-        manifest = manifest | {"metadata": _omit(manifest["metadata"], ["namespace"])}
+    manifest = fit_to_scope(api, manifest)
     query = f"fieldManager={manager}&force=true&fieldValidation=Strict" + ("&dryRun=All" if is_dry else "")
     written: Object | None = api.request("PATCH", f"{path}?{query}", manifest, "application/apply-patch+yaml")
     return written
@@ -152,27 +162,20 @@ def write_object(api: Api, manifest: Object) -> Object | None:
     return apply_object(api, manifest)
 
 
-def find_leaving_keys(api: Api, manifest: Object) -> list[str]:
-    """Returns the keys that `write_object` would remove from a Secret."""
-    live = api.get(manifest) if secret_keys.is_secret(manifest) else None
-    return secret_keys.list_leaving_keys(manifest, live, MANAGER) if live else []
-
-
-def find_action(api: Api, manifest: Object, manager: str = MANAGER) -> str | None:
-    """Returns `create` or `update`, or None if applying the manifest would change nothing. The apiserver decides."""
+def is_applied(api: Api, manifest: Object) -> bool:
+    """Returns whether the live object has all fields of the manifest. The apiserver decides in a dry run."""
     live = api.get(manifest)
     if live is None or "deletionTimestamp" in live["metadata"]:
-        return "create"
-    if secret_keys.is_secret(manifest) and secret_keys.list_leaving_keys(manifest, live, manager):
-        return "update"
+        return False
     try:
-        result = apply_object(api, manifest, is_dry=True, manager=manager)
+        # A new manager owns no fields, so the comparison removes none.
+        result = apply_object(api, manifest, is_dry=True, manager="comparison")
     except ApiFailure:
-        return "update"  # an earlier entry may remove the cause; otherwise the deployment reports it
-    return None if result is not None and _select_content(result) == _select_content(live) else "update"
+        return False  # an earlier entry may remove the cause; otherwise the deployment reports it
+    return result is not None and select_content(result) == select_content(live)
 
 
-def _select_content(live: Object) -> Object:
+def select_content(live: Object) -> Object:
     """Omits what controllers and the apiserver change between two requests."""
     metadata = _omit(live["metadata"], ["managedFields", "resourceVersion", "generation"])
     return _omit(live, ["status"]) | {"metadata": metadata}

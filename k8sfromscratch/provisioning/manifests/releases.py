@@ -6,7 +6,8 @@ changed. Each upgrade is a new revision, and runs the chart's hooks.
 Charts with random passwords render something else each time. So the description of a release contains a hash of its
 chart and values, and helm renders the chart only if this hash differs.
 
-Helm stores each revision in a Secret. This module reads it, and edits it in two cases for which helm has no command.
+Helm stores each revision in a Secret. This module reads it, and edits it if helm has no command for a case. `charts`
+decides what an upgrade needs besides.
 """
 
 import base64
@@ -14,7 +15,8 @@ import gzip
 import hashlib
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -25,10 +27,12 @@ from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source, is_url
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.manifests import secret_keys
+from k8sfromscratch.provisioning.manifests.decisions import fields
 from k8sfromscratch.provisioning.manifests.objects import (
     RELEASE,
     Reference,
-    find_action,
+    index_objects,
+    is_applied,
     parse_objects,
     refer_to,
     run_program,
@@ -40,6 +44,8 @@ _SERVER_SIDE = ("--server-side=true", "--force-conflicts")
 _CLIENT_SIDE = ("--server-side=false",)
 _DOWNLOAD_REPORT = re.compile(r"^(Pulled|Digest): .*\n", re.MULTILINE)
 """What helm prints before its result for a chart from a registry."""
+_DECLARED = "# k8sfromscratch has edited the objects of this revision.\n"
+_COMPLETED = ("deployed", "superseded", "uninstalled")
 _START_S = 60
 """Time for helm in addition to its own limit, in which it downloads the chart."""
 
@@ -54,6 +60,10 @@ class Revision:
     @property
     def status(self) -> str:
         return str(self.content["info"]["status"])
+
+    @property
+    def is_declared(self) -> bool:
+        return bool(self.content.get("manifest", "").startswith(_DECLARED))
 
     def list_objects(self) -> list[Object]:
         return parse_objects(self.content.get("manifest", ""), self.content["namespace"])
@@ -81,6 +91,54 @@ def _read_history(api: Api, release: Reference) -> Iterator[Revision]:
     for secret in sorted(secrets, key=lambda secret: int(secret["metadata"]["labels"]["version"]), reverse=True):
         content = json.loads(gzip.decompress(base64.b64decode(base64.b64decode(secret["data"]["release"]))))
         yield Revision(secret, content)
+
+
+def read_installed(api: Api, release: Reference) -> dict[Reference, Object]:
+    """Returns the objects of the last completed revision, and what failed upgrades may have added since."""
+    objects: dict[Reference, Object] = {}
+    for revision in _read_history(api, release):
+        if revision.status == "uninstalled":
+            break
+        for reference, manifest in index_objects(api, revision.list_objects()).items():
+            objects[reference] = fields.combine(manifest, objects[reference]) if reference in objects else manifest
+        if revision.status in _COMPLETED or revision.is_declared:
+            break
+    return objects
+
+
+def declare(api: Api, release: Reference, objects: Sequence[Object]) -> None:
+    """Makes Helm take the objects for the installed ones. Its next upgrade removes those that the chart lacks.
+
+    After a failed upgrade, Helm would start from the last deployed revision, and leave what the failed one has added.
+    """
+    latest, *earlier = _read_history(api, release)
+    latest.content["manifest"] = _DECLARED + yaml.safe_dump_all(objects, explicit_start=True)
+    latest.save(api)
+    for revision in earlier:
+        if revision.status == "deployed":
+            revision.content["info"]["status"] = "superseded"
+            revision.save(api)
+
+
+@contextmanager
+def declaring(api: Api, release: Reference, objects: Sequence[Object]) -> Iterator[None]:
+    """Calls `declare` if Helm has other objects. Restores the revision at the end, because `helm rollback` reads it."""
+    before = read_revision(api, release)
+    if (
+        before is None
+        or before.status == "uninstalled"
+        or (before.status == "deployed" and objects == before.list_objects())
+    ):
+        yield
+    else:
+        declare(api, release, objects)
+        try:
+            yield
+        finally:
+            for revision in _read_history(api, release):
+                if revision.secret["metadata"]["name"] == before.secret["metadata"]["name"]:
+                    revision.content["manifest"] = before.content.get("manifest", "")
+                    revision.save(api)
 
 
 def describe_inputs(source: Source) -> str:
@@ -117,18 +175,28 @@ def find_release_action(api: Api, kubeconfig: Path, source: Source) -> str | Non
     revision = read_revision(api, refer_to_release(source))
     if revision is None or revision.status == "uninstalled":
         return "create"
-    if revision.status != "deployed":
+    if revision.status != "deployed" or revision.is_declared:
         return "update"
-    has_same_inputs = revision.content["info"].get("description") == describe_inputs(source)
-    if not has_same_inputs and not _has_same_rendering(kubeconfig, source, revision):
+    if not _has_same_inputs(revision, source) and not _has_same_rendering(kubeconfig, source, revision):
         return "update"
     for manifest in revision.list_objects():
         metadata = manifest["metadata"]
         metadata["labels"] = (metadata.get("labels") or {}) | {"app.kubernetes.io/managed-by": "Helm"}
-        # A new manager owns no fields, so the comparison removes none.
-        if find_action(api, manifest, manager="comparison"):
+        if not is_applied(api, manifest):
             return "update"
     return None
+
+
+def is_current(api: Api, source: Source) -> bool:
+    """Returns whether Helm has deployed this chart with these values. Its objects may have changed since."""
+    revision = read_revision(api, refer_to_release(source))
+    if revision is None or revision.status != "deployed" or revision.is_declared:
+        return False
+    return _has_same_inputs(revision, source)
+
+
+def _has_same_inputs(revision: Revision, source: Source) -> bool:
+    return bool(revision.content["info"].get("description") == describe_inputs(source))
 
 
 def _has_same_rendering(kubeconfig: Path, source: Source, revision: Revision) -> bool:
@@ -140,14 +208,38 @@ def _has_same_rendering(kubeconfig: Path, source: Source, revision: Revision) ->
     return rendered is not None and select(rendered) == select(revision.content)
 
 
-def _render_upgrade(kubeconfig: Path, source: Source, revision: Revision) -> Object | None:
-    """Returns Helm's record of the revision that an upgrade would create, or None if it would fail now."""
+def _render_upgrade(kubeconfig: Path, source: Source, revision: Revision | None, *flags: str) -> Object | None:
+    """Returns Helm's record of the revision that `install` would create, or None if it would fail now."""
+    words = ("--dry-run=server", "--output=json", *flags)
     try:
-        output = _upgrade(kubeconfig, source, revision, "--dry-run=server", "--output=json")
-    except CommandFailed:
+        if revision is None or revision.status == "uninstalled":
+            output = _deploy(kubeconfig, source, "install", "--replace", *words)
+        else:
+            output = _upgrade(kubeconfig, source, revision, *words)
+    except CommandFailed as error:
+        if "invalid ownership metadata" in str(error) and not flags:
+            # An object may move into the chart. Helm has this flag since 3.17, and gets it only in a dry run.
+            return _render_upgrade(kubeconfig, source, revision, "--take-ownership")
         return None  # an earlier entry may remove the cause; otherwise the upgrade reports it
     # The lines before the last one report the download of a chart.
     return dict(json.loads(output.rstrip().rpartition("\n")[2]))
+
+
+def render(api: Api, kubeconfig: Path, source: Source) -> list[Object] | None:
+    """Returns the objects that `install` would write, or None if it would fail now."""
+    rendered = _render_upgrade(kubeconfig, source, read_revision(api, refer_to_release(source)))
+    return None if rendered is None else parse_objects(rendered.get("manifest", ""), source.namespace)
+
+
+def render_without_cluster(source: Source, *flags: str) -> list[Object] | None:
+    """Returns the objects for a new cluster, without hooks. Returns None if the chart renders only with a cluster."""
+    words = ("template", source.release, source.chart, *build_origin_flags(source), *build_values_flags(source))
+    options = (f"--namespace={source.namespace}", f"--kube-version={KUBERNETES_VERSION}", "--no-hooks", *flags)
+    try:
+        text = run_program("helm", *words, *options, stdin=json.dumps(source.values))
+    except CommandFailed:
+        return None
+    return parse_objects(_DOWNLOAD_REPORT.sub("", text), source.namespace)
 
 
 def find_old_keys(api: Api, kubeconfig: Path, source: Source, *, after_upgrade: bool) -> dict[Reference, list[str]]:
@@ -181,13 +273,7 @@ def find_old_keys(api: Api, kubeconfig: Path, source: Source, *, after_upgrade: 
 
 def _list_installation_keys(api: Api, source: Source, secret: Reference) -> set[str]:
     """Returns the keys that the chart gives the Secret in a new cluster, or no key if it renders only with a cluster."""
-    words = ("template", source.release, source.chart, *build_origin_flags(source), *build_values_flags(source))
-    flags = (f"--namespace={source.namespace}", f"--kube-version={KUBERNETES_VERSION}")
-    try:
-        text = run_program("helm", *words, *flags, stdin=json.dumps(source.values))
-    except CommandFailed:
-        return set()
-    secrets = filter(secret_keys.is_secret, parse_objects(_DOWNLOAD_REPORT.sub("", text), source.namespace))
+    secrets = filter(secret_keys.is_secret, render_without_cluster(source) or ())
     return {key for manifest in secrets if refer_to(api, manifest) == secret for key in secret_keys.list_keys(manifest)}
 
 
@@ -207,17 +293,21 @@ def remove_old_keys(api: Api, kubeconfig: Path, source: Source) -> None:
         api.request("PATCH", str(api.locate(reference.build_stub())), {"data": dict.fromkeys(keys)})
 
 
+def end_interrupted(api: Api, release: Reference) -> None:
+    """Marks the revision that a killed helm has left as failed. Otherwise, helm refuses to continue."""
+    revision = read_revision(api, release)
+    if revision and revision.status.startswith(("pending", "uninstalling")):
+        revision.content["info"]["status"] = "failed"
+        revision.save(api)
+
+
 def install(api: Api, kubeconfig: Path, source: Source) -> None:
     """Installs or upgrades the release. Raises ProvisioningError."""
     revision = read_revision(api, refer_to_release(source))
     if revision is None or revision.status == "uninstalled":
         _deploy(kubeconfig, source, "install", "--replace", *_select_install_flags(api, source))
-        return
-    if revision.status.startswith(("pending", "uninstalling")):
-        # A killed helm has left this status, and helm refuses to continue from it.
-        revision.content["info"]["status"] = "failed"
-        revision.save(api)
-    _upgrade(kubeconfig, source, revision)
+    else:
+        _upgrade(kubeconfig, source, revision)
 
 
 def build_origin_flags(source: Source) -> list[str]:

@@ -1,7 +1,7 @@
 """Brings the cluster to the setting `manifests`: the user's own manifests, kustomizations and Helm charts.
 
 The control host applies them, because it has the files and the credentials for charts. What has left the setting is
-deleted only with the host data `prune`, and otherwise reported.
+deleted only with the host data `prune`, and otherwise reported. So is an object that only a new one can replace.
 """
 
 from collections.abc import Iterator
@@ -70,9 +70,9 @@ def _plan(master: Machine) -> list[Change]:
     try:
         with connect(master) as kubeconfig:
             cluster = steps.Manifests(kubeconfig, sources)
-            changes = cluster.plan()
-            kept = [change for change in changes if change.action == "delete" and not master.data.prune]
-            if deployment.is_executing and changes == kept:
+            changes = cluster.plan(replaces=master.data.prune or not deployment.is_executing)
+            kept = [change for change in changes if change.needs_prune and not master.data.prune]
+            if deployment.is_executing and changes == kept and not any(change.reason for change in kept):
                 cluster.wait()  # the last deployment may have ended here
     except NoCluster as error:
         if deployment.is_executing:
@@ -80,10 +80,21 @@ def _plan(master: Machine) -> list[Change]:
         action, reason = ("apply", str(error)) if error.is_installed else ("create", "")
         return [Change(CLUSTER, action, str(reference), reason) for reference in steps.list_contents(None, sources)]
     for change in kept:
-        deployment.report.report_removal(str(change.subject))
+        _report_kept(deployment, change)
     return [
         Change(CLUSTER, change.action, str(change.subject), change.reason) for change in changes if change not in kept
     ]
+
+
+def _report_kept(deployment: Deployment, change: steps.Change) -> None:
+    """Reports a deletion that needs `prune`. One with a reason must precede an entry."""
+    if change.action == "replace":
+        deployment.report.report_removal(f"the earlier {change.subject} (to create it again: {change.reason})")
+    else:
+        deployment.report.report_removal(str(change.subject))
+    notice = f"Entries of `manifests` are applied only after the removal of {change.subject}: {change.reason}"
+    if change.reason and notice not in deployment.report.notes:
+        deployment.report.notify(notice)
 
 
 @_converting_errors()
@@ -91,6 +102,8 @@ def _run(deployment: Deployment) -> None:
     with connect(deployment.leading_master) as kubeconfig:
         left = steps.Manifests(kubeconfig, _list_sources(deployment)).apply(prune=deployment.data.prune)
     for change in left:
+        if change.needs_prune and not deployment.data.prune:
+            _report_kept(deployment, change)
         if change.action == "forget" and change.reason != steps.GONE:
             deployment.report.notify(f"{change.subject} has left the file and stays in the cluster: {change.reason}")
 

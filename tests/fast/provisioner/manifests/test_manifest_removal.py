@@ -19,7 +19,7 @@ from k8sfromscratch.machine_tool.api import Api, Object, read_manifests
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.objects import ANNOTATION
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
-from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.manifests import objects, releases
 from k8sfromscratch.provisioning.manifests.removal import Removal
 from k8sfromscratch.provisioning.manifests.steps import RECORD, Manifests
@@ -33,6 +33,12 @@ DATABASE = {
 }
 
 
+def run_helm(*words: str, **_: Any) -> str:
+    if "template" in words or "--dry-run=server" in words:
+        raise CommandFailed("the chart does not render")
+    return "v3.0.0"
+
+
 class Shop:
     """A namespace of the shared cluster, and a directory for the user's files."""
 
@@ -40,7 +46,7 @@ class Shop:
         self.kubeconfig = kubeconfig
         self.directory = directory
         self.api = Api(kubeconfig)
-        self.helm = Mock(return_value="v3.0.0")
+        self.helm = Mock(side_effect=run_helm)
         self.name = directory.name.replace("_", "-")
         self.namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.name}}
         self.create(self.namespace)
