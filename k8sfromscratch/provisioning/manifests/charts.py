@@ -211,7 +211,7 @@ class Chart:
         transition = part.transition
         manifest = transition.manifest
         if part.update and part.update.action == "replace":
-            updates.delete(self._api, manifest)
+            updates.make_room(self._api, manifest)
             if not replacement.has_keys(manifest):
                 return None
             # Hooks may need it. It stays mutable, because Helm can render other values again.

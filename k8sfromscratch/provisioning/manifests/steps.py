@@ -262,7 +262,7 @@ class Manifests:
         if update and update.is_refused:
             raise updates.build_refusal(refer_to(self._api, manifest), update)
         if update and update.action == "replace" and prune:
-            updates.delete(self._api, manifest)
+            updates.make_room(self._api, manifest)
         return updates.write(self._api, manifest, update.body if update else None)
 
     def _wait_for_definitions(self, objects: Sequence[Object], source: Source) -> None:

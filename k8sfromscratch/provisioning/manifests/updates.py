@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from k8sfromscratch.api.objects import is_deleting
+from k8sfromscratch.api.objects import is_deleting, labels_of
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.drift import list_differences
 from k8sfromscratch.machine_tool.errors import ApiFailure
@@ -149,8 +149,9 @@ def _try_update(api: Api, body: Object) -> Object | ApiFailure | None:
 
 
 def _is_invalid(error: ApiFailure) -> bool:
-    """A replacement must not evade a policy or a webhook that forbids an update."""
-    return error.code == 422 and bool(error.fields) and " denied " not in error.reason
+    """A replacement must not evade a policy or a webhook, and does not get the node port of another Service."""
+    has_other_cause = " denied " in error.reason or "already allocated" in error.reason
+    return error.code == 422 and bool(error.fields) and not has_other_cause
 
 
 def _describe_update(live: Object, result: Object) -> Update | None:
@@ -176,11 +177,14 @@ def _judge_replacement(
 
 
 def _is_creatable(api: Api, manifest: Object) -> bool:
-    """The apiserver compares the name only after validation and admission have accepted the object."""
+    """The apiserver compares the name only after validation and admission have accepted the object.
+
+    A taken node port or address is no obstacle yet, because `moves` may release it. `make_room` checks it.
+    """
     try:
         api.request("POST", f"{api.collection(manifest)}?fieldValidation=Strict&dryRun=All", manifest)
     except ApiFailure as error:
-        return error.code == 409
+        return error.code == 409 or "already allocated" in error.reason
     return False
 
 
@@ -237,6 +241,17 @@ def set_owners(api: Api, manifest: Object, list_owners: Callable[[Object], list[
             api.request("PATCH", str(api.locate(live)), {"metadata": metadata})
 
     retry_conflicts(patch)
+
+
+def make_room(api: Api, manifest: Object) -> None:
+    """Deletes the object that the manifest replaces. Raises ApiFailure if a Service would not get what it requests."""
+    live = api.get(manifest)
+    if live and services.is_service(manifest):
+        # Our apiserver allocates only for a name that is free.
+        metadata = {"generateName": "replacement-", "labels": labels_of(manifest)}
+        trial = services.omit_held(manifest, live) | {"metadata": metadata}
+        api.request("POST", f"{api.collection(manifest)}?dryRun=All", trial)
+    delete(api, manifest)
 
 
 def delete(api: Api, manifest: Object) -> None:

@@ -80,7 +80,8 @@ def confuses_helm(previous: Object, manifest: Object) -> bool:
     before = list(_list_ports(spec_of(previous)))
     after = list(_list_ports(spec_of(manifest)))
     numbers = [[port.get("port", port.get("containerPort")) for port in ports] for ports in (*before, *after)]
-    return before != after and any(len(set(map(str, found))) < len(found) for found in numbers)
+    may_change = before != after or is_service(manifest)  # a user may have edited the ports of a Service
+    return may_change and any(len(set(map(str, found))) < len(found) for found in numbers)
 
 
 def _list_ports(value: Any) -> Iterator[list[Object]]:
