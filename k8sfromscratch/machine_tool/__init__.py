@@ -10,7 +10,9 @@
     drift            decides which changes by hand `objects` takes back
     workloads        reads how ready the workloads are, and records that before a disruption
     volumes          moves the object of a local volume, and hashes its files. `volume_patch` updates a copy of them
-    examination      reads the machine for a diagnosis; `cluster_objects` reads the API, and `pod_test` runs pods
+    examination      reads the machine for a diagnosis, with its `limits`. After a failure, `clues` reads more
+    cluster_objects  reads the API for a diagnosis, with `application_objects`
+    pod_test         runs pods for a diagnosis
     cluster_state    collects objects for a bug report
     packages         lists the software of the machine and of its images
 

@@ -1,16 +1,21 @@
 """Reads the API's objects for a diagnosis, and compares the add-ons with their manifests. Runs on a master."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 from k8sfromscratch.api import heavy_writer
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import annotations_of, key_of, spec_of
-from k8sfromscratch.machine_tool import drift, nodes, objects, volumes
-from k8sfromscratch.machine_tool.api import Object, connect
+from k8sfromscratch.api.objects import annotations_of, key_of, spec_of, status_of
+from k8sfromscratch.machine_tool import application_objects, drift, nodes, objects, volumes
+from k8sfromscratch.machine_tool.api import TIMEOUT_FACTOR, Object, connect
+from k8sfromscratch.machine_tool.errors import ToolError
 
 REPLACEABLE_KINDS = ("Deployment", "DaemonSet", "Service", "ConfigMap", "Role", "RoleBinding")
 """Endings of the kinds whose objects a user can delete and deploy again, without a loss of data."""
+LOGS_MAX = 4
+LOG_S = 3 * TIMEOUT_FACTOR
+"""The kubelet of a crashing pod may not respond."""
 
 
 def read(namespaces: Sequence[str]) -> dict[str, Any]:
@@ -20,6 +25,10 @@ def read(namespaces: Sequence[str]) -> dict[str, Any]:
     drained, moving    the nodes and volumes that an interrupted command has left
     unavailable        the name of an APIService → the reason
     heavy_writers      the Events that name the users that fill etcd
+    replaceable        those of `edited` that a user may change
+    leases             those of kube-system
+    last_lines         `namespace/name` of an add-on's pod that crashes → the last line of its log
+    applications       the result of `application_objects.read`
     """
     api = connect()
     found = nodes.list_workloads(namespaces)
@@ -39,7 +48,26 @@ def read(namespaces: Sequence[str]) -> dict[str, Any]:
         "heavy_writers": api.list_items(
             f"/api/v1/namespaces/{heavy_writer.NAMESPACE}/events?fieldSelector={heavy_writer.SELECTOR}"
         ),
+        "replaceable": [_describe(manifest) for manifest in wanted if objects.REPLACEABLE in annotations_of(manifest)],
+        "leases": api.list_items("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"),
+        "last_lines": _read_last_lines(found["pods"]),
+        "applications": application_objects.read(api.list_items, found["pods"]),
     }
+
+
+def _read_last_lines(pods: Sequence[Object]) -> dict[str, str]:
+    crashing = [
+        (pod, container["name"])
+        for pod in pods
+        for container in status_of(pod).get("containerStatuses") or ()
+        if container.get("restartCount") and not container.get("ready")
+    ]
+    lines = {}
+    for pod, container in crashing[:LOGS_MAX]:
+        path = f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods/{pod['metadata']['name']}/log"
+        with suppress(ToolError, OSError):
+            lines[key_of(pod)] = connect(LOG_S).request_text("GET", f"{path}?container={container}&tailLines=1") or ""
+    return lines
 
 
 def list_drained(node_objects: Sequence[Object]) -> list[str]:

@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import re
+import secrets
 import socket
 import subprocess
 import time
@@ -15,16 +16,21 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.api import backup_status
-from k8sfromscratch.machine_tool import facts, layout, probe, releases
+from k8sfromscratch.machine_tool import facts, layout, limits, pod_program, probe, releases
 
 CONNECT_S = 3.0
 COMMAND_S = 10.0
 SIZES_S = 3.0
+NAME_SERVER_S = 1.5
+NAME_SERVERS_MAX = 3
+"""The C library ignores further ones."""
 CRASH_S = 20
 CRASHES_MIN = 2
 """A service crashes if it has started less than CRASH_S ago, and systemd has restarted it this often within a minute."""
 RESTART_MESSAGE = "MESSAGE_ID=5eb03494b6584870a536b337290809b3"
 """systemd's SD_MESSAGE_UNIT_RESTART_SCHEDULED."""
+UNKNOWN_AMOUNT = 2**64 - 1
+"""Older releases of systemd print this number instead of `[not set]`."""
 TCP_LISTEN = "0A"
 DISKS = ("/var/lib", layout.ETCD_DATA, "/var/lib/kubelet", "/var/lib/containerd", layout.VOLUMES, "/var/log", "/opt")
 CROWDED_BYTES = 2**30
@@ -40,11 +46,12 @@ def read(
 ) -> dict[str, Any]:
     """Returns the fields of `provisioning.check.decisions.observations.Examination`. `records` are names of files among the keys."""
     began_s = time.time()
-    with ThreadPoolExecutor(len(checks) + len(ports) + 1) as pool:
+    with ThreadPoolExecutor(len(checks) + len(ports) + 2) as pool:
+        resolved = pool.submit(_ask_name_servers, NAME_SERVER_S * timeout_factor)
         installed = pool.submit(facts.read, timeout_factor, with_nodes=False, with_release=True)
         errors = {name: pool.submit(probe.explain, words, timeout_factor) for name, (_, words) in checks.items()}
         states = [(*target, pool.submit(_connect, *target, CONNECT_S * timeout_factor)) for target in ports]
-        services, drop_ins = _read_services({unit for unit, _ in checks.values()}, COMMAND_S * timeout_factor)
+        services, drop_ins, tasks = _read_services({unit for unit, _ in checks.values()}, COMMAND_S * timeout_factor)
         found = {"services": services, "disks": list(_read_disks()), "certificates": dict(_read_certificates())}
     edited = releases.list_differences(releases.ROOT, releases.GOOD) if releases.GOOD.exists() else []
     return {
@@ -52,6 +59,9 @@ def read(
         **installed.result(),
         "problems": {name: (checks[name][0], error.result()) for name, error in errors.items() if error.result()},
         "closed_ports": [(address, port, state.result()) for address, port, state in states if state.result()],
+        "usage": [*limits.read_usage(), *tasks],
+        "unwritable": dict(limits.list_unwritable()),
+        "name_servers": resolved.result(),
         "listening_ports": _list_listening_ports(),
         "wrong_sysctls": [
             key for key, value in sysctls.items() if _read(f"/proc/sys/{key.replace('.', '/')}") != value
@@ -88,6 +98,21 @@ def _connect(address: str, port: int, timeout_s: float) -> str:
     return ""
 
 
+def _ask_name_servers(timeout_s: float) -> dict[str, str]:
+    """Returns the status with which each name server of the machine responds for an outside name, or ""."""
+    name = f"kfs-check-{secrets.token_hex(3)}.{pod_program.OUTSIDE_ZONE}"
+
+    def ask(server: str) -> str:
+        for _ in range(2):  # a datagram can be lost
+            with suppress(OSError):
+                return pod_program.ask(server, pod_program.DNS_PORT, name, timeout_s)
+        return ""
+
+    servers = pod_program.list_name_servers()[:NAME_SERVERS_MAX]
+    with ThreadPoolExecutor(NAME_SERVERS_MAX) as pool:
+        return dict(zip(servers, pool.map(ask, servers), strict=True))
+
+
 def _list_listening_ports() -> list[int]:
     sockets = (line.split() for table in ("tcp", "tcp6") for line in _read(f"/proc/net/{table}").splitlines())
     return sorted({int(local.rpartition(":")[2], 16) for _, local, _, state, *_ in sockets if state == TCP_LISTEN})
@@ -97,8 +122,10 @@ def _list_units() -> list[Path]:
     return [releases.ROOT / name for name in releases.list_files(releases.ROOT) if name.startswith(releases.UNITS)]
 
 
-def _read_services(required: set[str], timeout_s: float) -> tuple[dict[str, tuple[str, bool, str]], list[str]]:
-    """Also returns the drop-ins of our components. A timer stands for its service."""
+def _read_services(
+    required: set[str], timeout_s: float
+) -> tuple[dict[str, tuple[str, bool, str]], list[str], list[tuple[str, int, int]]]:
+    """Also returns the drop-ins of our components, and the usage of TasksMax. A timer stands for its service."""
     own = set()
     for file in _list_units():
         timer = file.with_suffix(".timer")
@@ -106,8 +133,10 @@ def _read_services(required: set[str], timeout_s: float) -> tuple[dict[str, tupl
     names = sorted(own | required)
     services = {}
     drop_ins = []
+    tasks = []
     wanted = (
         "--property=LoadState,ActiveState,SubState,UnitFileState,NRestarts,DropInPaths,ExecMainStartTimestampMonotonic"
+        ",TasksCurrent,TasksMax"
     )
     for name, block in zip(names, _run(timeout_s, "systemctl", "show", wanted, *names).split("\n\n"), strict=False):
         unit = dict(line.partition("=")[::2] for line in block.splitlines())
@@ -120,7 +149,11 @@ def _read_services(required: set[str], timeout_s: float) -> tuple[dict[str, tupl
         services[name] = state, unit.get("UnitFileState") == "enabled", log
         if f"ExecStart={layout.VENV}/" in _read(Path(layout.UNITS, name)):
             drop_ins += [path for path in unit.get("DropInPaths", "").split() if f"/{name}.d/" in path]
-    return services, drop_ins
+        used = unit.get("TasksCurrent", "")
+        limit = unit.get("TasksMax", "")
+        if used.isdecimal() and limit.isdecimal() and int(used) < UNKNOWN_AMOUNT:
+            tasks.append((f"TasksMax of {name}", int(used), int(limit)))
+    return services, drop_ins, tasks
 
 
 def _explain_crashes(name: str, unit: Mapping[str, str], timeout_s: float) -> str:

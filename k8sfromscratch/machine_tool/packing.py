@@ -12,6 +12,7 @@ SHARED = (
     "api/backup_status.py",
     "api/data/descriptors.py",
     "api/heavy_writer.py",
+    "api/pods/problems.py",
     "components/backup/etcd_tool.py",
     "core/backoff.py",
     "core/etcd/rpc/messages.py",

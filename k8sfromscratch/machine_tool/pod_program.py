@@ -1,20 +1,30 @@
 """The program in the pods of `pod_test`. Its text is their command, so it needs only Python's standard library.
 
 serve        the pod's process: responds to HTTP, and logs the first line of each datagram
-test JSON    runs with exec: sends datagrams to the `peers`, connects to the `targets`, and prints the errors as JSON
+write        writes a file to the pod's volume
+test JSON    runs with exec: sends datagrams, connects, resolves names, and prints the errors as JSON
 """
 
 import json
 import os
 import signal
 import socket
+import struct
 import sys
 import threading
 import time
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 PORT = 8080
+DNS_PORT = 53
+DATA = "/data"
+ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
+OUTSIDE_ZONE = "example.com"
+"""Reserved by RFC 2606. The tests ask for random names in it, which no cache has."""
+STATUSES = {0: "NOERROR", 2: "SERVFAIL", 3: "NXDOMAIN", 5: "REFUSED"}
 COPIES = 3
 POLL_S = 0.2
 IP_MTU_DISCOVER = 10
@@ -54,33 +64,111 @@ def _send(node: str, address: str, mtu: int) -> None:
                 sender.sendto(f"{node} {address} {kind}\n".encode().ljust(size), (address, PORT))
 
 
-def _reach(address: str, port: int, host: str, within_s: float) -> str:
-    """Returns the last error, or "". With a `host`, it also expects the status 200 for it."""
+def _repeat(attempt: Callable[[float], str], within_s: float) -> str:
+    """Returns "" as soon as the attempt does, and otherwise its last problem. The attempt gets its time limit."""
     until_s = time.monotonic() + within_s
     while True:
         try:
-            with socket.create_connection((address, port), within_s / 5) as link:
-                if not host:
-                    return ""
-                link.sendall(f"GET / HTTP/1.0\r\nHost: {host}\r\n\r\n".encode())
-                problem = link.recv(100).partition(b"\r")[0].decode(errors="replace") or "no response"
-                if " 200 " in problem:
-                    return ""
+            problem = attempt(within_s / 5)
         except OSError as error:
             problem = error.strerror or str(error)
-        if time.monotonic() > until_s:
+        if not problem or time.monotonic() > until_s:
             return problem
         time.sleep(within_s / 50)
 
 
-def test(node: str, peers: list[str], targets: dict[str, tuple[str, int, str]], within_s: float) -> None:
+def _request(link: socket.socket, path: str, header: str) -> str:
+    """Returns the first line of a response whose status is not 200, or ""."""
+    link.sendall(f"GET {path} HTTP/1.1\r\n{header}\r\nConnection: close\r\n\r\n".encode())
+    line = link.recv(100).partition(b"\r")[0].decode(errors="replace") or "no response"
+    return "" if " 200 " in line else line
+
+
+def reach(address: str, port: int, host: str, within_s: float) -> str:
+    """Expects the status 200 for the `host`. Returns the last error, or ""."""
+
+    def attempt(timeout_s: float) -> str:
+        with socket.create_connection((address, port), timeout_s) as link:
+            return _request(link, "/", f"Host: {host}")
+
+    return _repeat(attempt, within_s)
+
+
+def _call_api(result: dict[str, Any], timeout_s: float) -> str:
+    """Reads the API as a client library does. Sets the result `api` for the connection, and returns later errors."""
+    import ssl
+
+    address = os.environ.get("KUBERNETES_SERVICE_HOST", "")
+    try:
+        link = socket.create_connection((address, int(os.environ.get("KUBERNETES_SERVICE_PORT", 443))), timeout_s)
+    except OSError as error:
+        result["api"] = error.strerror or str(error)
+        raise
+    result["api"] = ""
+    with link, open(f"{ACCOUNT}/token") as token:
+        context = ssl.create_default_context(cafile=f"{ACCOUNT}/ca.crt")
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Go's clients accept more certificates
+        with context.wrap_socket(link, server_hostname=address) as secure:
+            return _request(secure, "/api", f"Host: kubernetes\r\nAuthorization: Bearer {token.read()}")
+
+
+def list_name_servers() -> list[str]:
+    with suppress(OSError), open("/etc/resolv.conf", errors="replace") as file:
+        return [words[1] for words in map(str.split, file) if len(words) > 1 and words[0] == "nameserver"]
+    return []
+
+
+def ask(server: str, port: int, name: str, timeout_s: float, is_tcp: bool = False) -> str:
+    """Returns the status of a name server's response, such as NXDOMAIN. Raises OSError."""
+    labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
+    query = struct.pack("!6H", 4711, 0x0100, 1, 0, 0, 0) + labels + struct.pack("!BHH", 0, 1, 1)
+    length = struct.pack("!H", len(query)) if is_tcp else b""
+    family = socket.AF_INET6 if ":" in server else socket.AF_INET
+    with socket.socket(family, socket.SOCK_STREAM if is_tcp else socket.SOCK_DGRAM) as client:
+        client.settimeout(timeout_s)
+        client.connect((server, port))
+        client.sendall(length + query)
+        with client.makefile("rb") as stream:
+            header = stream.read(len(length) + 4)[len(length) :]
+    if len(header) < 4:
+        raise OSError("the response is incomplete")
+    return STATUSES.get(header[3] & 0xF, "an error")
+
+
+def _expect(server: str, port: int, name: str, accepted: Sequence[str], is_tcp: bool, timeout_s: float) -> str:
+    """Without a `server`, it asks the pod's own."""
+    status = ask(server or next(iter(list_name_servers()), ""), port, name, timeout_s, is_tcp)
+    return "" if status in accepted else status
+
+
+def _resolve(name: str, expected: str, timeout_s: float) -> str:
+    """Uses the search list, as applications do. The pod's resolv.conf has the time limit."""
+    addresses = sorted({str(found[4][0]) for found in socket.getaddrinfo(name, None)})
+    return "" if not expected or expected in addresses else f"it gets {', '.join(addresses)} instead of {expected}"
+
+
+def test(
+    node: str,
+    peers: list[str],
+    targets: dict[str, tuple[str, int, str]],
+    name: Sequence[str],
+    questions: dict[str, Sequence[Any]],
+    within_s: float,
+) -> None:
+    """`targets`, `name` and `questions` have arguments for `reach`, `_resolve` and `_expect`. All run at the same time."""
     with open("/sys/class/net/eth0/mtu") as file:
-        result: dict[str, Any] = {"mtu": int(file.read())}
+        result: dict[str, Any] = {"mtu": int(file.read()), "name server": ", ".join(list_name_servers())}
+    attempts = {key: partial(_expect, *question) for key, question in questions.items()}
+    attempts["token"] = partial(_call_api, result)
+    if name:
+        attempts["dns"] = partial(_resolve, name[0], name[1])
+    tests = {key: partial(_repeat, attempt) for key, attempt in attempts.items()}
+    tests |= {key: partial(reach, *target) for key, target in targets.items()}
 
-    def reach(name: str) -> None:
-        result[name] = _reach(*targets[name], within_s)
+    def record(key: str) -> None:
+        result[key] = tests[key](within_s)
 
-    threads = [threading.Thread(target=reach, args=[name]) for name in targets]
+    threads = [threading.Thread(target=record, args=[key]) for key in tests]
     for thread in threads:
         thread.start()
     for _ in range(COPIES):
@@ -92,5 +180,19 @@ def test(node: str, peers: list[str], targets: dict[str, tuple[str, int, str]], 
     print(json.dumps(result))
 
 
+def write() -> None:
+    try:
+        with open(f"{DATA}/check", "wb", buffering=0) as file:
+            file.write(b"check")
+            os.fsync(file.fileno())
+    except OSError as error:
+        sys.exit(f"cannot write to the volume: {error.strerror}")
+
+
 if __name__ == "__main__":
-    serve() if sys.argv[1] == "serve" else test(**json.loads(sys.argv[2]))
+    if sys.argv[1] == "test":
+        test(**json.loads(sys.argv[2]))
+    elif sys.argv[1] == "write":
+        write()
+    else:
+        serve()

@@ -1,124 +1,142 @@
-"""Runs `pod_program` on some nodes, in the add-ons' image and in a namespace of its own. Runs on a master.
+"""Tests whether a new application would run, in a namespace of its own. Runs on a master.
 
-    namespace, Service, claim, Ingress ─► a pod on each node ─► exec: send and connect ─► logs: what has arrived ─► delete
+    namespace ─┬─► a probe on each node ─► exec: send, connect and resolve ─► logs: what has arrived ─┬─► delete
+               ├─► a Deployment, whose pod passes the controllers, admission and the scheduler       ─┤
+               ├─► a claim of the default class, and a pod that writes to it                         ─┤
+               └─► dry runs of other objects                                                         ─┘
 
-It also deletes the namespace if the connection breaks, and those of runs whose master has lost its power.
+The branches run at the same time, and the failure of one does not end the others. The pods run `pod_program`.
 `provisioning.check.decisions.pod_tests` interprets the result.
 """
 
 import json
+import secrets
 import signal
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from functools import cache
-from importlib.resources import files
+from functools import cache, partial
+from threading import get_ident
 from typing import Any
 
-from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import status_of
-from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.api.conditions import condition_of, is_condition_true
+from k8sfromscratch.api.objects import spec_of, status_of
+from k8sfromscratch.api.pods.problems import describe_reason, explain_pod, find_cause, select_events, shorten
 from k8sfromscratch.core.backoff import pace_s
-from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool import pod_program, pod_test_namespace
+from k8sfromscratch.machine_tool import pod_test_objects as objects
 from k8sfromscratch.machine_tool.api import Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ToolError
-from k8sfromscratch.machine_tool.pod_program import PORT
+from k8sfromscratch.machine_tool.pod_program import DNS_PORT, PORT
+from k8sfromscratch.machine_tool.pod_test_namespace import NAMESPACES
+from k8sfromscratch.machine_tool.pod_test_objects import LABEL, NAME, ORDINARY, PROGRAM, WRITER
 
-NAME = "kfs-check"
-LABEL = "k8sfromscratch.io/check"
-NAMESPACES = "/api/v1/namespaces"
 INGRESS = "ingress-nginx-controller"
 START_S = 60.0
-ENDPOINTS_S = 30.0
+CONTROLLERS_S = 30.0
+"""Longer than the change of a leader."""
 REACH_S = 10.0
-DELETE_S = 30.0
+REQUEST_S = 35.0
+"""Longer than the apiserver waits for a webhook, so that its error arrives."""
 LIFE_S = 600
 POLL_S = 0.3
 """The machine's `timeout_factor` multiplies these times."""
-PROGRAM = [layout.PYTHON, "-I", "-S", "-c", "import os; exec(os.environ['PROGRAM'])"]
 
 
-def run(nodes: Sequence[str], addons: Collection[str], timeout_factor: float) -> dict[str, Any]:
-    """`addons` are some of `dns`, `ingress`, `volumes` and `metrics`. Each text in the result is an error, or empty:
-
-    refused, volume, metrics
-    pods        node → start, exec, logs, service, api, dns, ingress, `to NODE`; `mtu`; `received`: node → `small`, `full`
-    left        the namespace, if it still exists
-    """
+def run(plan: Mapping[str, Any], timeout_factor: float) -> dict[str, Any]:
+    """`plan` has the fields of `PodTestPlan`, and the result those of `PodTestResult`, in `provisioning.check.decisions`."""
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
-    test = PodTest(nodes, addons, timeout_factor)
-    try:
-        test.result["refused"] = _attempt(test.create)
-        if not test.result["refused"]:
-            test.run()
-    finally:
-        test.delete()
-    return test.result
+    test = PodTest(plan, timeout_factor, partial(connect, REQUEST_S * timeout_factor))
+    with pod_test_namespace.guard(pod_test_namespace.build_removal(test.namespace)):
+        return test.run()
 
 
 def _attempt(work: Callable[[], str | None]) -> str:
+    """Returns the problem that the work returns or raises, or ""."""
     try:
         return work() or ""
     except (ToolError, OSError) as error:
-        return str(getattr(error, "reason", error))[-400:]
+        return shorten(str(getattr(error, "reason", error)))
 
 
-def build_pod(name: str, node: str, image: str, life_s: int) -> Object:
-    """It meets the Pod Security Standard `restricted` and policies that demand limits, and fits on a full node."""
-    container = {
-        "name": "check",
-        "image": image,
-        "imagePullPolicy": "Never",
-        "command": [*PROGRAM, "serve"],
-        "env": [{"name": "PROGRAM", "value": files(__package__).joinpath("pod_program.py").read_text()}],
-        "resources": {"requests": {"cpu": "0", "memory": "0"}, "limits": {"cpu": "1", "memory": "128Mi"}},
-        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
-    }
-    spec = {
-        "containers": [container],
-        "nodeSelector": {"kubernetes.io/hostname": node},
-        "tolerations": [{"operator": "Exists"}],
-        "securityContext": {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}},
-        "serviceAccountName": NAME,
-        "automountServiceAccountToken": False,
-        "dnsConfig": {"options": [{"name": "timeout", "value": "1"}, {"name": "attempts", "value": "1"}]},
-        "restartPolicy": "Never",
-        "activeDeadlineSeconds": life_s,
-        "terminationGracePeriodSeconds": 1,
-    }
-    return {"metadata": {"name": name, "labels": {LABEL: ""}}, "spec": spec}
+def list_slices(api: Api, namespace: str, service: str) -> list[Object]:
+    path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
+    return api.list_items(f"{path}?labelSelector=kubernetes.io/service-name%3D{service}")
+
+
+def list_ready_endpoints(endpoint_slice: Object) -> list[Object]:
+    endpoints = endpoint_slice.get("endpoints") or ()
+    return [endpoint for endpoint in endpoints if endpoint.get("conditions", {}).get("ready", True)]
 
 
 def list_serving_nodes(api: Api, namespace: str, service: str) -> set[str]:
     """Returns the nodes on which a Service has a ready endpoint."""
-    path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
-    slices = api.list_items(f"{path}?labelSelector=kubernetes.io/service-name%3D{service}")
-    endpoints = [endpoint for endpoint_slice in slices for endpoint in endpoint_slice.get("endpoints") or ()]
-    return {endpoint.get("nodeName", "") for endpoint in endpoints if endpoint.get("conditions", {}).get("ready")}
+    slices = list_slices(api, namespace, service)
+    return {endpoint.get("nodeName", "") for found in slices for endpoint in list_ready_endpoints(found)}
 
 
 class PodTest:
-    def __init__(self, nodes: Sequence[str], addons: Collection[str], timeout_factor: float) -> None:
-        self._nodes = nodes
-        self._addons = addons
+    def __init__(self, plan: Mapping[str, Any], timeout_factor: float, connect_api: Callable[[], Api]) -> None:
+        self._plan = plan
         self._timeout_factor = timeout_factor
-        self._connect = cache(lambda _: connect(3 * REACH_S * timeout_factor))
-        """Each thread has its own client."""
-        self._api: Api = self._connect("")
-        self._namespace = ""
-        self._volume = ""
+        self._life_s = round(LIFE_S * timeout_factor)
+        self._connect = cache(lambda _: connect_api())
+        self.namespace = f"{NAME}-{secrets.token_hex(3)}"
+        self._root = f"{NAMESPACES}/{self.namespace}"
+        self._image = ""
+        self._service_address = ""
         self._targets: dict[str, tuple[str, int, str]] = {}
         self._addresses: dict[str, list[str]] = {}
-        self.result: dict[str, Any] = {"pods": {node: {} for node in nodes}, "volume": "", "metrics": "", "left": ""}
+        self._result: dict[str, Any] = {"pods": {}, "refused": {}}
 
     @property
-    def _root(self) -> str:
-        return f"{NAMESPACES}/{self._namespace}"
+    def _api(self) -> Api:
+        """Each thread has its own client."""
+        return self._connect(get_ident())
+
+    def run(self) -> dict[str, Any]:
+        try:
+            self._image = self._get(f"{NAMESPACES}/kube-public/configmaps/kfs-agent")["data"]["image"]
+            _attempt(lambda: pod_test_namespace.delete_abandoned(self._api, self._life_s))
+            if self._submit("a namespace", lambda: pod_test_namespace.create(self._api, self.namespace)):
+                self._run_branches()
+        finally:
+            if not pod_test_namespace.delete(self._api, self.namespace, self._timeout_factor):
+                self._result["left"] = self.namespace
+        return self._result
+
+    def _run_branches(self) -> None:
+        topics = self._plan["topics"]
+        branches: list[Callable[[], object]] = [*self._list_dry_runs()]
+        if "metrics" in topics:
+            branches.append(self._test_metrics)
+        self._result["controllers"] = self._wait(CONTROLLERS_S, self._explain_namespace)
+        if not self._result["controllers"]:
+            branches.append(self._test_nodes)
+            branches += [self._test_deployment] if self._plan["has_open_node"] else []
+            branches += [self._test_volume] if "volumes" in topics else []
+        with ThreadPoolExecutor(len(branches)) as pool:
+            for branch in [pool.submit(branch) for branch in branches]:
+                branch.result()
+
+    # Requests
 
     def _get(self, path: str) -> Object:
         if (found := self._api.request("GET", path)) is None:
             raise ToolError(f"{path} does not exist")
         return dict(found)
+
+    def _submit(self, subject: str, request: Callable[[], None]) -> bool:
+        """Returns true if the API accepts the request. Otherwise it records the error."""
+        if error := _attempt(request):
+            self._result["refused"][subject] = error
+        return not error
+
+    def _create(self, subject: str, path: str, manifest: Object) -> bool:
+        def post() -> None:
+            self._api.request("POST", path, manifest)
+
+        return self._submit(subject, post)
 
     def _wait(self, within_s: float, find_problem: Callable[[], str]) -> str:
         until_s = time.monotonic() + within_s * self._timeout_factor
@@ -128,155 +146,256 @@ class PodTest:
                 return problem
             time.sleep(min(pace_s(POLL_S * self._timeout_factor, now_s - asked_s), POLL_S * self._timeout_factor**2))
 
-    def create(self) -> None:
-        api = self._api
+    def _list_warnings(self) -> list[Object]:
+        return self._api.list_items(f"{self._root}/events?fieldSelector=type%3DWarning")
+
+    def _wait_for_pod(self, name: str, is_done: Callable[[Object], bool], find_error: Callable[[Object], str]) -> str:
+        """Returns "" or the problem. A pod that is only slow gets more time than one with an error."""
+        path = f"{self._root}/pods/{name}"
+        for _ in range(round(START_S / REACH_S)):
+            if not self._wait(REACH_S, lambda: "" if is_done(self._get(path)) else "waiting"):
+                return ""
+            if error := _attempt(lambda: find_error(self._get(path))):
+                return error
+        return _attempt(lambda: explain_pod(self._get(path), self._list_warnings()))
+
+    def _find_cause(self, pod: Object) -> str:
+        return find_cause(pod, self._list_warnings())
+
+    # The namespace and admission
+
+    def _explain_namespace(self) -> str:
+        """No pod with a token starts without these objects."""
+        for subject, path in (
+            ("ServiceAccount default", "serviceaccounts/default"),
+            ("ConfigMap kube-root-ca.crt", "configmaps/kube-root-ca.crt"),
+        ):
+            if not self._api.request("GET", f"{self._root}/{path}"):
+                return f"a new namespace gets no {subject}"
+        return ""
+
+    def _list_dry_runs(self) -> list[Callable[[], bool]]:
+        """A dry run passes admission, but starts no add-on and leaves nothing in the user's namespace."""
         named = {"metadata": {"name": NAME}}
-        life_s = round(LIFE_S * self._timeout_factor)
-        for namespace in api.list_items(f"{NAMESPACES}?labelSelector={LABEL}"):
-            old = namespace["metadata"]
-            is_ours = old.get("generateName") == f"{NAME}-" and "deletionTimestamp" not in old
-            if is_ours and time.time() - parse_time(old["creationTimestamp"]).timestamp() > life_s:
-                api.request("DELETE", f"{NAMESPACES}/{old['name']}")
-        image = self._get(f"{NAMESPACES}/kube-public/configmaps/kfs-agent")["data"]["image"]
-        created = api.request("POST", NAMESPACES, {"metadata": {"generateName": f"{NAME}-", "labels": {LABEL: ""}}})
-        self._namespace = created["metadata"]["name"]
-        api.request("POST", f"{self._root}/serviceaccounts", named)
-        spec = {"selector": {LABEL: ""}, "ports": [{"port": PORT}], "internalTrafficPolicy": "Local"}
-        service = api.request("POST", f"{self._root}/services", {**named, "spec": spec})
-        self._targets["service"] = service["spec"]["clusterIP"], PORT, NAME
-        self._targets["api"] = self._get(f"{NAMESPACES}/default/services/kubernetes")["spec"]["clusterIP"], 443, ""
-        if "dns" in self._addons:
-            self._targets["dns"] = NAME, PORT, NAME
-        if "ingress" in self._addons:
-            self._create_ingress()
-        if "volumes" in self._addons:
-            self._create_claim()
-        for node in self._nodes:
-            api.request("POST", f"{self._root}/pods", build_pod(node, node, image, life_s))
+        requests = {
+            "a ConfigMap": (f"{self._root}/configmaps", named),
+            "a Secret": (f"{self._root}/secrets", named),
+            "a pod in the namespace default": (f"{NAMESPACES}/default/pods", objects.build_plain_pod(self._image)),
+        }
+        if "volumes" not in self._plan["topics"]:
+            requests["a claim"] = f"{self._root}/persistentvolumeclaims", objects.build_claim()
+        if "ingress" not in self._plan["topics"]:
+            requests["an Ingress"] = self._ingresses, objects.build_ingress(self._host)
+        return [
+            partial(self._create, subject, f"{path}?dryRun=All", manifest)
+            for subject, (path, manifest) in requests.items()
+        ]
 
-    def _create_ingress(self) -> None:
-        host = f"{self._namespace}.invalid"
-        backend = {"service": {"name": NAME, "port": {"number": PORT}}}
-        rule = {"host": host, "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}}
-        ingress = {"metadata": {"name": NAME}, "spec": {"ingressClassName": "nginx", "rules": [rule]}}
-        self._api.request("POST", f"/apis/networking.k8s.io/v1/namespaces/{self._namespace}/ingresses", ingress)
-        controller = self._get(f"{NAMESPACES}/kube-system/services/{INGRESS}")
-        self._targets["ingress"] = controller["spec"]["clusterIP"], 80, host
+    @property
+    def _ingresses(self) -> str:
+        return f"/apis/networking.k8s.io/v1/namespaces/{self.namespace}/ingresses"
 
-    def _create_claim(self) -> None:
-        metadata = {"name": NAME, "annotations": {"volume.kubernetes.io/selected-node": self._nodes[-1]}}
-        size = {"requests": {"storage": "1Mi"}}
-        spec = {"storageClassName": "local-path", "accessModes": ["ReadWriteOnce"], "resources": size}
-        claim = self._api.request("POST", f"{self._root}/persistentvolumeclaims", {"metadata": metadata, "spec": spec})
-        self._volume = f"/api/v1/persistentvolumes/pvc-{claim['metadata']['uid']}"
+    @property
+    def _host(self) -> str:
+        return f"{self.namespace}.invalid"
 
-    def run(self) -> None:
-        with ThreadPoolExecutor(len(self._nodes)) as pool:
-            for key, step in (
-                ("start", self._start),
-                ("logs", self._listen),
-                ("exec", self._exec),
-                ("logs", self._read),
-            ):
-                pods = self.result["pods"]
+    def _test_metrics(self) -> None:
+        def read() -> None:
+            self._get("/apis/metrics.k8s.io/v1beta1/nodes")
+
+        self._result["metrics"] = _attempt(read)
+
+    # An ordinary pod
+
+    def _test_deployment(self) -> None:
+        root = f"/apis/apps/v1/namespaces/{self.namespace}"
+        requests = objects.NO_REQUESTS if self._could_preempt() else objects.SMALL_REQUESTS
+        deployment = objects.build_deployment(self._plan["nodes"], self._image, requests)
+        if not self._create("a Deployment", f"{root}/deployments", deployment):
+            return
+        pods: list[Object] = []
+
+        def explain() -> str:
+            pods[:] = self._api.list_items(f"{self._root}/pods?labelSelector={LABEL}%3D{ORDINARY}")
+            if pods:
+                return ""
+            replica_sets = self._api.list_items(f"{root}/replicasets")
+            for replica_set in replica_sets:
+                if failure := condition_of(replica_set, "ReplicaFailure"):
+                    self._result["refused"]["the pod of a Deployment"] = shorten(failure.get("message", ""))
+                    return ""
+            return "a new ReplicaSet gets no pod" if replica_sets else "a new Deployment gets no ReplicaSet"
+
+        def is_ready(pod: Object) -> bool:
+            self._result["ordinary_node"] = spec_of(pod).get("nodeName", "")
+            return is_condition_true(pod, "Ready")
+
+        if problem := self._wait(CONTROLLERS_S, explain):
+            self._result["controllers"] = problem
+        elif pods:
+            self._result["ordinary"] = self._wait_for_pod(pods[0]["metadata"]["name"], is_ready, self._find_cause)
+
+    def _could_preempt(self) -> bool:
+        """Returns whether the scheduler may evict a user's pod to make room for a pod without a priority class."""
+        classes = self._api.list_items("/apis/scheduling.k8s.io/v1/priorityclasses")
+        return any(found.get("globalDefault") or found.get("value", 0) < 0 for found in classes)
+
+    # A volume
+
+    def _test_volume(self) -> None:
+        claims = f"{self._root}/persistentvolumeclaims"
+        writer = objects.build_writer(self._plan["nodes"], self._image, self._life_s)
+        if not self._create("a claim", claims, objects.build_claim()):
+            return
+        if not self._create("a pod with a volume", f"{self._root}/pods", writer):
+            return
+
+        def has_written(pod: Object) -> bool:
+            self._result["volume_node"] = spec_of(pod).get("nodeName", "")
+            return status_of(pod).get("phase") == "Succeeded"
+
+        def find_error(pod: Object) -> str:
+            if spec_of(pod).get("nodeName"):
+                return self._find_cause(pod)
+            warnings = select_events(self._get(f"{claims}/{NAME}"), self._list_warnings())
+            return describe_reason(warnings[-1]) if warnings else ""
+
+        def explain_claim() -> str:
+            claim = self._get(f"{claims}/{NAME}")
+            events = select_events(claim, self._api.list_items(f"{self._root}/events"))
+            causes = [event for event in events if event.get("reason") != "WaitForFirstConsumer"]
+            return describe_reason(causes[-1]) if causes and status_of(claim).get("phase") != "Bound" else ""
+
+        problem = self._wait_for_pod(WRITER, has_written, find_error)
+        self._result["volume"] = problem and (_attempt(explain_claim) or problem)
+
+    # A probe on each node
+
+    def _test_nodes(self) -> None:
+        self._create_targets()
+        pods = self._result["pods"]
+        steps = (
+            ("start", self._start),
+            ("logs", self._listen),
+            ("exec", self._exec),
+            ("logs", self._read),
+        )
+        with ThreadPoolExecutor(len(self._plan["nodes"])) as pool:
+            created = pool.map(self._create_probe, self._plan["nodes"])
+            pods |= {node: {} for node, is_created in zip(self._plan["nodes"], created, strict=True) if is_created}
+            for key, step in steps:
                 nodes = [node for node, pod in pods.items() if not any(map(pod.get, ("start", "logs", "exec")))]
                 for node, problem in zip(nodes, pool.map(step, nodes), strict=True):
                     pods[node][key] = problem
-        if self._volume:
-            self.result["volume"] = self._wait(REACH_S, self._explain_claim)
-        if "metrics" in self._addons:
-            self.result["metrics"] = _attempt(self._read_metrics)
 
-    def _read_metrics(self) -> None:
-        self._get("/apis/metrics.k8s.io/v1beta1/nodes")
+    def _create_targets(self) -> None:
+        if not self._create("a Service", f"{self._root}/services", objects.build_service()):
+            return
+        self._service_address = self._get(f"{self._root}/services/{NAME}")["spec"]["clusterIP"]
+        self._targets["service"] = self._service_address, PORT, NAME
+        if "ingress" in self._plan["topics"]:
+            controller = self._get(f"{NAMESPACES}/kube-system/services/{INGRESS}")
+            if self._create("an Ingress", self._ingresses, objects.build_ingress(self._host)):
+                self._targets["ingress"] = controller["spec"]["clusterIP"], 80, self._host
 
-    def _explain_claim(self) -> str:
-        is_bound = status_of(self._get(f"{self._root}/persistentvolumeclaims/{NAME}")).get("phase") == "Bound"
-        return "" if is_bound else self._read_warning(self._api, NAME) or "it stays Pending"
-
-    def _read_warning(self, api: Api, name: str) -> str:
-        events = api.list_items(f"{self._root}/events?fieldSelector=type%3DWarning,involvedObject.name%3D{name}")
-        return "".join(f"{event['reason']}: {event['message'][-300:]}" for event in events[-1:])
+    def _create_probe(self, node: str) -> bool:
+        return self._create("a pod", f"{self._root}/pods", objects.build_probe(node, self._image, self._life_s))
 
     def _start(self, node: str) -> str:
-        """A pod that is only slow gets more time than one with a warning."""
-        api = self._connect(node)
-
-        def explain() -> str:
-            pod = api.request("GET", f"{self._root}/pods/{node}") or {}
+        def is_running(pod: Object) -> bool:
             status = status_of(pod)
-            scheduled = condition_of(pod, "PodScheduled") or {"message": "no scheduler responds"}
             if status.get("phase") == "Running" and status.get("podIPs"):
                 self._addresses[node] = [address["ip"] for address in status["podIPs"]]
-                return ""
-            states = [
-                state for container in status.get("containerStatuses", ()) for state in container["state"].values()
-            ]
-            reasons = (source.get(key) for source in (scheduled, status, *states) for key in ("reason", "message"))
-            return ": ".join(filter(None, reasons))[:300] or "its kubelet has not reported"
+            return node in self._addresses
 
-        for _ in range(round(START_S / REACH_S)):
-            if not (problem := self._wait(REACH_S, explain)):
-                break
-            if warning := _attempt(lambda: self._read_warning(api, node)):
-                return warning if problem == "ContainerCreating" else problem
-        return problem
+        return self._wait_for_pod(f"on-{node}", is_running, self._find_cause)
 
     def _read_log(self, node: str) -> list[str]:
-        return (self._connect(node).request_text("GET", f"{self._root}/pods/{node}/log") or "").splitlines()
+        return (self._api.request_text("GET", f"{self._root}/pods/on-{node}/log?container=check") or "").splitlines()
 
     def _listen(self, node: str) -> str:
         return self._wait(REACH_S, lambda: "" if self._read_log(node) else "the log is empty")
 
     def _explain_endpoints(self, node: str) -> str:
-        api = self._connect(node)
-        if node not in list_serving_nodes(api, self._namespace, NAME):
-            return "the pod is not an endpoint"
-        if "ingress" in self._addons and not list_serving_nodes(api, "kube-system", INGRESS):
-            return "the ingress controller has not started"
+        if self._service_address and node not in list_serving_nodes(self._api, self.namespace, NAME):
+            return "a ready pod does not become an endpoint of its Service"
         return ""
 
     def _exec(self, node: str) -> str:
-        """Slow controllers do not use up the time for the connections. If they never act, the connections fail."""
-        self._wait(ENDPOINTS_S, lambda: self._explain_endpoints(node))
-        peers = [address for other, addresses in self._addresses.items() if other != node for address in addresses]
-        others = {f"to {other}": (ips[0], PORT, NAME) for other, ips in self._addresses.items() if other != node}
-        job = {
-            "node": node,
-            "peers": peers,
-            "targets": self._targets | others,
-            "within_s": REACH_S * self._timeout_factor,
-        }
+        """Slow controllers do not use up the time for the connections."""
+        pod = self._result["pods"][node]
+        pod["endpoint"] = self._wait(CONTROLLERS_S, lambda: self._explain_endpoints(node))
+        within_s = REACH_S * self._timeout_factor
 
         def test() -> None:
-            output = self._connect(node).execute(f"{self._root}/pods/{node}", [*PROGRAM, "test", json.dumps(job)])
-            self.result["pods"][node] |= json.loads(output)
+            job = self._build_job(node, has_endpoint=not pod["endpoint"]) | {"within_s": within_s}
+            output = self._api.execute(f"{self._root}/pods/on-{node}", [*PROGRAM, "test", json.dumps(job)])
+            pod.update(_parse_report(output))
 
-        return _attempt(test)
+        with ThreadPoolExecutor(1) as pool:
+            from_master = pool.submit(pod_program.reach, self._addresses[node][0], PORT, NAME, within_s)
+            problem = _attempt(test)
+        pod["from master"] = from_master.result()
+        return problem
+
+    def _build_job(self, node: str, *, has_endpoint: bool) -> dict[str, Any]:
+        """Returns the arguments of `pod_program.test`."""
+        others = {other: addresses for other, addresses in self._addresses.items() if other != node}
+        targets = {f"to {other}": (addresses[0], PORT, NAME) for other, addresses in others.items()}
+        job: dict[str, Any] = {
+            "node": node,
+            "peers": [address for addresses in others.values() for address in addresses],
+            "targets": targets | (self._targets if has_endpoint else {}),
+            "name": (),
+            "questions": {},
+        }
+        outside_name = f"{self.namespace}.{pod_program.OUTSIDE_ZONE}"
+        server, _ = self._plan["name_servers"].get(node, ("", ""))
+        if server and not server.startswith("127.") and ":" not in server + self._addresses[node][0]:
+            job["questions"]["egress"] = server, DNS_PORT, outside_name, [*pod_program.STATUSES.values()], False
+        if "dns" in self._plan["topics"]:
+            job["name"] = (NAME, self._service_address) if self._service_address else ("kubernetes.default", "")
+            job["questions"] |= self._build_dns_questions(outside_name)
+        return job
+
+    def _build_dns_questions(self, outside_name: str) -> dict[str, Any]:
+        """Asks each replica, because a client that repeats its query does not notice that one of them fails."""
+        inside_name = f"kubernetes.default.svc.{self._plan['cluster_domain']}"
+        questions: dict[str, Any] = {"dns tcp": ("", DNS_PORT, inside_name, ["NOERROR"], True)}
+        for endpoint_slice in list_slices(self._api, "kube-system", "kube-dns"):
+            ports = [port["port"] for port in endpoint_slice.get("ports") or () if port.get("protocol") == "UDP"]
+            for endpoint in list_ready_endpoints(endpoint_slice):
+                node = endpoint.get("nodeName")
+                if not ports or node not in self._addresses:
+                    continue
+                server = endpoint["addresses"][0], ports[0]
+                questions[f"dns at {node}"] = *server, inside_name, ["NOERROR"], False
+                if node in self._plan["name_servers"]:
+                    accepted = ["NOERROR", "NXDOMAIN", self._plan["name_servers"][node][1]]
+                    questions[f"outside at {node}"] = *server, outside_name, accepted, False
+        return questions
 
     def _read(self, node: str) -> str:
         """The runtime may need a moment to write the last lines."""
-        pod = self.result["pods"][node]
-        senders = self._addresses.keys() - {node}
+        pods = self._result["pods"]
+        senders = [other for other in self._addresses if other != node and "mtu" in pods[other]]
 
         def count() -> str:
             lines = {*self._read_log(node)}
             own = self._addresses[node]
-            pod["received"] = {
+            pods[node]["received"] = {
                 other: [kind for kind in ("small", "full") if {f"{other} {ip} {kind}" for ip in own} <= lines]
                 for other in senders
             }
-            return "" if all("full" in kinds for kinds in pod["received"].values()) else "incomplete"
+            return "" if all("full" in kinds for kinds in pods[node]["received"].values()) else "incomplete"
 
         return self._wait(REACH_S / 5, count).removesuffix("incomplete")
 
-    def delete(self) -> None:
-        def remove() -> str:
-            found = self._api.request("GET", self._root)
-            if found and "deletionTimestamp" not in found["metadata"]:
-                self._api.request("DELETE", f"{self._root}/pods")  # the namespace's controller waits some seconds
-                self._api.request("DELETE", self._root)
-            return "exists" if found or (self._volume and self._api.request("GET", self._volume)) else ""
 
-        if self._namespace and self._wait(DELETE_S, remove):
-            self.result["left"] = self._namespace
+def _parse_report(output: str) -> dict[str, str]:
+    """Returns the result of `pod_program.test`. It comes from a worker, so it cannot set what the master has observed."""
+    try:
+        report = {str(key): shorten(str(value)) for key, value in json.loads(output).items()}
+    except (ValueError, AttributeError):
+        raise ToolError(f"the output is not that of the test: {output}") from None
+    return {key: text for key, text in report.items() if key not in ("start", "logs", "endpoint", "received")}

@@ -1,1 +1,1 @@
-"""Properties that the API defines for pods: their containers, their resources, and mirror pods."""
+"""Properties that the API defines for pods: their containers, their resources, their problems, and mirror pods."""

@@ -1,28 +1,43 @@
 """Reads a cluster for `provisioning.check.decisions`. `kfs cluster check` shows the result, and so does a deployment whose wait fails.
 
-all machines, by SSH ─► the objects of a master's API ─► a pod on each node without a known failure
+all machines, by SSH ─► the objects of a master's API ─► pods on the nodes without a known failure ─► clues for the failures
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from typing import Any, NoReturn
 
-from k8sfromscratch.api import on_demand
 from k8sfromscratch.api.objects import annotations_of, key_of
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
 from k8sfromscratch.machine_tool.objects import ANNOTATION, LAST_APPLIED
 from k8sfromscratch.machine_tool.probe import TIMED_OUT
-from k8sfromscratch.provisioning.check.decisions.findings import APPLY, TOPICS, Diagnosis, Finding, Topic, list_broken
+from k8sfromscratch.provisioning.check.decisions.addons import judge_addons, judge_edits
+from k8sfromscratch.provisioning.check.decisions.applications import judge_applications, judge_workloads
+from k8sfromscratch.provisioning.check.decisions.clues import add_clues, needs_clues
+from k8sfromscratch.provisioning.check.decisions.findings import (
+    APPLY,
+    REPAIR_FIRST,
+    TOPICS,
+    Diagnosis,
+    Finding,
+    Topic,
+    list_broken,
+)
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume, judge_objects
-from k8sfromscratch.provisioning.check.decisions.observations import Observed, list_examined
-from k8sfromscratch.provisioning.check.decisions.pod_tests import judge_pod_test, list_unjudged_topics
+from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects, Clues, Observed
+from k8sfromscratch.provisioning.check.decisions.pod_test_plan import list_skipped_addons, plan_pod_test
+from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, run_on_all
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
+from k8sfromscratch.provisioning.preflight.checks import build_requirements
+from k8sfromscratch.provisioning.preflight.requirements import review_node
 from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume, list_claimed_volumes
 
@@ -30,7 +45,6 @@ NAMESPACES = ("kube-system", "monitoring")
 """Those of the add-ons."""
 WITH_API = TOPICS[TOPICS.index("nodes") :]
 WITH_PODS = TOPICS[TOPICS.index("pods") :]
-CONTROLLERS = ("kube-controller-manager", "kube-scheduler")
 FIRST_WAIT_S = 20
 """After this time, a deployment checks whether further waiting can help."""
 CRASHES_MAX = 3
@@ -38,42 +52,114 @@ CRASHES_MAX = 3
 
 
 def diagnose(deployment: Deployment, *, with_pods: bool) -> Diagnosis:
-    machines = observe_machines(deployment)
-    findings = judge_machines(list(machines.values()))
-    skipped: dict[Topic, str] = {}
-    if deployment.settings.external_etcd:
-        skipped["etcd"] = "it is your own"
-    if not deployment.settings.backups:
-        skipped["backups"] = "the file has no setting `backups`"
-    masters = [master for master in deployment.masters if _serves(machines[master], "kube-apiserver")]
-    if not masters or "" in list_broken(findings):
-        return Diagnosis(tuple(findings), skipped | dict.fromkeys(WITH_API, "the API does not work"))
-    master = min(masters, key=lambda master: any(finding.machine == master.name for finding in findings))
-    try:
-        objects = master.remote.read_cluster_objects(NAMESPACES)
-        names = [machine.name for machine, _ in list_examined(list(machines.values()))]
-        addons = build_addon_pods(objects, names)
-        findings += judge_objects(objects, addons, list_broken(findings))
-        findings += judge_writers(objects["heavy_writers"], deployment.clock.now().timestamp())
-        broken = list_broken(findings)
-        nodes = [name for name in names if name not in broken]
-        has_controllers = all(any(_serves(seen, name) for seen in machines.values()) for name in CONTROLLERS)
-        if with_pods and nodes and has_controllers and "" not in broken:
-            unused = _list_untested_addons(deployment, addons, has_failures=bool(broken))
-            tested = [topic.lower() for topic in WITH_PODS[WITH_PODS.index("DNS") :] if topic not in unused]
-            result = master.remote.test_pods(nodes, tested)
-            has_flannel = master.settings.cni == "flannel"
-            findings += judge_pod_test(result, _name_traffic(master), objects["edited"], has_flannel=has_flannel)
-            skipped |= dict.fromkeys(list_unjudged_topics(result, findings), "repair the failures first") | unused
+    return _Inquiry(deployment).run(with_pods=with_pods)
+
+
+class _Inquiry:
+    """One diagnosis. Each step adds its findings, and the topics that it cannot test."""
+
+    def __init__(self, deployment: Deployment) -> None:
+        self._deployment = deployment
+        self._machines: Mapping[Machine, Observed] = {}
+        self._findings: list[Finding] = []
+        self._skipped: dict[Topic, str] = {}
+        self._notes: dict[Topic, str] = {}
+        self._clues: Mapping[str, Clues] = {}
+
+    def run(self, *, with_pods: bool) -> Diagnosis:
+        self._machines = observe_machines(self._deployment)
+        observed = list(self._machines.values())
+        self._findings += judge_machines(observed)
+        if self._deployment.settings.external_etcd:
+            self._skipped["etcd"] = "it is your own"
+        if not self._deployment.settings.backups:
+            self._skipped["backups"] = "the file has no setting `backups`"
+        masters = [master for master in self._deployment.masters if _serves(self._machines[master], "kube-apiserver")]
+        if not masters or "" in list_broken(self._findings):
+            self._skipped |= dict.fromkeys(WITH_API, "the API does not work")
         else:
-            skipped |= dict.fromkeys(WITH_PODS, "repair the failures first")
+            master = min(masters, key=lambda master: any(finding.machine == master.name for finding in self._findings))
+            try:
+                self._examine_cluster(master, with_pods=with_pods)
+            except StepFailed as error:
+                self._findings.append(Finding("nodes", master.name, f"the API cannot be used ({error})", APPLY))
+                self._skipped |= dict.fromkeys(WITH_API, "the API does not work")
+        self._read_clues(self._findings)
+        return Diagnosis(tuple(add_clues(self._findings, observed, self._clues)), self._skipped, self._notes)
+
+    def _examine_cluster(self, master: Master, *, with_pods: bool) -> None:
+        objects = master.remote.read_cluster_objects(NAMESPACES)
+        applications = ApplicationObjects(**objects["applications"])
+        examined = [machine for machine, seen in self._machines.items() if seen.found]
+        addons = build_addon_pods(objects, [machine.name for machine in examined])
+        now_s = self._deployment.clock.now().timestamp()
+        findings = self._findings
+        findings += judge_objects(objects, addons, list_broken(findings))
+        findings += judge_writers(objects["heavy_writers"], now_s)
+        findings += judge_applications(applications)
         if with_pods:
-            examined = [machine for machine in machines if machine.name in names]
+            self._test_pods(master, objects, applications, addons)
             findings += map(describe_missing_volume, _list_missing_volumes(master, examined))
-    except StepFailed as error:
-        findings.append(Finding("nodes", master.name, f"the API cannot be used ({error})", APPLY))
-        skipped |= dict.fromkeys(WITH_API, "the API does not work")
-    return Diagnosis(tuple(findings), skipped)
+        else:
+            self._skipped |= dict.fromkeys(WITH_PODS, REPAIR_FIRST)
+        findings += judge_addons(objects, addons, applications.warnings, list_broken(findings))
+        findings += judge_edits(objects, findings)
+        if all(finding.is_warning for finding in findings):
+            findings += judge_workloads(applications, now_s)
+            self._notes["workloads"] = "only those that do not start"
+        else:
+            self._skipped["workloads"] = REPAIR_FIRST
+
+    def _test_pods(
+        self, master: Master, objects: Mapping[str, Any], applications: ApplicationObjects, addons: AddonPods
+    ) -> None:
+        settings = self._deployment.settings
+        names = {*addons.deployed} - list_broken(self._findings)
+        nodes = [node for node in objects["nodes"] if key_of(node) in names]
+        has_image = not any(reference.startswith("configmap/kfs-agent") for reference in objects["missing"])
+        if not nodes or not has_image or not self._is_served("kube-controller-manager"):
+            self._skipped |= dict.fromkeys(WITH_PODS, REPAIR_FIRST)
+            return
+        switches: dict[Topic, bool] = {"DNS": settings.addons.dns, "metrics": settings.addons.metrics}
+        unused = list_skipped_addons(objects, applications, addons, names, switches)
+        has_scheduler = self._is_served("kube-scheduler")
+        if not has_scheduler:
+            unused.setdefault("volumes", REPAIR_FIRST)
+        observed = list(self._machines.values())
+        plan = plan_pod_test(observed, nodes, unused, settings.cluster_domain, has_scheduler=has_scheduler)
+        result = master.remote.test_pods(plan)
+        setting = Setting(
+            _name_traffic(master),
+            has_flannel=master.settings.cni == "flannel",
+            dns_address=master.data.dns_address,
+            edited=objects["edited"],
+            applications=applications,
+            leases=objects["leases"],
+        )
+        self._read_clues([*self._findings, *judge_pod_test(result, setting)])
+        suspects = [name for name, clues in self._clues.items() if clues.dropping_rules or clues.devices]
+        findings = judge_pod_test(result, replace(setting, suspects=suspects))
+        self._findings += findings
+        self._skipped |= dict.fromkeys(list_unjudged_topics(result, findings), REPAIR_FIRST) | unused
+        if not plan.has_open_node:
+            self._notes["pods"] = "without a Deployment, because its pod would get no node"
+
+    def _is_served(self, service: str) -> bool:
+        return any(_serves(seen, service) for seen in self._machines.values())
+
+    def _read_clues(self, findings: Sequence[Finding]) -> None:
+        """Reads the machines once, and only if a failure needs it."""
+        if self._clues or not any(map(needs_clues, findings)):
+            return
+        units = sorted({finding.service for finding in findings if finding.service})
+
+        def read(machine: Machine) -> Clues:
+            with suppress(StepFailed):
+                return machine.remote.read_clues(units)
+            return Clues()
+
+        examined = [machine for machine, seen in self._machines.items() if seen.found]
+        self._clues = {machine.name: clues for machine, clues in run_on_all(read, examined).items()}
 
 
 def _list_missing_volumes(master: Master, machines: Sequence[Machine]) -> list[LocalVolume]:
@@ -112,12 +198,17 @@ def _observe(machine: Machine) -> Observed:
     try:
         machine.remote.require_response()
         checks = {name: (check.unit, check.words) for name, check in list_checks(machine).items() if name != "dns"}
-        found = machine.remote.examine(checks, _list_ports(machine), machine.sysctls)
+        ports = _list_ports(machine)
+        found = machine.remote.examine(checks, ports, machine.sysctls)
+        review = review_node(machine.facts, build_requirements(machine, has_fixed_ranges=True))
     except Unreachable as error:
         return Observed(*listed, None, error.reason, is_reached=False, quota_bytes=quota_bytes)
     except StepFailed as error:
         return Observed(*listed, None, str(error).rpartition("\n")[2], quota_bytes=quota_bytes)
-    return Observed(*listed, found, asked_s=(before_s, clock.now().timestamp()), quota_bytes=quota_bytes)
+    if found:  # a machine cannot blame another one for a port that was not in the question
+        found = replace(found, closed_ports=[closed for closed in found.closed_ports if closed[:2] in ports])
+    asked_s = before_s, clock.now().timestamp()
+    return Observed(*listed, found, asked_s=asked_s, quota_bytes=quota_bytes, review=review)
 
 
 def _list_ports(machine: Machine) -> list[tuple[str, int]]:
@@ -141,26 +232,6 @@ def build_addon_pods(found: Mapping[str, Any], deployed: Collection[str]) -> Add
         if annotations_of(workload).keys() & {ANNOTATION, LAST_APPLIED} == {ANNOTATION}
     ]
     return AddonPods(workloads, found["pods"], found["persistentvolumeclaims"], found["nodes"], deployed)
-
-
-def _list_untested_addons(deployment: Deployment, addons: AddonPods, *, has_failures: bool) -> dict[Topic, str]:
-    """A test would start an add-on that waits for its first use, and it would keep running."""
-    workloads = {key_of(workload): workload for workload in addons.workloads}
-    switches = deployment.settings.addons
-    started: dict[Topic, str] = {"volumes": "local-path-provisioner", "ingress": "ingress-nginx-controller"}
-    reasons: dict[Topic, str] = {
-        "DNS": "" if switches.dns else "it is off",
-        "metrics": "" if switches.metrics else "it is off",
-    }
-    for topic, name in started.items():
-        workload = workloads.get(f"kube-system/{name}")
-        if on_demand.is_waiting(workload):
-            reasons[topic] = "it starts with its first use"
-        elif workload is None or workload["spec"].get("replicas") == 0:
-            reasons[topic] = "it is off"
-        else:
-            reasons[topic] = ""
-    return {topic: reason or "repair the failures first" for topic, reason in reasons.items() if reason or has_failures}
 
 
 def _name_traffic(master: Machine) -> str:

@@ -2,15 +2,25 @@
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import asdict
 from typing import Any
 
 from k8sfromscratch.api.backup_status import parse_status
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
-from k8sfromscratch.provisioning.check.decisions.observations import Disk, Examination, Service
+from k8sfromscratch.provisioning.check.decisions.observations import (
+    Clues,
+    Disk,
+    Examination,
+    PodTestPlan,
+    PodTestResult,
+    Service,
+)
 from k8sfromscratch.provisioning.connections.installation import parse_etcd, parse_release
 from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call, checking_answer
 
 EXAMINE_S = 45
+POD_TEST_S = 480
+"""The sum of the test's own time limits, with some room for slow webhooks."""
 
 
 class DiagnosisCalls:
@@ -30,10 +40,13 @@ class DiagnosisCalls:
     def read_cluster_objects(self, namespaces: Sequence[str]) -> dict[str, Any]:
         return dict(self._shell.call("cluster_objects.read", EXAMINE_S, namespaces=namespaces))
 
-    def test_pods(self, nodes: Sequence[str], addons: Sequence[str]) -> dict[str, Any]:
-        return dict(
-            self._shell.call("pod_test.run", nodes=nodes, addons=addons, timeout_factor=self._shell.timeout_factor)
-        )
+    def test_pods(self, plan: PodTestPlan) -> PodTestResult:
+        factor = self._shell.timeout_factor
+        return PodTestResult(**self._shell.call("pod_test.run", POD_TEST_S, plan=asdict(plan), timeout_factor=factor))
+
+    def read_clues(self, units: Sequence[str]) -> Clues:
+        factor = self._shell.timeout_factor
+        return Clues(**self._shell.call("clues.read", EXAMINE_S, units=units, timeout_factor=factor))
 
 
 def _parse_examination(found: Mapping[str, Any]) -> Examination:
@@ -51,5 +64,8 @@ def _parse_examination(found: Mapping[str, Any]) -> Examination:
         unfinished="restore" if found["is_restore_unfinished"] else installed.interrupted_command,
         etcd=parse_etcd(found["etcd"] or {}),
         keys=parse_key_set(found["keys"]) if found["keys"] else None,
+        usage=[(name, used, limit) for name, used, limit in found["usage"]],
+        unwritable=found["unwritable"],
+        name_servers=found["name_servers"],
         backup=parse_status(found["backup"]),
     )

@@ -116,17 +116,13 @@ def _check_downgrade(deployment: Deployment) -> list[str]:
     return []
 
 
-def _check_machine(machine: Machine) -> list[str]:
-    clock = machine.deployment.clock
+def build_requirements(machine: Machine, *, has_fixed_ranges: bool) -> Requirements:
     settings = machine.settings
-    before_s = clock.now().timestamp()
-    facts = machine.facts
-    after_s = clock.now().timestamp()
     ranges = {"pod_cidr": settings.pod_ranges, "service_cidr": settings.service_ranges}
     # Masters also run a kubelet, so the workers' ports apply to every machine.
     groups = {"workers": True, "masters": machine.is_master, "balanced": machine.uses_balancer}
     groups["external etcd"] = settings.external_etcd is not None
-    wanted = Requirements(
+    return Requirements(
         frozenset(filter(groups.get, groups)),
         (machine.address, *machine.ips),
         ranges,
@@ -134,13 +130,21 @@ def _check_machine(machine: Machine) -> list[str]:
         allows_swap=settings.swap == "allow",
         is_compact=settings.control_plane == "compact",
         has_resolv_conf="resolv_conf" in machine.read_user_flags("kubelet_flags"),
-        has_users_plugin=facts.deployed and settings.cni != "flannel",
-        has_fixed_ranges=_has_fixed_ranges(machine.deployment),
+        has_users_plugin=machine.facts.deployed and settings.cni != "flannel",
+        has_fixed_ranges=has_fixed_ranges,
         has_flannel=settings.cni == "flannel",
         runtime=settings.runtime,
         containerd_program=settings.containerd_program,
         has_registries=bool(settings.registry or settings.registries),
     )
+
+
+def _check_machine(machine: Machine) -> list[str]:
+    clock = machine.deployment.clock
+    before_s = clock.now().timestamp()
+    facts = machine.facts
+    after_s = clock.now().timestamp()
+    wanted = build_requirements(machine, has_fixed_ranges=_has_fixed_ranges(machine.deployment))
     for warning in list_warnings(facts, wanted):
         machine.deployment.report.notify(f"{machine.name}: {warning}")
     problems = find_unmet_requirements(facts, wanted, (before_s, after_s))

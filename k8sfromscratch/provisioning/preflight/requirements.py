@@ -4,11 +4,12 @@ The functions have no side effects, so each rule can be tested with simple value
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.check.decisions.machines import FREE_MIN_MB, measure_clock_offset_s
+from k8sfromscratch.provisioning.check.decisions.observations import Review
 from k8sfromscratch.provisioning.cluster import runtimes
 from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB
 from k8sfromscratch.provisioning.cluster.ip_families import NODE_MASK_SIZES
@@ -103,20 +104,10 @@ def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, ask
     `asked_s` is the control host's time before and after the machine was read, because a slow machine needs some time
     to respond.
     """
-    if facts.uid != 0:
-        # Other users cannot read all facts.
-        return [NOT_ROOT.format(uid=facts.uid)]
-    if facts.missing_programs:
-        # The other facts are incomplete then.
-        return [
-            Code.PROGRAM_MISSING.mark(f"the programs {', '.join(facts.missing_programs)} are missing: install them")
-        ]
-    return [
+    return _check_access(facts) or [
         *_check_system(facts),
-        *runtimes.list_problems(
-            facts, requirements.runtime, requirements.containerd_program, has_registries=requirements.has_registries
-        ),
-        *_check_leftovers(facts, requirements),
+        *_check_runtime(facts, requirements),
+        *(() if _is_node(facts) else (*_check_other_plugins(facts, requirements), *_check_static_pods(facts))),
         *_check_resources(facts, requirements),
         *_check_clock(facts, asked_s),
         *_check_kernel(facts, requirements),
@@ -124,6 +115,30 @@ def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, ask
         *_check_ranges(facts, requirements),
         *_check_pod_traffic(facts, requirements),
     ]
+
+
+def review_node(facts: MachineFacts, requirements: Requirements) -> Review:
+    """Applies the rules to a running node, for a diagnosis. That reads the clock and the disks itself."""
+    if not _is_node(facts):
+        return Review()
+    if problems := _check_access(facts):
+        return Review(latent=problems)
+    return Review(
+        harmful=[
+            *_check_network(facts, requirements),
+            *_check_ranges(facts, requirements),
+            *_check_pod_traffic(facts, requirements),
+        ],
+        latent=[
+            *_check_system(facts),
+            *_check_runtime(facts, requirements),
+            *_check_resources(replace(facts, disk_mb={}), requirements),
+            *_check_kernel(facts, requirements),
+        ],
+        other_plugins=[*_check_other_plugins(facts, requirements)],
+        leftovers=[*_check_static_pods(facts)],
+        warnings=[*list_warnings(facts, requirements)],
+    )
 
 
 def list_warnings(facts: MachineFacts, requirements: Requirements) -> Iterator[str]:
@@ -147,15 +162,33 @@ def _is_node(facts: MachineFacts) -> bool:
     return KUBELET in facts.own_units
 
 
-def _check_leftovers(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+def _check_access(facts: MachineFacts) -> list[str]:
+    """Returns the problems with which the other facts are incomplete."""
+    if facts.uid != 0:
+        return [NOT_ROOT.format(uid=facts.uid)]
+    if facts.missing_programs:
+        return [
+            Code.PROGRAM_MISSING.mark(f"the programs {', '.join(facts.missing_programs)} are missing: install them")
+        ]
+    return []
+
+
+def _check_runtime(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    return runtimes.list_problems(
+        facts, requirements.runtime, requirements.containerd_program, has_registries=requirements.has_registries
+    )
+
+
+def _check_other_plugins(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     """On a node of ours, the user may have added such files, for example with Multus."""
-    if _is_node(facts):
-        return
     for file in facts.network_configurations:
         if requirements.has_flannel and file < FLANNEL_CONFIGURATION:
             yield Code.EARLIER_CLUSTER.mark(
                 f"pods would use the network plugin of {file}, because it is the first file of its directory: remove it"
             )
+
+
+def _check_static_pods(facts: MachineFacts) -> Iterable[str]:
     for file in facts.static_pods:
         yield Code.EARLIER_CLUSTER.mark(
             f"the kubelet would start the control plane of another cluster from {file}: run `kubeadm reset`, or remove it"

@@ -11,7 +11,8 @@ import pytest
 from k8sfromscratch import DATA_FORMAT, __version__
 from k8sfromscratch.core.lifecycle.keys import MACHINES, list_encryption_keys
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.check.decisions.pod_tests import judge_pod_test
+from k8sfromscratch.provisioning.check.decisions.observations import PodTestPlan
+from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test
 from k8sfromscratch.provisioning.connections.installation import Installed
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
@@ -179,9 +180,12 @@ class RemoteContract:
         assert isinstance(found["heavy_writers"], list)
 
     def test_pods_reach_each_other(self, machines: Machines) -> None:
-        found = machines.master.test_pods([machines.master_name, machines.worker_name], ["dns"])
-        assert found["pods"][machines.worker_name]["received"] == {machines.master_name: ["small", "full"]}
-        assert judge_pod_test(found, "", []) == []
+        found = machines.master.test_pods(PodTestPlan([machines.master_name, machines.worker_name], ["dns"]))
+        assert found.pods[machines.worker_name]["received"] == {machines.master_name: ["small", "full"]}
+        assert judge_pod_test(found, Setting()) == []
+
+    def test_a_unit_without_a_log_has_no_error(self, machines: Machines) -> None:
+        assert machines.master.read_clues([BROKEN.unit]).errors == {}
 
     def test_an_etcd_that_is_not_full_can_be_repaired(self, machines: Machines) -> None:
         for step in (

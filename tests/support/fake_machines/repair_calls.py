@@ -11,7 +11,14 @@ from typing import IO, Any, cast
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
-from k8sfromscratch.provisioning.check.decisions.observations import Disk, Examination, Service
+from k8sfromscratch.provisioning.check.decisions.observations import (
+    Clues,
+    Disk,
+    Examination,
+    PodTestPlan,
+    PodTestResult,
+    Service,
+)
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.volumes.decisions.differences import Entry, Step
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
@@ -70,16 +77,25 @@ class RepairCalls(MachineCalls):
             "missing": [] if store.addons else ["daemonset/addons"],
             "edited": [],
             "unavailable": {},
+            "replaceable": [],
+            "leases": [],
+            "last_lines": {},
+            "applications": {},
         }
         found["heavy_writers"] = store.heavy_writers
         return {**self.list_workloads(namespaces), **found, "drained": drained, "moving": list(store.moves)}
 
     @reading
-    def test_pods(self, nodes: Sequence[str], addons: Sequence[str]) -> dict[str, Any]:
+    def test_pods(self, plan: PodTestPlan) -> PodTestResult:
         """Fake machines have no pod network, so it never fails. `tests/search/provisioner/clusters/damaged` breaks a real one."""
         self._get_api(writes=True)
+        nodes = plan.nodes
         pods = {name: {"received": {other: ["small", "full"] for other in nodes if other != name}} for name in nodes}
-        return {"pods": pods} | dict.fromkeys(("refused", "volume", "metrics", "left"), "")
+        return PodTestResult({name: pod | {"service": ""} for name, pod in pods.items()})
+
+    @reading
+    def read_clues(self, units: Sequence[str]) -> Clues:
+        return Clues()
 
     # A full etcd
 

@@ -1,12 +1,13 @@
 """Reads a cluster through its API for `provisioning.check.decisions.api_view`. If a request fails, the others still count."""
 
 import asyncio
+import json
 import ssl
 import time
 from collections.abc import Awaitable, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
-from urllib.parse import urlsplit
+from urllib.parse import parse_qsl, urlsplit
 
 from cryptography import x509
 
@@ -28,9 +29,11 @@ from k8sfromscratch.api.shapes import Required
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.machine_tool import application_objects
 from k8sfromscratch.machine_tool.cluster_objects import list_drained, list_unavailable
 from k8sfromscratch.provisioning.check.decisions.api_view import ApiView, Validity, diagnose_api, diagnose_silence
 from k8sfromscratch.provisioning.check.decisions.findings import Diagnosis, Topic
+from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects
 
 T = TypeVar("T")
 
@@ -76,6 +79,7 @@ async def read_api(client: Client, server: str, client_certificate: bytes = b"")
         attempt("etcd", _list_items(client, EVENTS, heavy_writer.NAMESPACE, heavy_writer.SELECTOR)),
         attempt("certificates", _read_serving_certificate(server)),
     )
+    applications = await attempt("admission", _read_applications(client, addons["pods"])) if addons else None
     own_certificate = x509.load_pem_x509_certificate(client_certificate) if client_certificate else None
     return ApiView(
         version=version["gitVersion"],
@@ -83,6 +87,7 @@ async def read_api(client: Client, server: str, client_certificate: bytes = b"")
         leases=leases or (),
         nodes=nodes or (),
         addons=addons,
+        applications=applications,
         heavy_writers=heavy_writers or (),
         serving_certificate=serving_certificate,
         client_certificate=_get_validity(own_certificate) if own_certificate else None,
@@ -103,6 +108,21 @@ async def _read_addons(client: Client, nodes: list[Object]) -> dict[str, Any]:
         found[resource.plural] = await _list_items(client, resource, NAMESPACE)
     found["unavailable"] = list_unavailable(await _list_items(client, API_SERVICES))
     return found
+
+
+async def _read_applications(client: Client, addon_pods: Sequence[Object]) -> ApplicationObjects:
+    """The machine tool has no event loop, so its reader runs in a thread."""
+    loop = asyncio.get_running_loop()
+
+    def list_items(target: str) -> list[Object]:
+        url = urlsplit(target)
+        request = client.raw("GET", url.path, query=parse_qsl(url.query), headers={"Accept": "application/json"})
+        response = asyncio.run_coroutine_threadsafe(request, loop).result()
+        if response.status != 200:
+            raise ValueError(f"{url.path} has the status {response.status}")
+        return list(json.loads(response.body).get("items") or ())
+
+    return ApplicationObjects(**await asyncio.to_thread(application_objects.read, list_items, addon_pods))
 
 
 async def _read_readiness(client: Client) -> dict[str, bool]:

@@ -58,4 +58,4 @@ def _diagnose_machines(cluster: "ManagedCluster") -> Diagnosis:
         ]
         return Diagnosis(tuple(judge_machines(machines)), dict.fromkeys(TOPICS, "no machine responds"))
     found = json.loads(text)
-    return Diagnosis(tuple(Finding(**fields) for fields in found["findings"]), found["skipped"])
+    return Diagnosis(tuple(Finding(**fields) for fields in found["findings"]), found["skipped"], found["notes"])

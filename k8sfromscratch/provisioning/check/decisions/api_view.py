@@ -1,6 +1,6 @@
 """The diagnosis of a cluster whose machines cannot be read, because the user has only a kubeconfig.
 
-It applies the rules of `objects` and `machines` to what the API shows. Instead of the health checks on the machines, it
+It applies the rules of `objects`, `addons`, `applications` and `machines` to what the API shows. Instead of the health checks on the machines, it
 uses the apiserver's readiness and the leases of the elected components. All other topics are reported as skipped.
 """
 
@@ -12,16 +12,23 @@ from typing import Any
 
 from k8sfromscratch.api.backup_status import read_status
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object, annotations_of, key_of, spec_of
+from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.core.lifecycle.renewal import EXPIRIES
-from k8sfromscratch.provisioning.check.decisions.findings import TOPICS, Diagnosis, Finding, Topic
+from k8sfromscratch.provisioning.check.decisions.addons import judge_addons
+from k8sfromscratch.provisioning.check.decisions.applications import judge_applications, judge_workloads
+from k8sfromscratch.provisioning.check.decisions.findings import REPAIR_FIRST, TOPICS, Diagnosis, Finding, Topic
 from k8sfromscratch.provisioning.check.decisions.machines import judge_certificates
-from k8sfromscratch.provisioning.check.decisions.objects import judge_backup, judge_nodes, judge_objects
+from k8sfromscratch.provisioning.check.decisions.objects import (
+    judge_backup,
+    judge_nodes,
+    judge_objects,
+    list_leaderless,
+)
+from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
 from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
 
-ELECTED = ("kube-controller-manager", "kube-scheduler")
 NEEDS_MACHINES = "it needs the machines"
 EXAMINE = "run `kfs cluster check`, which reads the machines"
 DEFAULT_LIFETIME_S = 365 * 86400
@@ -41,6 +48,7 @@ class ApiView:
     nodes: Sequence[Object] = ()
     addons: Mapping[str, Any] | None = None
     """The objects of kube-system in the format of `machine_tool.cluster_objects.read`, if they could be read."""
+    applications: ApplicationObjects | None = None
     heavy_writers: Sequence[Object] = ()
     """The Events of `api.heavy_writer`."""
     serving_certificate: Validity | None = None
@@ -70,7 +78,11 @@ def diagnose_api(view: ApiView, now_s: float) -> Diagnosis:
     findings += of_nodes
     if view.addons is not None:
         broken = {finding.machine for finding in of_nodes}
-        findings += judge_objects(view.addons, _build_addon_pods(view.addons), broken)
+        addons = _build_addon_pods(view.addons)
+        findings += judge_objects(view.addons, addons, broken)
+        findings += judge_addons(view.addons, addons, view.applications.warnings if view.applications else (), broken)
+    if view.applications:
+        findings += judge_applications(view.applications)
 
     ready_count = sum(is_condition_true(node, "Ready") for node in view.nodes)
     notes: dict[Topic, str] = {
@@ -86,10 +98,17 @@ def diagnose_api(view: ApiView, now_s: float) -> Diagnosis:
         notes["backups"] = f"as reported by {', '.join(backups)}"
     else:
         skipped["backups"] = "no node reports scheduled backups"
-    if view.addons is None or of_nodes:
-        skipped["add-ons"] = "repair the failures first"
+    if view.addons is None:
+        skipped["add-ons"] = REPAIR_FIRST
     else:
         notes["add-ons"] = "only the workloads in kube-system"
+    if view.applications:
+        notes["admission"] = "only the endpoints of webhooks"
+    if view.applications and all(finding.is_warning for finding in findings):
+        findings += judge_workloads(view.applications, now_s)
+        notes["workloads"] = "only those that do not start"
+    else:
+        skipped["workloads"] = REPAIR_FIRST
     skipped |= {topic: NEEDS_MACHINES for topic in TOPICS if topic not in notes and topic not in skipped}
     return Diagnosis(tuple(findings), skipped, notes)
 
@@ -107,13 +126,8 @@ def _judge_readiness(view: ApiView) -> Iterator[Finding]:
 
 
 def _judge_leaders(view: ApiView, now_s: float) -> Iterator[Finding]:
-    for lease in view.leases:
-        name = lease["metadata"]["name"]
-        spec = spec_of(lease)
-        renewed_s = parse_time(spec["renewTime"]).timestamp() if spec.get("renewTime") else 0
-        is_held = spec.get("holderIdentity") and now_s <= renewed_s + (spec.get("leaseDurationSeconds") or 0)
-        if name in ELECTED and not is_held:
-            yield Finding("services", "", f"{name} has no leader", EXAMINE)
+    for name in list_leaderless(view.leases, now_s):
+        yield Finding("services", "", f"{name} has no leader", EXAMINE)
 
 
 def _list_certificates(view: ApiView) -> dict[str, Mapping[str, Validity]]:

@@ -32,6 +32,10 @@ def judge_deployments(machines: Sequence[Observed]) -> Iterator[Finding]:
             yield from _judge_key_copies(keys, examined)
 
 
+def describe_changed_files(name: str, files: Sequence[str]) -> str:
+    return f"{', '.join(files)} on {name} has changed since the last complete deployment"
+
+
 def _judge_installations(examined: Sequence[tuple[Observed, Examination]]) -> Iterator[Finding]:
     first = next((found.release for machine, found in examined if machine.is_master and found.release), None)
     for machine, found in examined:
@@ -39,7 +43,7 @@ def _judge_installations(examined: Sequence[tuple[Observed, Examination]]) -> It
             cause = f"{machine.name} runs {found.release or 'incomplete code'}, but a master runs {first}"
             yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
         if found.changed_files:
-            cause = f"{', '.join(found.changed_files)} on {machine.name} has changed since the last complete deployment"
+            cause = describe_changed_files(machine.name, found.changed_files)
             yield Finding("deployments", machine.name, cause, APPLY, is_warning=True)
 
 

@@ -5,11 +5,13 @@ from dataclasses import dataclass, field
 from typing import Literal, get_args
 
 Topic = Literal[
-    "machines", "certificates", "services", "ports", "etcd", "deployments", "backups",
-    "nodes", "add-ons", "pods", "logs and exec", "pod network", "Services", "DNS", "volumes", "ingress", "metrics",
+    "machines", "requirements", "certificates", "services", "ports", "etcd", "deployments", "backups",
+    "nodes", "add-ons", "admission", "workloads",
+    "pods", "logs and exec", "pod network", "Services", "DNS", "volumes", "ingress", "metrics",
 ]  # fmt: skip
 TOPICS: tuple[Topic, ...] = get_args(Topic)
 APPLY = "run `kfs cluster apply`"
+REPAIR_FIRST = "repair the failures first"
 
 
 @dataclass(frozen=True)
@@ -23,6 +25,10 @@ class Finding:
     """True if the cluster works anyway."""
     is_blocking: bool = False
     """True if the API cannot work again until the user acts, so that a deployment need not wait."""
+    is_isolated: bool = False
+    """True if it does not disturb the tests of other topics."""
+    service: str = ""
+    """The unit whose log may explain it."""
 
     @property
     def outlasts_restarts(self) -> bool:
@@ -51,5 +57,11 @@ def list_broken(findings: Iterable[Finding]) -> set[str]:
     return {
         finding.machine
         for finding in findings
-        if not finding.is_warning and finding.topic not in ("backups", "deployments")
+        if not finding.is_warning and not finding.is_isolated and finding.topic not in ("backups", "deployments")
     }
+
+
+def split_problem(name: str, problem: str) -> tuple[str, str]:
+    """Returns the cause and the remedy in a message of the preflight about the machine `name`."""
+    cause, _, remedy = problem.partition(": ")
+    return f"{name}: {cause}", f"on {name}, {remedy}"

@@ -1,8 +1,8 @@
 """Finds the failures of machines and of their services, without the API.
 
-    power ─► clock, disk, certificates ─► services run ─► ports ─► etcd ─► services are healthy
+    power ─► clock, disk, certificates, requirements ─► services run ─► ports ─► etcd ─► services are healthy
 
-A step is left out for a machine on which an earlier one has failed.
+A finding is left out if an earlier one on the same machine can explain it.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,6 +13,7 @@ from k8sfromscratch.provisioning.check.decisions.deployments import judge_deploy
 from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding, list_broken
 from k8sfromscratch.provisioning.check.decisions.objects import judge_backup
 from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed, list_examined
+from k8sfromscratch.provisioning.check.decisions.resources import judge_name_servers, judge_requirements
 from k8sfromscratch.provisioning.check.decisions.store import advise_on_damage, judge_store
 from k8sfromscratch.provisioning.cluster.decisions.containerd_places import BESIDE, USUAL
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
@@ -27,6 +28,20 @@ ETCD_PORT = 2379
 PORTS = {ETCD_PORT: "etcd", 2380: "etcd", 6443: "kube-apiserver", 10250: "kubelet"}
 CONTAINERD_DATABASE = "io.containerd.metadata.v1.bolt/meta.db"
 OPEN_PORT = "let the firewalls of both machines, and those between them, accept it"
+RUNTIMES = ("containerd", "docker", "cri-dockerd")
+API = ("etcd", "kube-apiserver", "apiserver-balancer")
+NEEDED_CHECKS = {
+    "etcd": (),
+    "kube-apiserver": ("etcd",),
+    "apiserver-balancer": (),
+    "containerd": (),
+    "docker": ("containerd",),
+    "cri-dockerd": ("containerd", "docker"),
+    "kubelet": (*API, *RUNTIMES),
+    "flanneld": (*API, *RUNTIMES, "kubelet"),
+    "kube-proxy": (*API, "kubelet"),
+}
+"""A health check → those whose failure explains its own. The others need only the API, and `node` needs all."""
 
 
 def advise_on_lost(name: str, *, is_master: bool, is_only_master: bool = False) -> str:
@@ -46,23 +61,29 @@ def judge_machines(machines: Sequence[Observed]) -> list[Finding]:
     examined = list_examined(machines)
     findings = [_judge_absence(machine, machines) for machine in machines if not machine.found]
     findings += [finding for machine, found in examined for finding in _judge_system(machine, found)]
-    if any(found.unfinished == "restore" for _, found in examined):
+    findings += [finding for machine, found in examined for finding in judge_requirements(machine, found)]
+    if any(machine.is_master and found.unfinished == "restore" for machine, found in examined):
         interrupted = Finding("etcd", "", "a restore was interrupted", "run `kfs cluster restore` again")
         return [*(finding for finding in findings if finding.topic == "machines"), interrupted]
-    broken = list_broken(findings)
+    impaired = _list_impaired(findings)
     for machine, found in examined:
-        if machine.name not in broken:
-            findings += _judge_units(machine, found, machines)
+        findings += _judge_units(machine, found, machines, is_impaired=machine.name in impaired)
     findings += _judge_ports(machines)
     findings += judge_store(machines, list_broken(findings))
     broken = list_broken(findings)
+    impaired = _list_impaired(findings)
     has_api = any(machine.is_master and "kube-apiserver" not in found.problems for machine, found in examined)
     for machine, found in examined:
-        if not broken & {"", machine.name} and (has_api or machine.is_master):
-            findings += _judge_health(machine.name, found)
+        if not impaired & {"", machine.name} and (has_api or machine.is_master):
+            findings += _judge_health(machine.name, found, is_broken=machine.name in broken)
         if found.backup:
             findings += judge_backup(machine.name, found.backup, found.clock_s[0])
-    return [*findings, *judge_deployments(machines)]
+    return [*findings, *judge_name_servers(machines), *judge_deployments(machines)]
+
+
+def _list_impaired(findings: Sequence[Finding]) -> set[str]:
+    """Returns the machines with a failure that can keep any service from working."""
+    return list_broken(finding for finding in findings if finding.topic != "services")
 
 
 def _judge_absence(machine: Observed, machines: Sequence[Observed]) -> Finding:
@@ -109,28 +130,34 @@ def judge_certificates(name: str, certificates: Mapping[str, Sequence[float]], n
         yield Finding("certificates", name, cause, remedy, is_warning=not is_expired)
 
 
-def _judge_units(machine: Observed, found: Examination, machines: Sequence[Observed]) -> Iterator[Finding]:
+def _judge_units(
+    machine: Observed, found: Examination, machines: Sequence[Observed], *, is_impaired: bool
+) -> Iterator[Finding]:
     name = machine.name
     for unit, service in found.services.items():
         if unit == ETCD and not found.has_etcd_data:
             continue  # `store` knows whether the other members can replace them
-        if (
-            unit == ETCD
-            and found.is_etcd_damaged
-            and (service.state != "running" or ETCD_PORT not in found.listening_ports)
-        ):
-            yield Finding("etcd", name, f"etcd's database on {name} is damaged", advise_on_damage(name, machines))
+        is_serving = service.state == "running" and ETCD_PORT in found.listening_ports
+        if unit == ETCD and found.is_etcd_damaged and not is_serving:
+            if not is_impaired:
+                cause = f"etcd's database on {name} is damaged"
+                yield Finding("etcd", name, cause, advise_on_damage(name, machines))
         elif service.state == "crashing":
-            remedy = f"correct the cause that `journalctl --unit {unit}` shows on {name}"
-            remedy += ". If it is a file in /etc/kubernetes, `kfs cluster apply` writes that again"
-            if unit == ETCD:
-                remedy += f". If its data are damaged, {advise_on_damage(name, machines)}"
-            cause = f"{unit} on {name} ends again and again ({service.log})"
-            yield Finding("services", name, cause, APPLY if found.changed_files or found.unfinished else remedy)
+            if not is_impaired:
+                cause = f"{unit} on {name} ends again and again ({service.log})"
+                yield Finding("services", name, cause, _advise_on_crash(name, unit, found, machines))
         elif service.state != "running":
-            yield Finding("services", name, f"{unit} on {name} is {service.state}", APPLY)
+            cause = f"{unit} on {name} is {service.state}"
+            yield Finding("services", name, cause, APPLY, is_isolated=unit.endswith(".timer"))
         elif not service.is_enabled:
             yield Finding("services", name, f"{unit} on {name} would not start after a reboot", APPLY, is_warning=True)
+
+
+def _advise_on_crash(name: str, unit: str, found: Examination, machines: Sequence[Observed]) -> str:
+    if found.changed_files or found.unfinished or "/etc/kubernetes" in found.services[unit].log:
+        return APPLY
+    remedy = f"correct the cause that `journalctl --unit {unit}` shows on {name}"
+    return f"{remedy}. If its data are damaged, {advise_on_damage(name, machines)}" if unit == ETCD else remedy
 
 
 def _judge_ports(machines: Sequence[Observed]) -> Iterator[Finding]:
@@ -141,14 +168,23 @@ def _judge_ports(machines: Sequence[Observed]) -> Iterator[Finding]:
             name, other = targets.get(address, ("", None))
             if other and (state == "blocked" or (port in other.listening_ports and PORTS[port] not in other.problems)):
                 victim = source.name if PORTS[port] == "kube-apiserver" else name
-                yield Finding("ports", victim, f"TCP {port} from {source.name} to {name} is blocked", OPEN_PORT)
+                cause = f"{victim}: TCP {port} from {source.name} to {name} is blocked"
+                yield Finding("ports", victim, cause, OPEN_PORT)
 
 
-def _judge_health(name: str, found: Examination) -> Iterator[Finding]:
-    for check, (unit, error) in list(found.problems.items())[:1]:
+def _judge_health(name: str, found: Examination, *, is_broken: bool) -> Iterator[Finding]:
+    """`is_broken` is true if the machine has another failure."""
+    reported = {unit for unit, service in found.services.items() if service.state != "running"}
+    for check, (unit, error) in found.problems.items():
+        needed = found.problems.keys() - {check} if check == "node" else NEEDED_CHECKS.get(check, API)
+        if unit in reported or found.problems.keys() & needed or (check == "node" and is_broken):
+            continue
+        reported.add(unit)
         subject = f"the node {name} is not ready" if check == "node" else f"{check} on {name} runs, but is not healthy"
-        remedy = f"run `systemctl restart {unit}` on {name}. If that does not help, read its journal, and {APPLY}"
-        if check == "containerd" and "invalid database" in error:
+        remedy = f"run `systemctl restart {unit}` on {name}"
+        if found.changed_files or found.unfinished:
+            remedy = APPLY
+        elif check == "containerd" and "invalid database" in error:
             root = (BESIDE if unit == BESIDE.unit else USUAL).root
             remedy = f"delete {root}/{CONTAINERD_DATABASE} on {name}, reboot it, and {APPLY}"
-        yield Finding("services", name, f"{subject} ({error})", APPLY if found.changed_files else remedy)
+        yield Finding("services", name, f"{subject} ({error})", remedy, service=unit)

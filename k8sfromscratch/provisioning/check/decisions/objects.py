@@ -1,6 +1,6 @@
-"""Finds the failures that the API's objects show: nodes, scheduled backups and add-ons."""
+"""Finds the failures that the API's objects show: nodes, leaders, scheduled backups and missing add-ons."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
@@ -8,10 +8,13 @@ from typing import Any
 from k8sfromscratch.api.backup_status import BackupStatus
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, key_of, spec_of
+from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.provisioning.check.decisions.applications import judge_placement
 from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding
-from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods, describe
+from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import DIRECTORY, LocalVolume
 
+ELECTED = ("kube-controller-manager", "kube-scheduler")
 PRESSURES = {
     "DiskPressure": ("disk space", "free some space on {}"),
     "MemoryPressure": ("memory", "set memory limits for the pods on {}, or add memory"),
@@ -40,6 +43,21 @@ def judge_nodes(nodes: Iterable[Object]) -> Iterator[Finding]:
         for condition, (resource, remedy) in PRESSURES.items():
             if is_condition_true(node, condition):
                 yield Finding("nodes", name, f"{name} is short of {resource}, and evicts pods", remedy.format(name))
+        if is_condition_true(node, "NetworkUnavailable") and ready.get("status") == "True":
+            reason = (condition_of(node, "NetworkUnavailable") or {}).get("message")
+            cause = f"the node {name} has the condition NetworkUnavailable ({reason})"
+            yield Finding("nodes", name, cause, f"restart the network plugin on {name}")
+
+
+def list_leaderless(leases: Iterable[Object], now_s: float) -> Iterator[str]:
+    """Yields the elected components whose Lease has expired."""
+    for lease in leases:
+        name = lease["metadata"]["name"]
+        spec = spec_of(lease)
+        renewed_s = parse_time(spec["renewTime"]).timestamp() if spec.get("renewTime") else 0
+        is_held = spec.get("holderIdentity") and now_s <= renewed_s + (spec.get("leaseDurationSeconds") or 0)
+        if name in ELECTED and not is_held:
+            yield name
 
 
 def describe_missing_volume(volume: LocalVolume) -> Finding:
@@ -47,7 +65,7 @@ def describe_missing_volume(volume: LocalVolume) -> Finding:
         f"mount the disk with {DIRECTORY}/{volume.name} on {volume.node}. If the files are lost, restore a backup that"
         " has them, or delete the claim"
     )
-    return Finding("volumes", volume.node, f"the {volume} has no directory on {volume.node}", remedy)
+    return Finding("volumes", volume.node, f"the {volume} has no directory on {volume.node}", remedy, is_isolated=True)
 
 
 def judge_objects(found: Mapping[str, Any], addons: AddonPods, broken: Collection[str]) -> Iterator[Finding]:
@@ -61,28 +79,11 @@ def judge_objects(found: Mapping[str, Any], addons: AddonPods, broken: Collectio
         yield Finding("deployments", name, f"an interrupted command has left {name} cordoned", remedy)
     for volume in found["moving"]:
         yield Finding("deployments", "", f"the move of the volume {volume} was interrupted", APPLY)
+    yield from judge_placement([node for node in found["nodes"] if key_of(node) not in broken], found["drained"])
     if found["missing"]:
-        yield Finding("add-ons", "", f"objects of the add-ons are missing ({', '.join(found['missing'])})", APPLY)
+        cause = f"objects of the add-ons are missing ({', '.join(found['missing'])})"
+        yield Finding("add-ons", "", cause, APPLY, is_isolated=True)
     for name, reason in found["unavailable"].items():
         cause = f"the APIService {name} is not available, so no namespace can be deleted ({reason})"
-        yield Finding("add-ons", "", cause, f"repair its pods, or run `kubectl delete apiservice {name}`")
-    if not found["missing"] and not broken:
-        yield from _judge_workloads(addons, found["edited"])
-
-
-def advise_on_addon(edited: Sequence[str], name: str = "") -> str:
-    """`edited` are the add-ons' objects that differ from their manifests, as arguments of kubectl."""
-    if suspects := [reference for reference in edited if name in reference] or edited:
-        commands = " and ".join(f"`kubectl delete {suspect}`" for suspect in suspects)
-        return f"objects of the add-ons were changed by hand. Take that back, or run {commands}, and then {APPLY}"
-    return "read `kubectl --namespace kube-system describe pods`, and the logs of these pods"
-
-
-def _judge_workloads(addons: AddonPods, edited: Sequence[str]) -> Iterator[Finding]:
-    for workload in addons.workloads:
-        name = workload["metadata"]["name"]
-        if problem := addons.find_problem(workload):
-            yield Finding("add-ons", "", f"{describe(workload)}: {problem}", advise_on_addon(edited, name))
-        elif name == "coredns" and spec_of(workload).get("replicas") == 0:
-            remedy = "run `kubectl --namespace kube-system scale deployment/coredns --replicas=2`"
-            yield Finding("DNS", "", "the cluster's DNS server has 0 replicas", remedy)
+        remedy = f"start the pods of its Service, or run `kubectl delete apiservice {name}`"
+        yield Finding("add-ons", "", cause, remedy, is_isolated=True)

@@ -12,6 +12,7 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core.lifecycle.renewal import EXPIRIES
 from k8sfromscratch.provisioning.check.decisions.api_view import ApiView, diagnose_api
 from k8sfromscratch.provisioning.check.decisions.findings import TOPICS
+from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects
 
 NOW_S = datetime(2026, 1, 1, tzinfo=UTC).timestamp()
 DAY_S = 86400
@@ -47,6 +48,7 @@ HEALTHY = ApiView(
     leases=[build_lease(), build_lease("of-an-operator", age_s=100)],
     nodes=[build_node()],
     addons=build_addons(),
+    applications=ApplicationObjects(),
     serving_certificate=(NOW_S - DAY_S, NOW_S + 59 * DAY_S),
 )
 
@@ -54,7 +56,8 @@ HEALTHY = ApiView(
 def test_only_the_topics_that_the_api_shows_can_pass() -> None:
     diagnosis = diagnose_api(HEALTHY, NOW_S)
     assert diagnosis.findings == ()
-    assert {*TOPICS} - diagnosis.skipped.keys() == {"certificates", "services", "etcd", "nodes", "add-ons"}
+    visible = {"certificates", "services", "etcd", "nodes", "add-ons", "admission", "workloads"}
+    assert {*TOPICS} - diagnosis.skipped.keys() == visible
     assert "2026-03-01" in diagnosis.notes["certificates"]
 
 
@@ -68,6 +71,8 @@ def test_only_the_topics_that_the_api_shows_can_pass() -> None:
         ({"nodes": [build_node("Unknown")], "addons": build_addons(deployments=[WITHOUT_PODS])}, "nodes", False),
         ({"addons": build_addons(deployments=[WITHOUT_PODS])}, "add-ons", False),
         ({"addons": build_addons(drained=["n"])}, "deployments", False),
+        ({"addons": build_addons(nodes=[build_node() | {"spec": {"unschedulable": True}}])}, "nodes", False),
+        ({"applications": ApplicationObjects(lost_claims=[{"metadata": {"name": "data"}}])}, "volumes", False),
         ({"addons": None, "errors": {"add-ons": "pods is forbidden"}}, "add-ons", False),
         ({"client_certificate": (NOW_S - 300 * DAY_S, NOW_S + 12 * DAY_S)}, "certificates", True),
         ({"nodes": [build_node(expiries=json.dumps({"a": format_offset(9 * DAY_S)}))]}, "certificates", True),

@@ -7,11 +7,8 @@ import pytest
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.decisions.objects import judge_objects
 from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed, Service
-from k8sfromscratch.provisioning.check.decisions.pod_tests import judge_pod_test
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd
 from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
-
-BOTH = ["small", "full"]
 
 
 def observe(name: str, **fields: Any) -> Observed:
@@ -20,7 +17,9 @@ def observe(name: str, **fields: Any) -> Observed:
     return Observed(name, name, is_master, found, quota_bytes=1000 * is_master)
 
 
-@pytest.mark.parametrize(("listening", "cause"), [([10250], "TCP 10250 from master"), ([], "containerd on worker")])
+@pytest.mark.parametrize(
+    ("listening", "cause"), [([10250], "worker: TCP 10250 from master"), ([], "containerd on worker")]
+)
 def test_a_firewall_is_the_cause_only_if_the_port_is_in_use(listening: list[int], cause: str) -> None:
     worker = observe("worker", listening_ports=listening, problems={"containerd": ("containerd.service", "failed")})
     (finding,) = judge_machines([observe("master", closed_ports=[("worker", 10250, "refused")]), worker])
@@ -37,33 +36,48 @@ def test_a_damaged_member_needs_a_backup_only_without_a_quorum(others: int, reme
     assert remedy in finding.remedy
 
 
+def test_a_failure_hides_only_what_it_can_explain() -> None:
+    problems = {name: (f"{name}.service", "refused") for name in ("kube-scheduler", "containerd", "kubelet")}
+    services = {"containerd.service": Service("stopped"), "kfs-backup.timer": Service("stopped")}
+    master = observe("master", problems=problems, services=services, wrong_sysctls=["net.ipv4.ip_forward"])
+    subjects = [finding.cause.partition(" on ")[0] for finding in judge_machines([master])]
+    assert subjects == ["the sysctl net.ipv4.ip_forward is off", *services, "kube-scheduler"]
+
+
+def test_a_worker_cannot_report_a_restore_of_the_cluster() -> None:
+    findings = judge_machines([observe("master"), observe("worker", unfinished="restore")])
+    assert all(finding.topic != "etcd" for finding in findings)
+
+
 @pytest.mark.parametrize(
-    ("to_a", "to_b", "service", "cause"),
+    ("fields", "words"),
     [
-        ([], [], "timed out", "a does not forward the packets of pods"),
-        (BOTH, BOTH, "timed out", "pods on a reach no Service (timed out)"),
-        (BOTH, [], "", "UDP 8472 from a to b is blocked"),
-        (BOTH, ["small"], "", "packets of full size (1450 bytes) from a to b are lost"),
+        ({"usage": [("net.netfilter.nf_conntrack_max", 95, 100), ("fs.file-max", 5, 100)]}, "nf_conntrack_max is 100"),
+        ({"usage": [("TasksMax of containerd.service", 20, 20)]}, "runs out of processes"),
+        ({"unwritable": {"/var/lib/kubelet": "is on a read-only file system"}}, "kubelet is on a read-only"),
     ],
 )
-def test_lost_packets_have_one_cause(to_a: list[str], to_b: list[str], service: str, cause: str) -> None:
-    pods = {"a": {"received": {"b": to_a}, "service": service, "mtu": 1450}, "b": {"received": {"a": to_b}}}
-    result = {"pods": pods} | dict.fromkeys(("refused", "volume", "metrics", "left"), "")
-    assert [each.cause for each in judge_pod_test(result, "UDP 8472", [])] == [cause]
+def test_an_exhausted_resource_explains_the_crashes_of_a_service(fields: dict[str, Any], words: str) -> None:
+    worker = observe("worker", services={"kubelet.service": Service("crashing")}, **fields)
+    (finding,) = judge_machines([observe("master"), worker])
+    assert finding.cause.startswith("worker") and words in finding.cause
+    assert not finding.outlasts_restarts, "a reboot can repair it"
 
 
 @pytest.mark.parametrize(
-    ("api", "dns", "failures"),
-    [("", "timed out", []), ("", "Name or service not known", ["DNS"]), ("timed out", "timed out", ["Services"])],
+    ("of_master", "of_worker", "expected"),
+    [
+        ("NXDOMAIN", "NOERROR", []),
+        ("REFUSED", "REFUSED", []),
+        ("NXDOMAIN", "", [("worker", False)]),
+        ("", "", [("master", True), ("worker", True)]),
+    ],
 )
-def test_another_plugin_needs_no_hairpin_mode(api: str, dns: str, failures: list[str]) -> None:
-    pod = {"received": {"b": BOTH}, "service": "timed out", "api": api, "dns": dns}
-    result = {"pods": {"a": pod, "b": {"received": {"a": BOTH}}}} | dict.fromkeys(
-        ("refused", "volume", "metrics", "left"), ""
-    )
-    findings = judge_pod_test(result, "the pods' traffic", [], has_flannel=False)
-    assert [each.topic for each in findings if not each.is_warning] == failures
-    assert ("hairpin" in findings[0].remedy) == (not api)
+def test_a_cluster_may_lack_name_servers_but_a_single_machine_may_not(
+    of_master: str, of_worker: str, expected: list[tuple[str, bool]]
+) -> None:
+    machines = [observe("master", name_servers={"a": of_master}), observe("worker", name_servers={"a": of_worker})]
+    assert [(finding.machine, finding.is_warning) for finding in judge_machines(machines)] == expected
 
 
 def test_the_interrupted_removal_of_a_node_needs_the_confirmation_again() -> None:

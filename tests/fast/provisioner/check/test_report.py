@@ -6,6 +6,7 @@ from junitparser import JUnitXml
 
 from k8sfromscratch.provisioning.check.commands.report import format_lines, write_junit
 from k8sfromscratch.provisioning.check.decisions.findings import TOPICS, Diagnosis, Finding
+from k8sfromscratch.provisioning.check.decisions.observations import PodTestResult
 from k8sfromscratch.provisioning.check.decisions.pod_tests import list_unjudged_topics
 
 WARNING = Finding("certificates", "master-1", "a certificate expires", "renew it", is_warning=True)
@@ -27,5 +28,5 @@ def test_a_warning_does_not_fail_the_junit_report_and_a_colored_log_does_not_dam
 
 
 def test_no_topic_passes_without_a_pod() -> None:
-    result = {"refused": "a policy denies it", "pods": {"worker-1": {}}}
+    result = PodTestResult(refused={"a namespace": "a policy denies it"})
     assert {"logs and exec", "pod network", "DNS", "metrics"} < {*list_unjudged_topics(result, [])}

@@ -56,6 +56,25 @@ def test_status_and_check_have_one_report(tmp_path: Path, monkeypatch: pytest.Mo
     assert set(of_ended["topics"].values()) == {"failed", "skipped"} and len(of_ended["findings"]) == 1
 
 
+def test_status_names_a_webhook_without_endpoints(capsys: Capture) -> None:
+    webhook = {
+        "name": "validate.example.com",
+        "admissionReviewVersions": ["v1"],
+        "sideEffects": "None",
+        "clientConfig": {"service": {"namespace": "default", "name": "admission"}},
+        "rules": [{"apiGroups": ["batch"], "apiVersions": ["v1"], "resources": ["jobs"], "operations": ["CREATE"]}],
+    }
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    with Cluster() as cluster:
+        cluster.apply(kind | {"metadata": {"name": "old"}, "webhooks": [webhook]})
+        assert main(["status", f"--kubeconfig={cluster.kubeconfig}"]) == 1
+        assert "its Service default/admission does not exist" in capsys.readouterr().out
+        cluster.apply("{apiVersion: v1, kind: Service, metadata: {name: admission}, spec: {ports: [{port: 443}]}}")
+        assert main(["status", f"--kubeconfig={cluster.kubeconfig}"]) == 1
+        text = capsys.readouterr().out
+    assert "has no ready endpoints" in text and "kubectl delete validatingwebhookconfiguration/old" in text
+
+
 @pytest.mark.parametrize("text", ["{", "{}"])
 def test_errors_in_the_kubeconfig_name_the_file(tmp_path: Path, text: str, capsys: Capture) -> None:
     file = tmp_path / "config"

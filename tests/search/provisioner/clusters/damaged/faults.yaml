@@ -5,11 +5,11 @@
 the overlay's port is blocked in one direction:
   machine: worker-2
   plant: drop input ip saddr $WORKER1 udp dport 8472 drop
-  cause: UDP 8472 from worker-1 to worker-2 is blocked
+  cause: "worker-2: UDP 8472 from worker-1 to worker-2 is blocked"
 a link loses large packets:
   machine: worker-1
   plant: drop input ip saddr $WORKER2 meta length gt 1400 drop
-  cause: packets of full size \(1450 bytes\) from worker-2 to worker-1 are lost
+  cause: 'worker-1: packets of full size \(1450 bytes\) from worker-2 to worker-1 are lost'
 a firewall forwards nothing:
   machine: worker-2
   plant: drop forward drop
@@ -17,7 +17,7 @@ a firewall forwards nothing:
 a firewall forwards no TCP from other nodes:
   machine: worker-2
   plant: drop forward ip saddr $(ip -4 route show dev flannel.1 | awk 'NR == 1 { print $1 }') tcp dport 8080 drop
-  cause: TCP from the pods on .* to those on worker-2 is blocked
+  cause: "worker-2: TCP of the pods from .* to worker-2 is blocked"
 a firewall drops the Services' addresses:
   machine: worker-1
   plant: drop prerouting ip daddr 10.96.0.0/16 drop
@@ -25,11 +25,11 @@ a firewall drops the Services' addresses:
 the kubelet's port is rejected:
   machine: worker-1
   plant: drop input ip saddr $MASTER tcp dport 10250 reject with tcp reset
-  cause: TCP 10250 from master-1 to worker-1 is blocked
+  cause: "worker-1: TCP 10250 from master-1 to worker-1 is blocked"
 the API's port is blocked:
   machine: master-1
   plant: drop input ip saddr $WORKER2 tcp dport 6443 ct state new drop
-  cause: TCP 6443 from worker-2 to master-1 is blocked
+  cause: "worker-2: TCP 6443 from worker-2 to master-1 is blocked"
 the kubelet is stopped:
   machine: worker-1
   plant: systemctl stop kubelet
@@ -111,7 +111,7 @@ a webhook is dead:
       sideEffects: None
       clientConfig: {service: {namespace: default, name: gone}}
       rules: [{apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}]
-  cause: the API does not accept a pod .*dead.example.com
+  cause: the webhook dead.example.com cannot be called, because its Service default/gone does not exist
   repair: delete -f-
 an APIService is dead:
   plant: create -f-

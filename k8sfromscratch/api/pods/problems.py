@@ -1,0 +1,91 @@
+"""Finds the reason why a pod does not run, in its status and its Events.
+
+`ContainerCreating`, `ImagePullBackOff` and `CrashLoopBackOff` are symptoms. The cause is the message of the scheduler, the
+runtime or the registry, which is often only in an Event.
+"""
+
+from collections.abc import Iterable, Sequence
+
+from k8sfromscratch.api.conditions import condition_of
+from k8sfromscratch.api.objects import Object, spec_of, status_of
+
+SYMPTOMS = ("ContainerCreating", "PodInitializing", "ImagePullBackOff", "CrashLoopBackOff")
+NO_SCHEDULER = "no scheduler has processed it"
+HEAD_CHARACTERS = 150
+TAIL_CHARACTERS = 350
+"""Of a long message. Its beginning names the step, and its end the innermost error."""
+
+
+def shorten(message: str) -> str:
+    """Returns the message in one line, without the middle of a long one."""
+    line = " ".join(message.split())
+    if len(line) <= HEAD_CHARACTERS + TAIL_CHARACTERS:
+        return line
+    return f"{line[:HEAD_CHARACTERS]} … {line[-TAIL_CHARACTERS:]}"
+
+
+def select_events(subject: Object, events: Iterable[Object]) -> list[Object]:
+    """Returns the Events about an object, the oldest first."""
+    uid = subject["metadata"].get("uid")
+    own = [event for event in events if event.get("involvedObject", {}).get("uid") == uid]
+    return sorted(own, key=get_event_time)
+
+
+def get_event_time(event: Object) -> str:
+    return str(event.get("lastTimestamp") or event.get("eventTime") or "")
+
+
+def describe_reason(source: Object) -> str:
+    """Returns `reason: message` of an Event, a condition, a status or a container's state."""
+    return shorten(": ".join(filter(None, (source.get("reason"), source.get("message")))))
+
+
+def find_cause(pod: Object, warnings: Iterable[Object]) -> str:
+    """Returns the error that keeps the pod from running, or "" if no component has reported one."""
+    status = status_of(pod)
+    if not spec_of(pod).get("nodeName"):
+        return describe_reason(condition_of(pod, "PodScheduled") or {})
+    if status.get("reason"):
+        return describe_reason(status)
+    for container in _list_unready_containers(pod):
+        if cause := _explain_container(container):
+            return cause
+    causes = [event for event in select_events(pod, warnings) if not _is_symptom(event)]
+    return describe_reason(causes[-1]) if causes else ""
+
+
+def explain_pod(pod: Object, warnings: Iterable[Object]) -> str:
+    """Returns the result of `find_cause`, or else the state in which the pod waits."""
+    if cause := find_cause(pod, warnings):
+        return cause
+    if not spec_of(pod).get("nodeName"):
+        return NO_SCHEDULER
+    if not status_of(pod).get("containerStatuses"):
+        return "its kubelet has not reported"
+    for container in _list_unready_containers(pod):
+        if waiting := container.get("state", {}).get("waiting"):
+            return f"it stays in {describe_reason(waiting)}, and no component reports an error"
+    return "it is not ready"
+
+
+def _list_unready_containers(pod: Object) -> Sequence[Object]:
+    status = status_of(pod)
+    containers = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
+    return [container for container in containers if not container.get("ready")]
+
+
+def _explain_container(container: Object) -> str:
+    state = container.get("state", {})
+    waiting = state.get("waiting", {})
+    if waiting.get("reason") and waiting["reason"] not in SYMPTOMS:
+        return describe_reason(waiting)
+    ended = state.get("terminated") or container.get("lastState", {}).get("terminated")
+    if ended and (ended.get("exitCode") or waiting.get("reason") == "CrashLoopBackOff"):
+        return f"the container {container['name']} ends with the code {ended.get('exitCode')}, {describe_reason(ended)}"
+    return ""
+
+
+def _is_symptom(event: Object) -> bool:
+    """A pod with a node has overcome its FailedScheduling."""
+    is_repetition = event.get("message") in ("Error: ErrImagePull", "Error: ImagePullBackOff")
+    return is_repetition or event.get("reason") in ("BackOff", "FailedScheduling")

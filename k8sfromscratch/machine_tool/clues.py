@@ -1,0 +1,75 @@
+"""Reads what may explain a failed test on this machine: errors of its services, its firewall, and its network devices.
+
+A healthy machine can have all of these, so none of them is a failure. A diagnosis reads them only after one.
+"""
+
+import re
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from k8sfromscratch.api.pods.problems import shorten
+
+COMMAND_S = 5.0
+LOG_S = 120
+"""Longer than a test waits. Earlier errors probably have another cause."""
+LOG_LINES = 300
+ERROR = re.compile(r"^[EWCF] \S+: |^[EF]\d{4} |level=(error|fatal)")
+"""The formats of our services, of upstream's, and of containerd."""
+OWN_TABLES = ("kube-proxy", "network-policies", "flannel-ipv4", "flannel-ipv6")
+DROPS = re.compile(r"\b(drop|reject)\b", re.IGNORECASE)
+DEVICES = Path("/sys/class/net")
+SYSCTLS = Path("/proc/sys/net/ipv4/conf")
+IFF_UP = 1
+
+
+def read(units: Sequence[str], timeout_factor: float) -> dict[str, Any]:
+    """Returns the fields of `provisioning.check.decisions.observations.Clues`."""
+
+    def run(*argv: str) -> str:
+        with suppress(OSError, subprocess.TimeoutExpired):
+            timeout_s = COMMAND_S * timeout_factor
+            return subprocess.run(argv, capture_output=True, text=True, errors="replace", timeout=timeout_s).stdout
+        return ""
+
+    journal = ("journalctl", "--quiet", "--output=cat", f"--since=-{round(LOG_S * timeout_factor)}s", "--reverse")
+    errors = {unit: find_last_error(run(*journal, f"--lines={LOG_LINES}", f"--unit={unit}")) for unit in units}
+    rules = [*list_dropping_rules(run("nft", "--stateless", "list", "ruleset"))]
+    if Path("/proc/net/ip_tables_names").exists():
+        legacy = run("iptables-legacy-save").splitlines()
+        rules += [f"iptables-legacy: {line}" for line in legacy if DROPS.search(line)]
+    return {
+        "errors": {unit: error for unit, error in errors.items() if error},
+        "dropping_rules": rules,
+        "devices": [*_list_device_problems()],
+    }
+
+
+def find_last_error(log: str) -> str:
+    """`log` has the newest line first."""
+    return shorten(next(filter(ERROR.search, log.splitlines()), ""))
+
+
+def list_dropping_rules(ruleset: str) -> Iterator[str]:
+    """Yields the rules and policies of other programs that drop or reject packets, as `inet filter input: RULE`."""
+    table = ""
+    chain = ""
+    for line in map(str.strip, ruleset.splitlines()):
+        if line.startswith("table "):
+            table = " ".join(line.split()[1:3])
+        elif line.startswith("chain "):
+            chain = line.split()[1]
+        elif DROPS.search(line) and table.partition(" ")[2] not in OWN_TABLES:
+            yield f"{table} {chain}: {line}"
+
+
+def _list_device_problems() -> Iterator[str]:
+    for device in sorted(DEVICES.glob("*")):
+        with suppress(OSError, ValueError):
+            is_ours = device.name.startswith(("cni0", "flannel"))
+            if is_ours and not int((device / "flags").read_text(), 16) & IFF_UP:
+                yield f"the device {device.name} is down"
+            if device.name != "lo" and (SYSCTLS / device.name / "forwarding").read_text().strip() == "0":
+                yield f"the sysctl net.ipv4.conf.{device.name}.forwarding is 0"
