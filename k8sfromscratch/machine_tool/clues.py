@@ -43,7 +43,7 @@ def read(units: Sequence[str], timeout_factor: float) -> dict[str, Any]:
     return {
         "errors": {unit: error for unit, error in errors.items() if error},
         "dropping_rules": rules,
-        "devices": [*_list_device_problems()],
+        "devices": dict((*_list_device_problems(), *list_dead_routes(run("ip", "route", "show")))),
     }
 
 
@@ -65,11 +65,20 @@ def list_dropping_rules(ruleset: str) -> Iterator[str]:
             yield f"{table} {chain}: {line}"
 
 
-def _list_device_problems() -> Iterator[str]:
+def list_dead_routes(routes: str) -> Iterator[tuple[str, str]]:
+    """Yields each route that discards packets, with the command that removes it. Network plugins mark their own."""
+    for words in map(str.split, routes.splitlines()):
+        if words[:1] in (["blackhole"], ["unreachable"], ["prohibit"]) and "proto" not in words:
+            route = " ".join(words[:2])
+            yield f"the route `{route}` discards packets", f"ip route delete {route}"
+
+
+def _list_device_problems() -> Iterator[tuple[str, str]]:
     for device in sorted(DEVICES.glob("*")):
         with suppress(OSError, ValueError):
             is_ours = device.name.startswith(("cni0", "flannel"))
             if is_ours and not int((device / "flags").read_text(), 16) & IFF_UP:
-                yield f"the device {device.name} is down"
+                yield f"the device {device.name} is down", f"ip link set {device.name} up"
             if device.name != "lo" and (SYSCTLS / device.name / "forwarding").read_text().strip() == "0":
-                yield f"the sysctl net.ipv4.conf.{device.name}.forwarding is 0"
+                key = f"net/ipv4/conf/{device.name}/forwarding"
+                yield f"the sysctl {key} is 0", f"sysctl -w {key}=1"

@@ -71,8 +71,10 @@ def build_deployment(nodes: Sequence[str], image: str, requests: Object) -> Obje
 
 
 def build_plain_pod(image: str) -> Object:
-    """Returns a pod for a dry run in a namespace of the user."""
-    return _build_pod(ORDINARY, image, "serve", SMALL_REQUESTS) | {"metadata": {"generateName": f"{NAME}-"}}
+    """Returns a pod for a dry run in a namespace of the user. Its limits fit into a small quota."""
+    pod = _build_pod(ORDINARY, image, "serve", SMALL_REQUESTS)
+    pod["spec"]["containers"][0]["resources"]["limits"] = SMALL_REQUESTS
+    return pod | {"metadata": {"generateName": f"{NAME}-"}}
 
 
 def build_writer(nodes: Sequence[str], image: str, life_s: int) -> Object:

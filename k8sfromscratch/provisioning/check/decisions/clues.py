@@ -59,8 +59,8 @@ def _list_reasons(finding: Finding, machine: Observed, clues: Clues) -> Iterator
     if finding.topic in OF_PODS and machine.found and machine.found.changed_files:
         yield describe_changed_files(name, machine.found.changed_files), APPLY
     if finding.topic in OF_PACKETS:
-        for problem in clues.devices[:RULES_MAX]:
-            yield f"{problem} on {name}", f"run `kfs cluster reboot {name}`"
+        for problem, command in [*clues.devices.items()][:RULES_MAX]:
+            yield f"{problem} on {name}", f"run `{command}` on {name}"
         yield from _list_rules(name, clues)
 
 

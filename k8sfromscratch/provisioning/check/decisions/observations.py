@@ -81,8 +81,8 @@ class Clues:
     """Unit → the last recent error in its log."""
     dropping_rules: Sequence[str] = ()
     """Of firewalls, without our own."""
-    devices: Sequence[str] = ()
-    """Problems of network devices."""
+    devices: Mapping[str, str] = field(default_factory=dict)
+    """A problem of a network device or a route → the command that corrects it."""
 
 
 @dataclass(frozen=True)

@@ -33,7 +33,8 @@ START_REMEDIES = (
 """Part of a message → the remedy. The first match counts."""
 ESSENTIAL = ("a namespace", "a Deployment", "the pod of a Deployment", "a Service")
 """No application runs without these. A policy may forbid the test's other objects on purpose."""
-POLICY = re.compile(r"denied (the )?request|violates PodSecurity")
+POLICY = re.compile(r"denied (the )?request|violates PodSecurity|usage per |request ratio per |must specify")
+"""The errors of webhooks, admission policies, Pod Security, LimitRanges, and quotas that demand further limits."""
 REJECTOR = re.compile(r"""(?:webhook|Policy|quota:) ["']?([^"', ]+)""")
 NEED_PROBES: tuple[Topic, ...] = ("logs and exec", "pod network", "Services", "DNS", "ingress")
 

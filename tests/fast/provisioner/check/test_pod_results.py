@@ -97,6 +97,7 @@ def test_another_plugin_needs_no_hairpin_mode(api: str, failures: list[str]) -> 
         ({"a pod": WEBHOOK, "a claim": WEBHOOK}, [False]),
         ({"a pod": DENIAL, "the pod of a Deployment": DENIAL}, [False]),
         ({"a pod in the namespace default": DENIAL}, [True]),
+        ({"a pod in the namespace default": "minimum memory usage per Container is 64Mi, but request is 32Mi"}, [True]),
         ({"a pod in the namespace default": "forbidden: exceeded quota: small, requested: pods=1"}, [False]),
         ({"a Service": "failed to allocate a serviceIP: range is full", "a Secret": WEBHOOK}, [False, False]),
     ],

@@ -51,6 +51,11 @@ def test_only_the_rules_of_other_programs_are_clues() -> None:
     assert [*clues.list_dropping_rules(RULESET)] == ["inet filter input: udp dport 8472 drop"]
 
 
+def test_a_route_that_discards_packets_is_a_clue() -> None:
+    routes = "default via 10.0.0.1 dev eth0\nblackhole 10.244.1.0/25\nblackhole 10.244.2.0/26 proto bird"
+    assert [command for _, command in clues.list_dead_routes(routes)] == ["ip route delete blackhole 10.244.1.0/25"]
+
+
 def test_the_newest_error_of_a_log_is_the_clue() -> None:
     assert clues.find_last_error("I app: ready\nE app: forbidden\nE app: earlier") == "E app: forbidden"
 
