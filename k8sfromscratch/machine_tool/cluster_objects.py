@@ -44,6 +44,7 @@ def read(namespaces: Sequence[str]) -> dict[str, Any]:
         "edited": [_describe(manifest) for manifest, live in pairs if live and is_edited(manifest, live)],
         "drained": list_drained(found["nodes"]),
         "moving": list(volumes.read_moves(api)),
+        "has_disrupted_workloads": nodes.has_disrupted_workloads(api),
         "unavailable": list_unavailable(api.list_items("/apis/apiregistration.k8s.io/v1/apiservices")),
         "heavy_writers": api.list_items(
             f"/api/v1/namespaces/{heavy_writer.NAMESPACE}/events?fieldSelector={heavy_writer.SELECTOR}"

@@ -61,8 +61,12 @@ def describe(timeout_s: float) -> dict[str, Any]:
     api = connect(timeout_s)
     nodes = api.list_items("/api/v1/nodes")
     found: dict[str, Any] = {"nodes": list(map(_describe_node, nodes)), "volumes": list_bound_volumes(api, nodes)}
-    found["has_disrupted_workloads"] = api.request("GET", f"{CONFIG_MAPS}/{DISRUPTED}") is not None
+    found["has_disrupted_workloads"] = has_disrupted_workloads(api)
     return found | {"revoked": _read_revocations(api), "moves": read_moves(api)}
+
+
+def has_disrupted_workloads(api: Api) -> bool:
+    return api.request("GET", f"{CONFIG_MAPS}/{DISRUPTED}") is not None
 
 
 def list_bound_volumes(api: Api, nodes: Sequence[Object]) -> dict[str, list[str]]:

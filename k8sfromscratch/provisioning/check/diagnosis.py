@@ -26,7 +26,7 @@ from k8sfromscratch.provisioning.check.decisions.findings import (
     list_broken,
 )
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
-from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume, judge_objects
+from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume, judge_disrupted, judge_objects
 from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects, Clues, Observed
 from k8sfromscratch.provisioning.check.decisions.pod_test_plan import list_skipped_addons, plan_pod_test
 from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
@@ -104,6 +104,8 @@ class _Inquiry:
             self._skipped |= dict.fromkeys(WITH_PODS, REPAIR_FIRST)
         findings += judge_addons(objects, addons, applications.warnings, list_broken(findings))
         findings += judge_edits(objects, findings)
+        if with_pods and objects["has_disrupted_workloads"]:
+            findings += judge_disrupted(master.remote.read_workloads([]))
         if all(finding.is_warning for finding in findings):
             findings += judge_workloads(applications, now_s)
             self._notes["workloads"] = "only those that do not start"

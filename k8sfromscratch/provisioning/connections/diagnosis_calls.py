@@ -2,25 +2,20 @@
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
 from typing import Any
 
 from k8sfromscratch.api.backup_status import parse_status
-from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
+from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES
 from k8sfromscratch.provisioning.check.decisions.observations import (
     Clues,
     Disk,
     Examination,
-    PodTestPlan,
-    PodTestResult,
     Service,
 )
-from k8sfromscratch.provisioning.connections.installation import parse_etcd, parse_release
+from k8sfromscratch.provisioning.connections.installation import parse_release
 from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call, checking_answer
 
 EXAMINE_S = 45
-POD_TEST_S = 480
-"""The sum of the test's own time limits, with some room for slow webhooks."""
 
 
 class DiagnosisCalls:
@@ -35,21 +30,19 @@ class DiagnosisCalls:
         arguments |= {"records": (MACHINES, DUE), "timeout_factor": self._shell.timeout_factor}
         output = self._shell.run_with_tool(build_optional_call("examination.read"), arguments, EXAMINE_S)
         found = json.loads(output.rpartition("\n")[2])
-        return _parse_examination(found) if found else None
+        return self._parse_examination(found) if found else None
 
-    def read_cluster_objects(self, namespaces: Sequence[str]) -> dict[str, Any]:
-        return dict(self._shell.call("cluster_objects.read", EXAMINE_S, namespaces=namespaces))
+    def _parse_examination(self, found: Mapping[str, Any]) -> Examination:
+        """Leaves out what describes the cluster. `MasterRemote` adds that."""
+        return _parse_own_state(found)
 
-    def test_pods(self, plan: PodTestPlan) -> PodTestResult:
-        factor = self._shell.timeout_factor
-        return PodTestResult(**self._shell.call("pod_test.run", POD_TEST_S, plan=asdict(plan), timeout_factor=factor))
-
+    @checking_answer
     def read_clues(self, units: Sequence[str]) -> Clues:
         factor = self._shell.timeout_factor
         return Clues(**self._shell.call("clues.read", EXAMINE_S, units=units, timeout_factor=factor))
 
 
-def _parse_examination(found: Mapping[str, Any]) -> Examination:
+def _parse_own_state(found: Mapping[str, Any]) -> Examination:
     installed = parse_release(found["release"])
     return Examination(
         **{name: found[name] for name in ("clock_s", "problems", "certificates", "wrong_sysctls", "has_etcd_data")},
@@ -62,8 +55,6 @@ def _parse_examination(found: Mapping[str, Any]) -> Examination:
         release=installed.current,
         bundle_date=installed.bundle_date,
         unfinished="restore" if found["is_restore_unfinished"] else installed.interrupted_command,
-        etcd=parse_etcd(found["etcd"] or {}),
-        keys=parse_key_set(found["keys"]) if found["keys"] else None,
         usage=[(name, used, limit) for name, used, limit in found["usage"]],
         unwritable=found["unwritable"],
         name_servers=found["name_servers"],

@@ -6,13 +6,16 @@ A worker's `Remote` lacks these methods, so no procedure can take a worker's ans
 import base64
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.check.decisions.observations import Examination, PodTestPlan, PodTestResult
 from k8sfromscratch.provisioning.connections import installation
 from k8sfromscratch.provisioning.connections.api_calls import ApiCalls
+from k8sfromscratch.provisioning.connections.diagnosis_calls import EXAMINE_S
 from k8sfromscratch.provisioning.connections.installation import MasterInstallation
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import checking_answer
@@ -22,6 +25,8 @@ from k8sfromscratch.provisioning.files import File, archive, build_write_command
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd
 
 JOIN_S = 600
+POD_TEST_S = 480
+"""The sum of the test's own time limits, with some room for slow webhooks."""
 TRANSFER_S = 1800
 
 
@@ -41,6 +46,20 @@ class MasterRemote(ApiCalls, Remote):
     def read_master_installation(self, *, with_nodes: bool = True, with_release: bool = True) -> MasterInstallation:
         state = self._read_state(with_nodes=with_nodes, with_release=with_release)
         return installation.parse_master_installation(*state)
+
+    # The diagnosis
+
+    def _parse_examination(self, found: Mapping[str, Any]) -> Examination:
+        keys = parse_key_set(found["keys"]) if found["keys"] else None
+        etcd = installation.parse_etcd(found["etcd"] or {})
+        return replace(super()._parse_examination(found), etcd=etcd, keys=keys)
+
+    def read_cluster_objects(self, namespaces: Sequence[str]) -> dict[str, Any]:
+        return dict(self._shell.call("cluster_objects.read", EXAMINE_S, namespaces=namespaces))
+
+    def test_pods(self, plan: PodTestPlan) -> PodTestResult:
+        factor = self._timeout_factor
+        return PodTestResult(**self._shell.call("pod_test.run", POD_TEST_S, plan=asdict(plan), timeout_factor=factor))
 
     # The keys
 

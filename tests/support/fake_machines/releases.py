@@ -9,6 +9,7 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.releases import BALANCER, BALANCER_URL, KUBECONFIGS, SERVER, SETTINGS
 from k8sfromscratch.provisioning.connections.installation import Installed
 from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, Release
 from tests.support.fake_machines.processes import CACHED_MAX, parse_unit
 from tests.support.fake_machines.system import SYSTEMD, System, name_service, name_timer
@@ -144,7 +145,8 @@ class Releases(System):
 
     def reopen(self) -> None:
         upgrade = self.upgrade
-        assert upgrade is not None, "the machine has had no upgrade"
+        if upgrade is None:
+            raise StepFailed("the machine has had no upgrade")
         earlier = upgrade.before.settings
         paths = filter(name_service, list_differences(self.list_settings(), earlier))
         units = {name_service(path): earlier.get(path) for path in paths}

@@ -83,6 +83,7 @@ class RepairCalls(MachineCalls):
             "applications": {},
         }
         found["heavy_writers"] = store.heavy_writers
+        found["has_disrupted_workloads"] = bool(store.record)
         return {**self.list_workloads(namespaces), **found, "drained": drained, "moving": list(store.moves)}
 
     @reading

@@ -11,6 +11,7 @@ from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.provisioning.check.decisions.applications import judge_placement
 from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding
+from k8sfromscratch.provisioning.disruption.decisions.workloads import Workloads, list_missing
 from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import DIRECTORY, LocalVolume
 
@@ -66,6 +67,13 @@ def describe_missing_volume(volume: LocalVolume) -> Finding:
         " has them, or delete the claim"
     )
     return Finding("volumes", volume.node, f"the {volume} has no directory on {volume.node}", remedy, is_isolated=True)
+
+
+def judge_disrupted(found: Workloads) -> Iterator[Finding]:
+    """Finds the workloads that have not returned since a command has disturbed them."""
+    for missing in list_missing(found, found.record, lambda pod: pod.is_ready).values():
+        cause = f"a workload has not returned after an earlier command ({missing.text})"
+        yield Finding("deployments", "", cause, f"repair it or scale it down, and {APPLY}")
 
 
 def judge_objects(found: Mapping[str, Any], addons: AddonPods, broken: Collection[str]) -> Iterator[Finding]:

@@ -58,6 +58,10 @@ class Examination:
     name_servers: Mapping[str, str] = field(default_factory=dict)
     """Address → the status of its response for an outside name, or "" if it does not respond."""
 
+    def __post_init__(self) -> None:
+        if not self.clock_s:
+            raise ValueError("the machine has reported no time")
+
 
 @dataclass(frozen=True)
 class Review:

@@ -26,6 +26,7 @@ CALLS: dict[str, Callable[[Remote], object]] = {
     "undo": Remote.undo,
     "room": Remote.read_free_bytes,
     "examination": lambda remote: remote.examine({}, [], {}),
+    "clues": lambda remote: remote.read_clues([]),
     "sizes": lambda remote: remote.measure_volumes(["db"]),
     "download": lambda remote: remote.download_volume("db", io.BytesIO()),
     "entries": lambda remote: remote.list_volume_entries("db", is_uploaded=False),

@@ -87,6 +87,8 @@ def test_no_command_succeeds_while_the_pods_of_an_earlier_one_are_down(site: Sit
     for command in (prepare_reboot(site), site.apply):
         with pytest.raises(StepFailed, match=naming(Code.WORKLOADS_MISSING)):
             command()
+    with pytest.raises(StepFailed, match=naming(Code.CLUSTER_UNHEALTHY, "has not returned", "default/db")):
+        site.run(tasks.check)
     with pytest.raises(StepFailed, match=naming(Code.WORKLOAD_AT_RISK, "worker-2", "default/db")):
         site.run(partial(tasks.reboot, "worker-2"))
     find(site, "db-0").is_broken = False
