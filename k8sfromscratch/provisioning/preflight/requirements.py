@@ -322,13 +322,13 @@ def _check_ranges(facts: MachineFacts, requirements: Requirements) -> Iterable[s
         for overlap in refused:
             yield Code.RANGE_OVERLAP.mark(f"{overlap.text}: {advise('remove this route')}")
         for address, device in facts.addresses:
-            is_inside = ip_address(address) in range_ and not device.startswith(OWN_DEVICES)
-            is_reported = any(ip_address(address) in overlap.network for overlap in refused)
+            is_inside = _is_inside(address, range_) and not device.startswith(OWN_DEVICES)
+            is_reported = any(_is_inside(address, overlap.network) for overlap in refused)
             if is_inside and not is_reported:
                 problem = f"{setting} {range_} contains {address}, the machine's address on {device}"
                 yield Code.RANGE_OVERLAP.mark(f"{problem}: {advise('change this address')}")
         for server in facts.name_servers:
-            if ip_address(server.partition("%")[0]) in range_:
+            if _is_inside(server, range_):
                 yield Code.RANGE_OVERLAP.mark(
                     f"{setting} {range_} contains {server}, the machine's name server: {advise('use another one')}"
                 )
@@ -360,6 +360,14 @@ def _check_pod_traffic(facts: MachineFacts, requirements: Requirements) -> Itera
             f"pods cannot reach the name server {facts.name_servers[0]} of /etc/resolv.conf: write other servers"
             " to a file, and add --resolv-conf=FILE to kubelet_flags"
         )
+
+
+def _is_inside(address: str, network: Network) -> bool:
+    """Returns False for a text that is no address. The resolver ignores such a line of resolv.conf too."""
+    try:
+        return ip_address(address.partition("%")[0]) in network
+    except ValueError:
+        return False
 
 
 def _network_of(route: str) -> Network | None:

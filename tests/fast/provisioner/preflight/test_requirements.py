@@ -186,6 +186,10 @@ def test_a_port_is_ours_if_any_of_its_processes_is() -> None:
     assert parse_facts(done.stdout.splitlines()).ports == {80: "nginx"}
 
 
+def test_a_name_server_that_is_no_address_is_ignored() -> None:
+    assert judged(replace(GOOD, name_servers=("dns.example.org", "fe80::1%eth0", "192.0.2.1"))) == []
+
+
 def test_a_route_that_overlaps_a_range_is_reported_once() -> None:
     taken = replace(GOOD, addresses=(*GOOD.addresses, ("10.244.9.9", "eth1")), routes=(("10.244.0.0/16", "eth1"),))
     (problem,) = judged(taken)
