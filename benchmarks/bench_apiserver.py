@@ -108,7 +108,7 @@ def measure(cluster: Cluster, size: Size) -> Figures:
 def generate_load(cluster: Cluster, phase: str, count: int, pods: int) -> dict[str, float]:
     argv = [
         sys.executable,
-        str(HERE / "http_load.py"),
+        str(HERE / "loads/http_load.py"),
         phase,
         f"--port={cluster.port}",
         f"--ca-file={cluster.ca_file}",

@@ -22,10 +22,10 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-import http_load
 import orjson
 from apiserver_peers import CLIENT_TOKEN, Cluster, Peer, running
-from http_load import pod, pod_name
+from loads import http_load
+from loads.http_load import pod, pod_name
 
 from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE as PROTOBUF
 from k8sfromscratch.component_base.clock import Env

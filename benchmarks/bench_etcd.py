@@ -25,8 +25,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from etcd_load import PACED
 from etcd_peers import Cluster, Peer, running
+from loads.etcd_load import PACED
 from measuring import Figures, children_cpu_s, medians_of
 from reporting.table import Row, fill, format_table, report
 
@@ -201,7 +201,13 @@ class Measurement:
         return found
 
     def _load_argv(self, cluster: Cluster, phase: str, count: int) -> list[str]:
-        return [sys.executable, str(HERE / "etcd_load.py"), phase, f"--port={cluster.leader()}", f"--count={count}"]
+        return [
+            sys.executable,
+            str(HERE / "loads/etcd_load.py"),
+            phase,
+            f"--port={cluster.leader()}",
+            f"--count={count}",
+        ]
 
     def _body(self, name: str, message: object) -> Path:
         path = self._folder / f"{name}.bin"

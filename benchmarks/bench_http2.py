@@ -20,7 +20,7 @@ from pathlib import Path
 import hpack
 import uvloop
 from apiserver_peers import CLIENT_TOKEN, Cluster, Peer, running
-from http_load import CONFIG_MAPS, PODS, pod, pod_name
+from loads.http_load import CONFIG_MAPS, PODS, pod, pod_name
 
 from k8sfromscratch.core.protocols.rpc import http2
 

@@ -89,8 +89,8 @@ def _select(value: Any, fields: Tree, schema: SchemaNode | None) -> Any:
             if element.startswith("v:") and item == key:
                 selected.append(item)
             elif element.startswith("k:") and _has_key(item, key):
-                names: Tree = {f"f:{name}": {} for name in key}
-                selected.append(_select(item, names | child, schema and schema.items))
+                key_fields: Tree = {f"f:{name}": {} for name in key}
+                selected.append(_select(item, key_fields | child, schema and schema.items))
     return selected
 
 

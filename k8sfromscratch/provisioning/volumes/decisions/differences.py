@@ -45,7 +45,7 @@ def list_steps(source: Sequence[Entry], copy: Sequence[Entry]) -> list[Step]:
         old = present.get(entry.name)
         if old and old.shape == entry.shape and (not entry.first_name or entry.first_name in kept):
             kept[entry.name] = old
-    steps = [{"action": "remove", "name": old.name} for old in reversed(copy) if old.name not in kept]
+    steps: list[Step] = [{"action": "remove", "name": old.name} for old in reversed(copy) if old.name not in kept]
     for entry in source:
         steps += _list_content_steps(entry, kept.get(entry.name))
     touched = {name for step in steps for name in (step["name"], step["name"].rpartition("/")[0])}

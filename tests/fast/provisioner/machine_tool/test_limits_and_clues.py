@@ -63,7 +63,8 @@ def test_the_newest_error_of_a_log_is_the_clue() -> None:
 def test_the_status_of_a_name_server() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server, ThreadPoolExecutor(1) as pool:
         server.bind(("127.0.0.1", 0))
-        status = pool.submit(pod_program.ask, *server.getsockname(), "a.example.com", 30)
+        address, port = server.getsockname()
+        status = pool.submit(pod_program.ask, address, port, "a.example.com", 30)
         query, client = server.recvfrom(512)
         server.sendto(query[:2] + b"\x81\x82" + query[4:], client)
         assert status.result() == "SERVFAIL" and b"\x01a\x07example\x03com\x00" in query
