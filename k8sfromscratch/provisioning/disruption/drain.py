@@ -47,6 +47,6 @@ def require_unused(remote: Remote, volumes: Sequence[LocalVolume]) -> None:
         if remote.is_volume_used(volume.name):
             raise StepFailed(
                 f"a pod still uses the {volume} after its eviction from {volume.node}. It may belong to a DaemonSet, or"
-                " tolerate a cordon, or its kubelet does not run: stop this workload",
+                " tolerate a cordon: stop this workload",
                 code=Code.VOLUME_IN_USE,
             )

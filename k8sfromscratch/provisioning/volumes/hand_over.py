@@ -77,12 +77,23 @@ class HandOver:
 
     def _evict(self, volumes: Sequence[LocalVolume]) -> Disruption:
         self._start_kubelet()
-        # A node that is not ready keeps its pods. `require_unused` then names them.
-        self._source.test_health([Check(KUBELET, f"node {self.node}")], NODE_READY_S)
+        if not self._source.test_health([Check(KUBELET, f"node {self.node}")], NODE_READY_S)[0]:
+            self._require_no_pods(volumes)
         users = list_users(volumes, self.api.list_volume_objects()["pods"])
         disruption = Disruption(self.cluster.deployment, self.api, self.node, only=[key_of(pod) for pod in users])
         disruption.evict(closed=self.closed)
         return disruption
+
+    def _require_no_pods(self, volumes: Sequence[LocalVolume]) -> None:
+        """A node that is not ready cannot stop its pods. Only a deployment repairs it, and only if it is in the file."""
+        is_listed = any(machine.name == self.node for machine in self.cluster.deployment.machines)
+        advice = "run `kfs cluster check`" if is_listed else f"list {self.node} again, and run `kfs cluster apply`"
+        for volume in volumes:
+            if self._source.is_volume_used(volume.name):
+                raise StepFailed(
+                    f"the node {self.node} is not ready, so it cannot stop the pods of the {volume}: {advice}",
+                    code=Code.VOLUME_IN_USE,
+                )
 
     def _list_remaining(self, volumes: Sequence[LocalVolume]) -> dict[LocalVolume, Object]:
         """Returns the new object of each volume. Ephemeral volumes have ended with their pods."""
@@ -161,7 +172,7 @@ class HandOver:
                     self.target.remote.discard_upload(volume.name)
             raise StepFailed(
                 f"{error}\nThe {volumes[0]} has not moved, and no machine has left. {self._serve_again()} Repair the"
-                " cause, and repeat the command"
+                " cause, and repeat the command. `kfs cluster check` finds most causes"
             ) from error
 
     @contextmanager

@@ -171,6 +171,10 @@ class Operator:
         applications.replicas = [replica for replica in applications.replicas if replica.node not in down & self.lost]
         applications.replace_lost_claims(self.site.store)
 
+    def _list_again(self, found: Sequence[str], message: str) -> None:
+        self.site.list_machines(*self.site.listed, found[0])
+        self.apply()
+
     def _correct(self, found: Sequence[Sequence[str]], message: str, **fields: Any) -> None:
         for name in map(max, found):
             vars(self.site[name]).update(fields)
@@ -194,6 +198,7 @@ def _running(command: Callable[..., None], **options: Any) -> Callable[[Operator
 
 ADVICE: Sequence[tuple[Callable[[Operator, Any, str], None], str]] = (
     (Operator._repair_workloads, "Repair these workloads|Repair the other replicas"),
+    (Operator._list_again, rf"list ({NAME}) again"),
     (Operator._start, rf"start ({NAME}(?:, {NAME})*)"),
     (partial(Operator._correct, clock_offset_s=0), rf"correct the clock of ({NAME})|({NAME}): the clock .* correct it"),
     (

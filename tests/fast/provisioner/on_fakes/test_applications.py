@@ -143,3 +143,10 @@ def test_a_discarded_volume_is_no_reason_to_wait(site: Site) -> None:
     site.list_machines("master-1", "worker-2", "worker-3")
     site.apply(prune=True, discard_volumes=True)
     assert "worker-1" not in site.store.nodes and "new claim" in site.notes
+
+
+def test_a_leaving_node_whose_kubelet_crashes_gets_advice_that_repairs_it(site: Site) -> None:
+    site["worker-1"].crashes[KUBELET] = ""
+    site["worker-1"].start(KUBELET)
+    with pytest.raises(StepFailed, match=naming("worker-1 is not ready", "list worker-1 again", Code.VOLUME_IN_USE)):
+        prepare_removal(site)()
