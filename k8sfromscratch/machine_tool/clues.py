@@ -5,8 +5,11 @@ A healthy machine can have all of these, so none of them is a failure. A diagnos
 
 import re
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
+from ipaddress import ip_network
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +26,11 @@ DROPS = re.compile(r"\b(drop|reject)\b", re.IGNORECASE)
 DEVICES = Path("/sys/class/net")
 SYSCTLS = Path("/proc/sys/net/ipv4/conf")
 IFF_UP = 1
+SUBNET_FILE = Path("/run/flannel/subnet.env")
+OWN_ROUTE = re.compile(r"^([\d.]+/\d+) .*dev (?:cni0|flannel\.1)\b", re.MULTILINE)
+ROUTES_MAX = 20
+"""Each one costs a process, and a large cluster has one for each node."""
+VXLAN_HEADER_BYTES = 50
 
 
 def read(units: Sequence[str], timeout_factor: float) -> dict[str, Any]:
@@ -40,16 +48,25 @@ def read(units: Sequence[str], timeout_factor: float) -> dict[str, Any]:
     if Path("/proc/net/ip_tables_names").exists():
         legacy = run("iptables-legacy-save").splitlines()
         rules += [f"iptables-legacy: {line}" for line in legacy if DROPS.search(line)]
+    routes = run("ip", "route", "show")
     return {
         "errors": {unit: error for unit, error in errors.items() if error},
         "dropping_rules": rules,
-        "devices": dict((*_list_device_problems(), *list_dead_routes(run("ip", "route", "show")))),
+        "devices": dict(
+            (
+                *_list_device_problems(),
+                *list_narrow_devices(),
+                *list_dead_routes(routes),
+                *list_overruled_routes(routes, partial(run, "ip", "route", "get")),
+            )
+        ),
     }
 
 
 def find_last_error(log: str) -> str:
-    """`log` has the newest line first."""
-    return shorten(next(filter(ERROR.search, log.splitlines()), ""))
+    """`log` has the newest line first. An error from before a deliberate stop says nothing about the present state."""
+    lines = takewhile(lambda line: not line.startswith("Stopping "), log.splitlines())
+    return shorten(next(filter(ERROR.search, lines), ""))
 
 
 def list_dropping_rules(ruleset: str) -> Iterator[str]:
@@ -71,6 +88,31 @@ def list_dead_routes(routes: str) -> Iterator[tuple[str, str]]:
         if words[:1] in (["blackhole"], ["unreachable"], ["prohibit"]) and "proto" not in words:
             route = " ".join(words[:2])
             yield f"the route `{route}` discards packets", f"ip route delete {route}"
+
+
+def list_overruled_routes(routes: str, look_up: Callable[[str], str]) -> Iterator[tuple[str, str]]:
+    """Yields the tables that take the packets of our routes, as those of a VPN can. `look_up` runs `ip route get`."""
+    for network in OWN_ROUTE.findall(routes)[:ROUTES_MAX]:
+        if used := re.search(r"dev (\S+) table (?!local)(\S+)", look_up(str(ip_network(network)[-2]))):
+            problem = f"the routing table {used[2]} sends the packets for pods to {used[1]}"
+            yield problem, f"ip rule add to {_read_pod_range() or network} lookup main priority 1"
+
+
+def _read_pod_range() -> str:
+    with suppress(OSError):
+        return "".join(re.findall(r"FLANNEL_NETWORK=(\S+)", SUBNET_FILE.read_text()))
+    return ""
+
+
+def list_narrow_devices() -> Iterator[tuple[str, str]]:
+    """Yields the device below the overlay if its MTU is too small for the overlay's packets."""
+    for lower in DEVICES.glob("flannel.1/lower_*"):
+        with suppress(OSError, ValueError):
+            name = lower.name.removeprefix("lower_")
+            mtu = int((lower / "mtu").read_text())
+            needed = int((DEVICES / "cni0/mtu").read_text()) + VXLAN_HEADER_BYTES
+            if mtu < needed:
+                yield f"the device {name} has the MTU {mtu} instead of {needed}", f"ip link set {name} mtu {needed}"
 
 
 def _list_device_problems() -> Iterator[tuple[str, str]]:

@@ -23,6 +23,7 @@ Pair = tuple[str, str]
 """The source and the target."""
 PROXY = "kube-proxy.service"
 FLANNEL = "flanneld.service"
+LOWER_MTU = "set the MTU of all machines' network devices to that of the narrowest link between them"
 
 
 def judge_network(pods: Pods, traffic: str, suspects: Collection[str], *, has_flannel: bool) -> list[Finding]:
@@ -43,10 +44,13 @@ def judge_network(pods: Pods, traffic: str, suspects: Collection[str], *, has_fl
         )
     arrived = {pair: sizes for pair, sizes in arrived.items() if not {*pair} & {*closed}}
     of_pairs = list(_judge_pairs(pods, arrived, traffic, suspects))
+    findings += of_pairs
+    # A machine that loses large packets also loses those from the API to its kube-proxy.
+    narrow = {finding.machine for finding in of_pairs if finding.remedy == LOWER_MTU}
     for name in pods:
-        if name not in closed:
+        if name not in {*closed, *narrow}:
             findings += _judge_node(name, pods[name], has_flannel=has_flannel, has_overlay=not of_pairs and not closed)
-    return findings + of_pairs
+    return findings
 
 
 def _excuse_hairpins(pods: Pods) -> tuple[Pods, list[Finding]]:
@@ -92,8 +96,7 @@ def _judge_pairs(
     narrow = [pair for pair, sizes in arrived.items() if sizes and "full" not in sizes]
     for name, route, (source, _) in _group(narrow, pods, suspects):
         cause = f"packets of full size ({pods[source]['mtu']} bytes) {route} are lost"
-        remedy = "set the MTU of all machines' network devices to that of the narrowest link between them"
-        yield _build_finding(name, cause, remedy)
+        yield _build_finding(name, cause, LOWER_MTU)
     refused = [
         (source, target)
         for (source, target), sizes in arrived.items()

@@ -25,6 +25,7 @@ START_REMEDIES = (
     ("failed to pull", APPLY),
     ("failed to find plugin", APPLY),
     ("run kfs cluster apply", APPLY),
+    ("fork/exec /opt/k8sfromscratch", APPLY),
     ("no IP addresses available", "delete the files of unused addresses in /var/lib/cni/networks on {}"),
     ("already has an IP address", "run `ip link delete cni0` on {}, and reboot it"),
     ("OutOf", "make room for a pod on {}"),
@@ -62,7 +63,7 @@ def judge_pod_test(result: PodTestResult, setting: Setting) -> list[Finding]:
     broken = list_broken(findings)
     findings += _judge_ordinary_pod(result, setting, broken)
     sound = _select_sound(result, findings)
-    findings += _judge_dns(sound, setting)
+    findings += _judge_dns(sound, setting, broken)
     if failed := {name: pod["ingress"] for name, pod in sound.items() if pod.get("ingress") and not broken}:
         cause = f"pods on {', '.join(failed)} do not reach an Ingress ({min(failed.values())})"
         findings.append(_explain_addon("ingress", cause, setting))
@@ -168,7 +169,8 @@ def _judge_ordinary_pod(result: PodTestResult, setting: Setting, broken: Collect
         yield _explain_start("the pod of a Deployment", result.ordinary_node, result.ordinary)
 
 
-def _judge_dns(pods: Pods, setting: Setting) -> Iterator[Finding]:
+def _judge_dns(pods: Pods, setting: Setting, broken: Collection[str]) -> Iterator[Finding]:
+    """Queries through the Service count only if it has no server on a `broken` node."""
     misled = [name for name, pod in pods.items() if pod.get("dns") and pod.get("name server") != setting.dns_address]
     for name in misled:
         cause = (
@@ -179,6 +181,8 @@ def _judge_dns(pods: Pods, setting: Setting) -> Iterator[Finding]:
     texts = {"dns": "cannot resolve the name of a Service"}
     texts |= {f"dns at {name}": f"get no answer from the DNS server on {name}" for name in pods}
     texts |= {"dns tcp": "cannot use the cluster's DNS over TCP"}
+    if any(f"dns at {name}" in pod for pod in pods.values() for name in broken):
+        del texts["dns"], texts["dns tcp"]
     for name in pods:
         texts[f"outside at {name}"] = f"cannot resolve outside names, because the DNS server on {name} fails to forward"
     for key, text in texts.items():

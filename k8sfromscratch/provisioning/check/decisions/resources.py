@@ -1,6 +1,6 @@
 """Finds what a running machine lacks for pods: the preflight's requirements, room in the kernel's limits, and name servers."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from k8sfromscratch.provisioning.check.decisions.findings import Finding, split_problem
 from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed, list_examined
@@ -15,6 +15,7 @@ LIMITED = {
     "fs.inotify.max_user_watches": "inotify watches",
 }
 """What each limit counts. The others count processes and threads."""
+OUTSIDE_NAMES = "outside names, such as those of registries"
 QUALITIES = {"": 0, "NOERROR": 2, "NXDOMAIN": 2}
 """Of a name server's response. Each other status has the quality 1."""
 
@@ -33,7 +34,8 @@ def judge_requirements(machine: Observed, found: Examination) -> Iterator[Findin
             "requirements", name, f"{name}: {warning}", "nothing, unless pods need these hosts", is_warning=True
         )
     for path, reason in found.unwritable.items():
-        yield Finding("requirements", name, f"{name}: {path} {reason}", f"make {path} on {name} writable again")
+        remedy = f"free some space in {path} on {name}" if "full" in reason else f"make {path} on {name} writable again"
+        yield Finding("requirements", name, f"{name}: {path} {reason}", remedy)
     for limit, used, maximum in found.usage:
         if used >= maximum * NEARLY_EXHAUSTED:
             cause = f"{name} runs out of {LIMITED.get(limit, 'processes')}: it uses {used}, and {limit} is {maximum}"
@@ -49,10 +51,17 @@ def judge_name_servers(machines: Sequence[Observed]) -> Iterator[Finding]:
     }
     best = max(qualities.values(), default=0)
     for name, statuses in servers.items():
-        if qualities[name] < best or (statuses and not best):
-            responses = ", ".join(f"{server}: {status or 'no response'}" for server, status in statuses.items())
-            cause = (
-                f"{name} cannot resolve outside names, such as those of registries ({responses or 'no name server'})"
-            )
+        if qualities[name] < best:
+            cause = f"{name} cannot resolve {OUTSIDE_NAMES} ({_describe_responses(statuses)})"
             remedy = f"let {name} reach the name servers of its /etc/resolv.conf, or list others there"
-            yield Finding("DNS", name, cause, remedy, is_warning=not best, is_isolated=True)
+            yield Finding("DNS", name, cause, remedy, is_isolated=True)
+    silent = {server: status for statuses in servers.values() for server, status in statuses.items()}
+    if silent and not best:
+        cause = f"no machine can resolve {OUTSIDE_NAMES} ({_describe_responses(silent)})"
+        remedy = "let the machines reach the name servers of their /etc/resolv.conf, or list others there"
+        yield Finding("DNS", "", cause, remedy, is_warning=True, is_isolated=True)
+
+
+def _describe_responses(statuses: Mapping[str, str]) -> str:
+    responses = ", ".join(f"{server}: {status or 'no response'}" for server, status in statuses.items())
+    return responses or "no name server"

@@ -70,7 +70,7 @@ def test_an_exhausted_resource_explains_the_crashes_of_a_service(fields: dict[st
         ("NXDOMAIN", "NOERROR", []),
         ("REFUSED", "REFUSED", []),
         ("NXDOMAIN", "", [("worker", False)]),
-        ("", "", [("master", True), ("worker", True)]),
+        ("", "", [("", True)]),
     ],
 )
 def test_a_cluster_may_lack_name_servers_but_a_single_machine_may_not(

@@ -54,6 +54,8 @@ def list_causes(pods: dict[str, Any], setting: Setting = SETTING, **fields: Any)
         (build_pods("ab ba bc cb"), "b: UDP 8472 between b and a, c is blocked"),
         (build_pods("ab ba bc cb ac ca"), "UDP 8472 between all machines is blocked"),
         (build_pods("ab", ("small",)), "b: packets of full size (1450 bytes) from a to b are lost"),
+        (build_pods("ab cb", ("small",), b={"service": "refused"}), "b: packets of full size"),
+        (build_pods("ab cb", a={"dns at b": "timed out", "dns tcp": "timed out"}), "b: UDP 8472 from a, c to b"),
         (build_pods(a={"to c": "timed out"}), "c: TCP of the pods from a to c is blocked"),
         (build_pods(b={"token": "HTTP/1.1 401 Unauthorized"}), "pods on b cannot use the API with the token"),
         (build_pods(b={"egress": "timed out"}), "pods on b do not reach the machine's name server"),

@@ -60,6 +60,19 @@ def test_the_newest_error_of_a_log_is_the_clue() -> None:
     assert clues.find_last_error("I app: ready\nE app: forbidden\nE app: earlier") == "E app: forbidden"
 
 
+def test_an_error_from_before_a_restart_is_no_clue() -> None:
+    assert clues.find_last_error("Started a.service.\nStopping a.service...\nE app: earlier") == ""
+
+
+def test_the_table_of_a_vpn_is_a_clue(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "subnet.env").write_text("FLANNEL_NETWORK=10.244.0.0/16\n")
+    monkeypatch.setattr(clues, "SUBNET_FILE", tmp_path / "subnet.env")
+    routes = "10.244.0.0/24 via 10.244.0.0 dev flannel.1 onlink\n10.244.1.0/24 dev cni0 proto kernel scope link"
+    answers = {"10.244.0.254": "10.244.0.254 dev vpn0 table 52 src 10.0.0.2", "10.244.1.254": "10.244.1.254 dev cni0"}
+    ((problem, command),) = clues.list_overruled_routes(routes, answers.__getitem__)
+    assert "table 52" in problem and "vpn0" in problem and "to 10.244.0.0/16 lookup main" in command
+
+
 def test_the_status_of_a_name_server() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server, ThreadPoolExecutor(1) as pool:
         server.bind(("127.0.0.1", 0))

@@ -12,6 +12,18 @@ a firewall drops the overlay's packets:
   plant: nft 'table inet fault { chain input { type filter hook input priority 0; udp dport 8472 drop; }; }'
   cause: "worker-1: UDP 8472 from .* to worker-1 is blocked; the firewall of worker-1 has .*udp dport 8472 drop"
   repair: nft delete table inet fault
+the table of a VPN takes the pods' packets:
+  on worker: true
+  plant: >-
+    ip link add vpn0 up type veth peer name vpn1 && ip link set vpn1 up &&
+    ip route add 10.244.0.0/16 dev vpn0 table 52 && ip rule add priority 5270 lookup 52
+  cause: worker-1.*the routing table 52 sends the packets for pods to vpn0
+  repair: ip rule delete priority 5270 && ip link delete vpn0
+one machine has a small MTU:
+  on worker: true
+  plant: ip link set $(basename /sys/class/net/flannel.1/lower_* | cut -c7-) mtu 1300
+  cause: "worker-1: packets of full size .* has the MTU 1300 instead of 1500"
+  repair: ip link set $(basename /sys/class/net/flannel.1/lower_* | cut -c7-) mtu 1500
 the directory of the pods' logs is read-only:
   on worker: true
   plant: mount --bind -o ro /var/log/pods /var/log/pods
