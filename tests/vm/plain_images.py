@@ -51,7 +51,7 @@ BINFMT = Path("/proc/sys/fs/binfmt_misc")
 
 
 def ensure_cloud_image(architecture: str) -> Path:
-    return _ensure(architecture, ("cloud-init", "cloud-guest-utils"), CLOUD_FILES, CLOUD_SETUP)
+    return _ensure(architecture, ("cloud-init", "cloud-guest-utils", "apparmor"), CLOUD_FILES, CLOUD_SETUP)
 
 
 def _ensure(architecture: str, more_packages: Sequence[str], files: Mapping[str, str], more_setup: str) -> Path:

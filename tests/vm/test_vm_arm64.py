@@ -1,4 +1,4 @@
-"""An arm64 cloud image with UEFI becomes a worker beside an amd64 master."""
+"""An arm64 cloud image with UEFI and AppArmor becomes a worker beside an amd64 master."""
 
 import pytest
 
@@ -13,8 +13,7 @@ def test_an_arm64_worker_runs_a_pod(clusters: Clusters) -> None:
     pool = {"architecture": "arm64", "image": str(plain_images.ensure_cloud_image("arm64"))}
     cluster = clusters.lab(provider="libvirt", cpus=1, pools={"arm": pool})
     cluster.apply(timeout_s=4500)
-    cluster.kubectl(
-        "run", "uname", "--image=busybox", "--image-pull-policy=Never", "--restart=Never", "--", "uname", "-m"
-    )
+    command = ("sh", "-c", "uname -m; cat /proc/self/attr/current")
+    cluster.kubectl("run", "uname", "--image=busybox", "--image-pull-policy=Never", "--restart=Never", "--", *command)
     cluster.kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/uname", "--timeout=900s")
-    assert cluster.kubectl("logs", "uname") == "aarch64\n"
+    assert cluster.kubectl("logs", "uname").splitlines() == ["aarch64", "cri-containerd.apparmor.d (enforce)"]
