@@ -54,6 +54,8 @@ def format_lines(name: str, diagnosis: Diagnosis) -> Iterator[str]:
         yield f"\n{'Warning' if finding.is_warning else 'Failure'}: {finding.cause}\n  What to do: {finding.remedy}"
     if diagnosis.failures:
         yield f"\nThe cluster {name} is not healthy."
+    elif _summarize(diagnosis, "workloads") == "warning":
+        yield f"\nThe parts of the cluster {name} work, but some workloads do not: read the warnings."
     elif NEEDS_MACHINES in diagnosis.skipped.values():
         yield f"\nThe cluster {name} is healthy, as far as its API shows."
     else:

@@ -40,7 +40,7 @@ def describe_edits(edited: Sequence[str]) -> str:
 
 def advise_on_edits(edited: Sequence[str]) -> str:
     commands = " and ".join(f"`kubectl delete {reference}`" for reference in edited)
-    return f"run {commands}, and then {APPLY}"
+    return f"run {commands}, which discards the changes, and then {APPLY}"
 
 
 def judge_addons(

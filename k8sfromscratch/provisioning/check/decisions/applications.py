@@ -1,6 +1,7 @@
 """Finds what keeps a new application from running, as far as the API's objects show it without a test.
 
-A problem that only one workload has is a warning, because the mistake can be in its manifest.
+A problem that only one workload has is a warning, because the mistake can be in its manifest. It is a failure
+if the API's own rules, such as a quota, leave a Deployment without any pod.
 """
 
 import json
@@ -9,7 +10,7 @@ from contextlib import suppress
 from itertools import islice
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condition_true
-from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, key_of, labels_of, spec_of
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, key_of, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods.problems import explain_pod, find_cause, get_event_time, select_events, shorten
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, LOCAL_PROVISIONER
@@ -129,7 +130,9 @@ def _list_waiting(found: ApplicationObjects, now_s: float) -> Iterator[Finding]:
         cause = (
             f"the API rejects the pods of the Deployment {key_of(deployment)} ({shorten(failure.get('message', ''))})"
         )
-        yield Finding("workloads", "", cause, "correct what the message names", is_warning=True)
+        is_serving = bool(status_of(deployment).get("readyReplicas"))
+        remedy = "correct what the message names"
+        yield Finding("workloads", "", cause, remedy, is_warning=is_serving, is_isolated=True)
     for namespace in found.ending_namespaces:
         reasons = [reason.get("message", "") for reason in conditions_of(namespace) if reason.get("status") == "True"]
         if measure_age_s(namespace, "deletionTimestamp") > ENDING_S:

@@ -114,6 +114,14 @@ def test_a_pending_pod_of_a_user_is_a_warning_with_the_error_of_the_registry() -
     assert finding.is_warning and PULL_ERROR in finding.cause
 
 
+@pytest.mark.parametrize("ready", [0, 1])
+def test_a_quota_that_leaves_a_deployment_without_pods_is_a_failure(ready: int) -> None:
+    failure = {"type": "ReplicaFailure", "status": "True", "message": "exceeded quota: small"}
+    deployment = {"metadata": {"name": "web"}, "status": {"readyReplicas": ready, "conditions": [failure]}}
+    (finding,) = judge_workloads(ApplicationObjects(refused_deployments=[deployment]), 0)
+    assert "exceeded quota" in finding.cause and finding.is_warning == bool(ready)
+
+
 @pytest.mark.parametrize(("broken", "count"), [((), 1), (("b",), 1), (("a",), 0)])
 def test_only_the_failure_of_its_own_node_hides_that_of_an_addon(broken: tuple[str, ...], count: int) -> None:
     addons = AddonPods([build_workload("coredns")], [build_pod(state=wait("ImagePullBackOff"))], [], [], ["a", "b"])

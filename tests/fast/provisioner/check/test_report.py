@@ -21,6 +21,11 @@ def test_the_text_has_each_remedy_and_failures_first() -> None:
     assert result == "\nThe cluster shop is not healthy."
 
 
+def test_a_cluster_whose_workloads_wait_is_not_called_healthy() -> None:
+    waiting = Finding("workloads", "", "the pod web does not start", "ask why", is_warning=True)
+    assert "healthy" not in [*format_lines("shop", Diagnosis((waiting,), {}))][-1]
+
+
 def test_a_warning_does_not_fail_the_junit_report_and_a_colored_log_does_not_damage_it(tmp_path: Path) -> None:
     write_junit(tmp_path / "report.xml", "shop", FOUND)
     report = JUnitXml.fromfile(str(tmp_path / "report.xml"))
