@@ -6,12 +6,14 @@ All functions raise ToolError, and OSError if the apiserver does not respond.
 """
 
 import json
+import time
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import annotations_of, controller_of, is_deleting, key_of, spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
+from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.machine_tool.api import Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.nodes import CONFIG_MAPS, CORDONED, DISRUPTED, is_ready, repeated
@@ -28,6 +30,8 @@ RECORD_KEY = "workloads"
 LASTING_REASONS = ("Unschedulable", "ErrImageNeverPull")
 """Waiting does not help a pod in these states."""
 MESSAGE_CHARS_MAX = 400
+PROVING_S = 10
+"""A container without a readiness probe is ready at once. Most that cannot work end within this time."""
 
 
 def read(expected: Sequence[str]) -> dict[str, Any]:
@@ -40,7 +44,7 @@ def read(expected: Sequence[str]) -> dict[str, Any]:
     for plural, (version, _) in CONTROLLERS.items():
         objects[plural] = api.list_items(f"/{'apis' if '/' in version else 'api'}/{version}/{plural}")
     record = parse_record(api.request("GET", f"{CONFIG_MAPS}/{DISRUPTED}") or {})
-    workloads = summarize(objects)
+    workloads = summarize(objects, time.time())
     for key in {*expected, *record} - workloads.keys():
         if _has_owner(api, key):
             workloads[key] = {"pods": []}
@@ -86,7 +90,7 @@ def _has_owner(api: Api, key: str) -> bool:
     return owner is not None and not is_deleting(owner)
 
 
-def summarize(objects: Mapping[str, Sequence[Object]]) -> dict[str, dict[str, Any]]:
+def summarize(objects: Mapping[str, Sequence[Object]], now_s: float) -> dict[str, dict[str, Any]]:
     """Returns the fields of each `Workload` by its key. `objects` has the `nodes`, the `pods` and the CONTROLLERS."""
     workloads: dict[str, dict[str, Any]] = {}
     parents = {}
@@ -102,7 +106,7 @@ def summarize(objects: Mapping[str, Sequence[Object]]) -> dict[str, dict[str, An
         key = _name_owner(pod)
         key = parents.get(key, key)
         if key in workloads or tuple(key.split()[:2]) not in CONTROLLERS.values():
-            workloads.setdefault(key, {"pods": []})["pods"].append(_describe_pod(pod, ready_nodes))
+            workloads.setdefault(key, {"pods": []})["pods"].append(_describe_pod(pod, ready_nodes, now_s))
     return workloads
 
 
@@ -130,7 +134,7 @@ def _describe_controller(controller: Object, kind: str) -> dict[str, Any]:
     }
 
 
-def _describe_pod(pod: Object, ready_nodes: Iterable[str]) -> dict[str, Any]:
+def _describe_pod(pod: Object, ready_nodes: Iterable[str], now_s: float) -> dict[str, Any]:
     node = spec_of(pod).get("nodeName", "")
     namespace = pod["metadata"]["namespace"]
     claims = [volume.get("persistentVolumeClaim") for volume in spec_of(pod).get("volumes", ())]
@@ -140,14 +144,36 @@ def _describe_pod(pod: Object, ready_nodes: Iterable[str]) -> dict[str, Any]:
     else:
         reason, message = _explain(pod)
     containers = status_of(pod).get("containerStatuses", ())
+    unproven = [container for container in _list_unprobed(pod) if _has_just_started(container, now_s)]
+    if not reason and any(map(_has_ended_early, unproven)):
+        reason = "it ends again and again"
     return {
         "name": key_of(pod),
         "node": node,
         "problem": ": ".join(filter(None, (reason, message[:MESSAGE_CHARS_MAX]))),
         "is_stuck": reason in LASTING_REASONS,
+        "is_unproven": bool(unproven),
         "containers": " ".join(container.get("containerID", "") for container in containers).strip(),
         "claims": [f"{namespace}/{claim['claimName']}" for claim in claims if claim],
     }
+
+
+def _list_unprobed(pod: Object) -> list[Object]:
+    """Returns the statuses of the containers without a readiness probe."""
+    names = {container["name"] for container in spec_of(pod).get("containers", ()) if "readinessProbe" not in container}
+    return [container for container in status_of(pod).get("containerStatuses", ()) if container.get("name") in names]
+
+
+def _has_just_started(container: Object, now_s: float) -> bool:
+    started = container.get("state", {}).get("running", {}).get("startedAt")
+    return bool(started) and abs(now_s - parse_time(started).timestamp()) < PROVING_S
+
+
+def _has_ended_early(container: Object) -> bool:
+    last = container.get("lastState", {}).get("terminated", {})
+    if not (last.get("startedAt") and last.get("finishedAt")):
+        return False
+    return (parse_time(last["finishedAt"]) - parse_time(last["startedAt"])).total_seconds() < PROVING_S
 
 
 def _explain(pod: Object) -> tuple[str, str]:

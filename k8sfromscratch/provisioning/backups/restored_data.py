@@ -140,7 +140,7 @@ def _list_objects(backend: LmdbBackend) -> dict[str, list[Object]]:
 
 def _record_workloads(backend: LmdbBackend, objects: Mapping[str, list[Object]], revision: int) -> None:
     """Lets the deployment after the restore wait until the workloads are as ready as in the snapshot."""
-    found = Workloads(parse_workloads(workloads.summarize(objects)), {})
+    found = Workloads(parse_workloads(workloads.summarize(objects, now_s=0)), {})  # no pod has just started
     affected = select_affected(found, lambda pod: True)
     record = {key: readiness for key, readiness in affected.items() if not found.by_key[key].is_addon}
     backend.drop([stored_at for stored_at, kv in backend.values() if kv.key == RECORD])

@@ -129,7 +129,7 @@ def _wait(deployment: Deployment, api: MasterRemote, record: Record, counts: Pod
             api_problem = f"the workloads cannot be read: {error}"
             continue
         api_problem = ""
-        missing = workloads.list_missing(found, {key: record[key] for key in missing}, counts)
+        missing = workloads.list_unreturned(found, {key: record[key] for key in missing}, counts)
         if not missing:
             return
         report_activity(f"Waiting for {', '.join(map(workloads.describe, missing))}")

@@ -2,11 +2,12 @@
 
 from collections.abc import Sequence
 
+from k8sfromscratch.api.objects import Object
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume
+from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume, list_returning
 
 DRAIN_TIMEOUT_S = 300
 """Time limit for all nodes together. It is ten times the default grace period of a pod."""
@@ -19,6 +20,16 @@ def refuse_unmanaged_pods(master: MasterRemote, name: str) -> None:
             f"{name} must be drained, and no controller would replace its pods {', '.join(pods)}: delete them when"
             " they may end, and run the command again",
             code=Code.UNMANAGED_PODS,
+        )
+
+
+def refuse_returning_pods(users: Sequence[Object]) -> None:
+    """Fails if an eviction would not free the volumes of these pods."""
+    if pods := list_returning(users):
+        raise StepFailed(
+            f"the pods {', '.join(pods)} tolerate a cordon, so they would use their volume again at once: stop their"
+            " workload for the move",
+            code=Code.VOLUME_IN_USE,
         )
 
 

@@ -16,7 +16,7 @@ from k8sfromscratch.provisioning.check.diagnosis import diagnose, fail_with, wai
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.disruption.disruption import Disruption, confirm, note_interruptions
+from k8sfromscratch.provisioning.disruption.disruption import Disruption, confirm, find_master, note_interruptions
 from k8sfromscratch.provisioning.disruption.drain import refuse_unmanaged_pods
 from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock, lock_again
@@ -36,6 +36,8 @@ def reboot_machines(names: Sequence[str], *, has_update: bool) -> Procedure:
 
     def plan(machine: Machine) -> Iterator[Change]:
         if machine.name in names or not names:
+            if machine.deployment.is_dry and _is_drained(machine) and (master := find_master(machine.deployment)):
+                refuse_unmanaged_pods(master.remote, machine.name)
             note_interruptions(machine.deployment, machine.name, "the reboot", is_drained=_is_drained(machine))
             yield Change(machine.name, "reboot", "machine", "with the system's updates" if has_update else "")
 
@@ -58,7 +60,7 @@ def _resize_all(deployment: Deployment) -> None:
     master, chosen = _check(deployment, chosen)
     for machine in chosen:
         try:
-            _reboot(machine, master, has_update=False, restart=_resize)
+            _reboot(machine, master, has_update=False, restart=_resize).wait_after_reboot()
         except StepFailed as error:
             raise StepFailed(
                 f"{error}\nRepair the cause, or restore the size of {machine.name} in the cluster file, and deploy again"
@@ -81,19 +83,24 @@ def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) 
         raise StepFailed(f"{REFUSED}: the cluster has no machine {min(unknown)}", code=Code.UNKNOWN_MACHINE)
     chosen = [machine for machine in deployment.machines if machine.name in names or not names]
     master, chosen = _check(deployment, chosen)
+    order = [machine.name for machine in chosen]
+    command = ("kfs cluster reboot", *(["--update"] if has_update else []))
     for number, machine in enumerate(chosen):
         try:
-            _reboot(machine, master, has_update, lambda machine: machine.remote.reboot())
+            disruption = _reboot(machine, master, has_update, lambda machine: machine.remote.reboot())
         except StepFailed as error:
-            done = [other.name for other in chosen[:number]]
-            rest = [other.name for other in chosen[number:]]
-            options = ["--update"] if has_update else []
-            command = " ".join(("kfs cluster reboot", *options, *rest))
             raise StepFailed(
-                f"{error}\nComplete: {', '.join(done) or 'no machine'}. {machine.name} may stay cordoned. Repair the cause"
-                f" that `kfs cluster check` names, and continue with `{command}`"
+                f"{error}\nComplete: {', '.join(order[:number]) or 'no machine'}. {machine.name} may stay cordoned."
+                f" Repair the cause that `kfs cluster check` names, and continue with"
+                f" `{' '.join((*command, *order[number:]))}`"
             ) from error
-    deployment.report.notify(f"Rebooted: {', '.join(machine.name for machine in chosen)}")
+        try:
+            disruption.wait_after_reboot()
+        except StepFailed as error:
+            rest = order[number + 1 :]
+            advice = f" Afterwards, continue with `{' '.join((*command, *rest))}`" if rest else ""
+            raise StepFailed(f"{error}\nRebooted: {', '.join(order[: number + 1])}.{advice}") from error
+    deployment.report.notify(f"Rebooted: {', '.join(order)}")
     confirm(deployment)
 
 
@@ -136,8 +143,8 @@ def _require_spare_member(machine: Machine) -> None:
     require_quorum(machine, [ETCD] if "etcd" in list_checks(machine) else [])
 
 
-def _reboot(machine: Machine, master: Master, has_update: bool, restart: Callable[[Machine], str]) -> None:
-    """`restart` returns a text that identifies the boot which it ends."""
+def _reboot(machine: Machine, master: Master, has_update: bool, restart: Callable[[Machine], str]) -> Disruption:
+    """`restart` returns a text that identifies the boot which it ends. The caller waits for the workloads."""
     if has_update:
         machine.remote.prepare_update()
     _require_spare_member(machine)
@@ -158,7 +165,7 @@ def _reboot(machine: Machine, master: Master, has_update: bool, restart: Callabl
     master.remote.uncordon(machine.name)
     if dns:
         wait_or_explain(machine, [dns])
-    disruption.wait_after_reboot()
+    return disruption
 
 
 def _wait_for_boot(machine: Machine, before: str) -> None:

@@ -149,6 +149,8 @@ REMEDIES = (
     ),
     ("Address already in use", "another program listens on this address: stop it, then run the command again"),
     ("Cannot allocate memory", "give the machine more memory, or stop other programs on it"),
+    ("stops before any change", "correct the problem, then run the command again"),
+    ("[WORKLOADS_MISSING]", "follow the advice above"),
     ("is not healthy", "its log above contains the reason; correct it, then run the command again"),
 )
 

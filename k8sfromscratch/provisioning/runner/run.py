@@ -120,7 +120,7 @@ class Pyinfra:
         progress.timings.save(self.logs / "phases.json", took_s)
         progress.summary()
         if status != 0:
-            text = f"The deployment failed. Run the command again to continue. Complete log: {progress.log}"
+            text = f"The command failed. Complete log: {progress.log}"
             self.console.print(text, markup=False)
         notices = list(progress.messages["notice"])
         removals = list(progress.messages["removal"])

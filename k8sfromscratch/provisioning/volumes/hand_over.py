@@ -21,7 +21,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.disruption.disruption import Disruption, uncordon_all
-from k8sfromscratch.provisioning.disruption.drain import require_unused
+from k8sfromscratch.provisioning.disruption.drain import refuse_returning_pods, require_unused
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_moved_volume
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster
@@ -53,6 +53,7 @@ class HandOver:
 
     def move(self, volumes: Sequence[LocalVolume]) -> None:
         with self._undoing(volumes):
+            refuse_returning_pods(list_users(volumes, self.api.list_volume_objects()["pods"]))
             for volume in volumes:
                 copy_while_running(volume, self._source, self.target)
             disruption = self._evict(volumes)

@@ -9,6 +9,7 @@ from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.disruption.disruption import note_interruptions
+from k8sfromscratch.provisioning.disruption.drain import refuse_returning_pods
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.plan import Change
@@ -69,6 +70,7 @@ def _choose(deployment: Deployment, claim: str, node: str) -> dict[LocalVolume, 
     users = list_users(volumes, objects["pods"])
     if bare := [key_of(pod) for pod in users if not controller_of(pod)]:
         raise _refuse(f"no controller would start the pods {', '.join(bare)} again: delete them", Code.UNMANAGED_PODS)
+    refuse_returning_pods(users)
     needs = measure_needs(cluster.responding[source], volumes)
     if missing := [volume for volume in volumes if volume not in needs]:
         raise _refuse(f"{source} has no files of the {missing[0]}: run `kfs cluster check`", Code.VOLUME_AT_RISK)

@@ -208,7 +208,9 @@ class FakeRemote(RepairCalls):
     @reading
     def read_workloads(self, expected: Sequence[str]) -> Workloads:
         store = self._get_api()
-        found = summarize(self._world.applications.build_objects(self._world, store))
+        found = summarize(
+            self._world.applications.build_objects(self._world, store), self._network.clock.now().timestamp()
+        )
         cordoned = [name for name, node in store.nodes.items() if node.cordoned_by == "deployment"]
         drained = tuple(name for name in cordoned if self._world.is_ready(store, name))
         return Workloads(parse_workloads(found), store.record, drained)

@@ -73,7 +73,8 @@ def judge_disrupted(found: Workloads) -> Iterator[Finding]:
     """Finds the workloads that have not returned since a command has disturbed them."""
     for missing in list_missing(found, found.record, lambda pod: pod.is_ready).values():
         cause = f"a workload has not returned after an earlier command ({missing.text})"
-        yield Finding("deployments", "", cause, f"repair it or scale it down, and {APPLY}")
+        remedy = f"{APPLY}, which ends the cordon" if found.drained else f"repair it or scale it down, and {APPLY}"
+        yield Finding("deployments", "", cause, remedy)
 
 
 def judge_objects(found: Mapping[str, Any], addons: AddonPods, broken: Collection[str]) -> Iterator[Finding]:

@@ -23,6 +23,8 @@ class Pod:
     containers: str = ""
     """The IDs of its containers. They change with a reboot, whereas its status can be from the time before."""
     claims: tuple[str, ...] = ()
+    is_unproven: bool = False
+    """True if a container without a readiness probe has just started."""
 
     @property
     def is_ready(self) -> bool:
@@ -133,8 +135,24 @@ def list_missing(found: Workloads, record: Record, counts: PodTest) -> dict[str,
     return missing
 
 
+def list_unreturned(found: Workloads, record: Record, counts: PodTest) -> dict[str, Missing]:
+    """Like `list_missing`, but a pod of the user counts only when it has proven that it keeps running."""
+    unproven = {
+        pod.name
+        for workload in found.by_key.values()
+        if not workload.is_addon
+        for pod in workload.pods
+        if pod.is_unproven
+    }
+    return list_missing(found, record, lambda pod: counts(pod) and pod.name not in unproven)
+
+
+def _explain_pod(pod: Pod) -> str:
+    return pod.problem or ("it has just started, and may end again" if pod.is_unproven else "it has not restarted")
+
+
 def _explain(workload: Workload, waiting: list[Pod]) -> str:
-    causes = [f"{pod.name}: {pod.problem or 'it has not restarted'}" for pod in waiting[:PODS_SHOWN]]
+    causes = [f"{pod.name}: {_explain_pod(pod)}" for pod in waiting[:PODS_SHOWN]]
     return "".join(f"; {cause}" for cause in (*causes, workload.problem) if cause)
 
 

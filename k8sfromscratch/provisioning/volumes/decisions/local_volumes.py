@@ -8,12 +8,14 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from k8sfromscratch.api import volume_fields
-from k8sfromscratch.api.objects import Object, annotations_of, key_of, spec_of, status_of
+from k8sfromscratch.api.objects import Object, annotations_of, controller_of, key_of, spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
+from k8sfromscratch.core.pods.tolerations import tolerates
 from k8sfromscratch.core.volumes.provisioning import build_node_affinity, must_delete
 from k8sfromscratch.provisioning.codes import Code
 
 DIRECTORY = "/var/lib/k8sfromscratch/volumes"
+CORDON = ("node.kubernetes.io/unschedulable", "", "NoSchedule")
 SPARE_BYTES = 512 * 2**20
 """What a node keeps free beside its new volumes and its kubelet's thresholds, for the pods' images and growth."""
 
@@ -80,6 +82,16 @@ def list_users(volumes: Sequence[LocalVolume], pods: Sequence[Object]) -> list[O
     """Returns the pods that need one of the volumes."""
     claims = {volume.claim for volume in volumes}
     return [pod for pod in pods if not is_terminal(pod) and not claims.isdisjoint(list_claims(pod))]
+
+
+def list_returning(pods: Sequence[Object]) -> list[str]:
+    """Returns the keys of the pods that their controller would start again on a cordoned node."""
+    return [
+        key_of(pod)
+        for pod in pods
+        if controller_of(pod)
+        and any(tolerates(toleration, CORDON) for toleration in spec_of(pod).get("tolerations", ()))
+    ]
 
 
 def list_claims(pod: Object) -> list[str]:

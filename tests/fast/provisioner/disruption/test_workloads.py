@@ -1,11 +1,15 @@
 """Which workloads a step disturbs, and when they have returned."""
 
+from typing import Any
+
 import pytest
 
+from k8sfromscratch.machine_tool.workloads import CONTROLLERS, summarize
 from k8sfromscratch.provisioning.disruption.decisions import workloads
 from k8sfromscratch.provisioning.disruption.decisions.workloads import Pod, Readiness, Workload, Workloads
 
 KEY = "apps/v1 StatefulSet default/db"
+EPOCH = "1970-01-01T00:00:00Z"
 
 
 def build(nodes: str, wanted: int | None = 2, record: Readiness | None = None, key: str = KEY) -> Workloads:
@@ -35,6 +39,34 @@ def is_on_a(pod: Pod) -> bool:
 def test_a_workload_must_be_as_ready_as_before(before: Workloads, after: Workloads, is_missing: bool) -> None:
     record = workloads.select_affected(before, is_on_a)
     assert bool(workloads.list_missing(after, record, lambda pod: pod.is_ready)) == is_missing
+
+
+def summarize_pod(age_s: int, container: dict[str, Any], last_state: dict[str, Any]) -> Workloads:
+    ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "controller": True}
+    running = {"name": "main", "state": {"running": {"startedAt": EPOCH}}, "lastState": last_state}
+    pod = {
+        "metadata": {"namespace": "default", "name": "db-0", "ownerReferences": [owner]},
+        "spec": {"nodeName": "a", "containers": [{"name": "main", **container}]},
+        "status": ready | {"containerStatuses": [running]},
+    }
+    objects: dict[str, list[Any]] = {plural: [] for plural in CONTROLLERS}
+    objects["statefulsets"] = [{"metadata": {"namespace": "default", "name": "db"}}]
+    objects |= {"nodes": [{"metadata": {"name": "a"}, "status": ready}], "pods": [pod]}
+    return Workloads(workloads.parse_workloads(summarize(objects, age_s)), {})
+
+
+@pytest.mark.parametrize(
+    ("container", "age_s", "is_missing"), [({}, 3, True), ({}, 30, False), ({"readinessProbe": {}}, 3, False)]
+)
+def test_a_pod_without_a_probe_must_keep_running(container: dict[str, Any], age_s: int, is_missing: bool) -> None:
+    found = summarize_pod(age_s, container, {})
+    assert bool(workloads.list_unreturned(found, {KEY: Readiness(1, 0)}, lambda pod: pod.is_ready)) == is_missing
+
+
+def test_no_command_waits_for_a_pod_that_has_crashed_before() -> None:
+    found = summarize_pod(3, {}, {"terminated": {"startedAt": EPOCH, "finishedAt": EPOCH}})
+    assert workloads.select_affected(found, is_on_a) == {}
 
 
 @pytest.mark.parametrize(

@@ -150,3 +150,9 @@ def test_a_leaving_node_whose_kubelet_crashes_gets_advice_that_repairs_it(site: 
     site["worker-1"].start(KUBELET)
     with pytest.raises(StepFailed, match=naming("worker-1 is not ready", "list worker-1 again", Code.VOLUME_IN_USE)):
         prepare_removal(site)()
+
+
+def test_a_dry_run_of_a_reboot_refuses_what_the_reboot_refuses(site: Site) -> None:
+    site.store.nodes["worker-1"].unmanaged_pods = ("default/alone",)
+    with pytest.raises(StepFailed, match=naming(Code.UNMANAGED_PODS, "default/alone")):
+        prepare_reboot(site)(is_dry=True)

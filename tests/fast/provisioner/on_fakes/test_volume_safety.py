@@ -98,6 +98,13 @@ def test_a_backup_waits_for_the_end_of_an_interrupted_move(site: Site) -> None:
     refuse(site, naming(Code.VOLUME_MOVE_INTERRUPTED, "db"), partial(back_up, site, volumes=True))
 
 
+def test_a_pod_that_tolerates_a_cordon_is_not_evicted_in_vain(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    (pod,) = site.store.list_volume_pods()
+    pod["spec"]["tolerations"] = [{"operator": "Exists"}]
+    monkeypatch.setattr(Store, "list_volume_pods", lambda _: [pod])
+    refuse(site, naming(Code.VOLUME_IN_USE, "default/db"), partial(site.run, partial(tasks.move_volume, "db")))
+
+
 def test_a_backup_stops_no_pod_without_a_controller(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     (pod,) = site.store.list_volume_pods()
     del pod["metadata"]["ownerReferences"]
