@@ -108,12 +108,13 @@ restore_limits() {
 
 keep_data() { printf 'used %s\n' "$@" >>"$RECORD/data"; }
 
-# Prints the mount points below a directory, innermost first, with the octal escapes of /proc.
+# Prints the mount points below a directory, newest first, with the octal escapes of /proc. The sort of Rust's coreutils
+# would print nothing if one name is not UTF-8.
 # It leaves out the entry $2 of the directory, with all mounts below that.
 list_mounts() {
     awk -v below="$(realpath -m "$1")/" -v entry="${2-}/" '
         { point = $2; gsub(/\\040/, " ", point) }
-        index(point, below) == 1 && index(point "/", below entry) != 1 { print $2 }' /proc/self/mounts | sort -r
+        index(point, below) == 1 && index(point "/", below entry) != 1 { print $2 }' /proc/self/mounts | tac
 }
 
 unmount() {

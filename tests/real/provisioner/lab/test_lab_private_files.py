@@ -12,6 +12,8 @@ from tests.real.provisioner.lab.guarded import run_python
 SECRETS = "-e '^-----BEGIN .*PRIVATE KEY' -e 'client-key-data: [A-Za-z0-9]' -e '^ *secret: .*=$' -e '^eyJ.*[.]eyJ'"
 AS_NOBODY = "setpriv --reuid=65534 --regid=65534 --clear-groups"
 PUBLIC_ON_MACHINES = (".crt", ".pub")
+NOT_OF_ANOTHER_CONTAINERD = "$(systemctl --quiet is-active kfs-containerd && echo ! -path /etc/containerd/config.toml)"
+"""A machine's own containerd keeps its file, with its mode."""
 
 
 def find_secrets(lab: Lab, machine: str) -> list[str]:
@@ -40,7 +42,8 @@ def test_only_declared_files_are_public_on_this_host(lab: Lab) -> None:
 def test_no_machine_has_a_readable_secret(lab: Lab) -> None:
     for machine in lab.spec.machines:
         assert find_secrets(lab, machine.name) == []
-        readable = lab.ssh(machine.name, "find /etc/kubernetes /etc/containerd -type f -perm /077").split()
+        command = f"find /etc/kubernetes /etc/containerd -type f -perm /077 {NOT_OF_ANOTHER_CONTAINERD}"
+        readable = lab.ssh(machine.name, command).split()
         assert [path for path in readable if not path.endswith(PUBLIC_ON_MACHINES)] == []
 
 

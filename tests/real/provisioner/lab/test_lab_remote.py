@@ -33,7 +33,8 @@ FILES = """
 mkdir -m 2770 d; head -c 9M /dev/urandom >d/large; ln d/large hard; ln -s /etc/shadow soft; mkfifo pipe
 truncate -s 20G sparse; echo end >>sparse; echo x >"$(printf 'a\\nb\\377')"; chown -hR 70000:70001 .; chmod 4711 hard
 """
-LIST = "find . -printf '%M %U %G %n %T@ %l %p\\n' | LC_ALL=C sort | sha256sum; du -m sparse; tail -c 4 sparse"
+LIST = "find . -printf '%M %U %G %n %T@ %l %p\\n' | cat -v | LC_ALL=C sort; du -m sparse; tail -c 4 sparse"
+"""Rust's sort accepts only UTF-8."""
 
 
 def test_a_copy_of_a_volume_keeps_owners_modes_links_and_holes(lab: Lab, machines: Machines, tmp_path: Path) -> None:

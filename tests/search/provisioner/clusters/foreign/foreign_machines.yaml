@@ -20,12 +20,14 @@ worker-1: |
   (umask 077; echo 'network: {version: 2, ethernets: {all: {match: {name: "[cfv][nle]*"}, dhcp4: true}}}' >/etc/netplan/all.yaml)
   systemctl daemon-reload; networkctl reload
 
-# NetworkManager, firewalld with its default zone, and a Docker that runs a container.
+# NetworkManager, firewalld with its default zone, and a Docker that runs a container. Its administrator has opened the
+# node ports, as the documentation says.
 worker-2: |
   mkdir -p /etc/NetworkManager/conf.d
   printf '[main]\ndns=none\n[keyfile]\nunmanaged-devices=interface-name:host0\n' >/etc/NetworkManager/conf.d/uplink.conf
   apt-get -qq update
   apt-get -qq install --no-install-recommends network-manager firewalld docker.io docker-cli >/dev/null
   systemctl start NetworkManager firewalld; systemctl restart docker
+  firewall-cmd --quiet --permanent --add-port=30000-32767/tcp; firewall-cmd --quiet --reload
   docker load --quiet --input /var/tmp/own.tar
   docker run --detach --restart=always --name=own busybox sleep 9999
