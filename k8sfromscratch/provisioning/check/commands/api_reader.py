@@ -110,19 +110,32 @@ async def _read_addons(client: Client, nodes: list[Object]) -> dict[str, Any]:
     return found
 
 
+class _Unread(Exception):
+    """Its argument is the path of a list that is not read yet."""
+
+
 async def _read_applications(client: Client, addon_pods: Sequence[Object]) -> ApplicationObjects:
-    """The machine tool has no event loop, so its reader runs in a thread."""
-    loop = asyncio.get_running_loop()
+    """The machine tool's reader cannot await a request. So it starts again after each list that it has asked for."""
+    lists: dict[str, list[Object]] = {}
 
-    def list_items(target: str) -> list[Object]:
-        url = urlsplit(target)
-        request = client.raw("GET", url.path, query=parse_qsl(url.query), headers={"Accept": "application/json"})
-        response = asyncio.run_coroutine_threadsafe(request, loop).result()
-        if response.status != 200:
-            raise ValueError(f"{url.path} has the status {response.status}")
-        return list(json.loads(response.body).get("items") or ())
+    def get_list(target: str) -> list[Object]:
+        if target not in lists:
+            raise _Unread(target)
+        return lists[target]
 
-    return ApplicationObjects(**await asyncio.to_thread(application_objects.read, list_items, addon_pods))
+    while True:
+        try:
+            return ApplicationObjects(**application_objects.read(get_list, addon_pods))
+        except _Unread as unread:
+            lists[str(unread)] = await _list_path(client, str(unread))
+
+
+async def _list_path(client: Client, target: str) -> list[Object]:
+    url = urlsplit(target)
+    response = await client.raw("GET", url.path, query=parse_qsl(url.query), headers={"Accept": "application/json"})
+    if response.status != 200:
+        raise ValueError(f"{url.path} has the status {response.status}")
+    return list(json.loads(response.body).get("items") or ())
 
 
 async def _read_readiness(client: Client) -> dict[str, bool]:

@@ -13,6 +13,7 @@ from k8sfromscratch.client.kubeconfig import load_kubeconfig
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.check.decisions.findings import TOPICS
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster
+from tests.support.programs.etcd_cluster import until
 
 Capture = pytest.CaptureFixture[str]
 
@@ -26,7 +27,7 @@ def test_status_and_check_have_one_report(tmp_path: Path, monkeypatch: pytest.Mo
     status = ["status", f"--kubeconfig={kubeconfig}"]
     with Cluster() as cluster:
         kubeconfig.write_text(cluster.kubeconfig.read_text())
-        assert main(status) == 0
+        until(lambda: main(status) == 0, "the simulated add-ons are ready")
         text = capsys.readouterr().out
         assert f"passed   services (Kubernetes {KUBERNETES_VERSION};" in text
         assert "skipped  pod network (it needs the machines)" in text
