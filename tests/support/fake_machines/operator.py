@@ -78,6 +78,8 @@ class Operator:
     def move_volume(self) -> None:
         if len(self.site.listed) > 1:
             self._run(lambda: tasks.move_volume("db-0"))
+        else:
+            self.plan()
 
     def rollback(self) -> None:
         self._run(tasks.rollback)
