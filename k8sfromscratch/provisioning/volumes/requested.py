@@ -77,7 +77,10 @@ def _choose(deployment: Deployment, claim: str, node: str) -> dict[LocalVolume, 
     candidates = [node] if node else _list_ready(objects) - {source}
     placement = place(deployment, objects, needs, {}, candidates)
     for volume, reason in placement.obstacles.items():
-        raise _refuse(f"the {volume} cannot move, because {reason}", Code.VOLUME_HAS_NO_NODE)
+        raise _refuse(
+            f"the {volume} cannot move, because {reason}: make room on another node, or add one",
+            Code.VOLUME_HAS_NO_NODE,
+        )
     note_interruptions(deployment, source, "the move", [key_of(pod) for pod in users])
     return placement.targets
 

@@ -31,7 +31,8 @@ STEPS_MAX = 3
 """For each damage."""
 FREE_STEPS = "`kfs cluster check`|--discard-volumes|Repair these workloads|Repair the other replicas"
 """A diagnosis, and the decisions about the data and the replicas of an application, are no steps."""
-NOTHING_TO_REPAIR = "no machine has an earlier version"
+NOTHING_TO_REPAIR = "no machine has an earlier version|make room on another node, or add one"
+"""These refusals have changed nothing, and also occur in a healthy cluster."""
 
 Damage = Callable[[Operator, random.Random], None]
 
@@ -161,7 +162,7 @@ def play(shape: str, rounds: Sequence[tuple[Sequence[str], str]], seed: object) 
 
 
 def _repair(operator: Operator, message: str, steps_max: int) -> None:
-    site, message = operator.site, "" if NOTHING_TO_REPAIR in message else message
+    site, message = operator.site, "" if re.search(NOTHING_TO_REPAIR, message) else message
     steps = 0
     seen = set()
     while message := message or operator.attempt(operator.check):
