@@ -145,7 +145,7 @@ def find_missing_machines(listed: Iterable[str], deployed: Collection[str]) -> l
 
 def find_unlisted_nodes(listed: Collection[str], nodes: Iterable[str]) -> list[str]:
     """Returns an obstacle for each Node of the API that deployments do not reach."""
-    remedy = "add it, or remove it from the cluster"
+    remedy = "add it, or remove it from the cluster; `kfs cluster check` shows how"
     return [f"the node {name} is not in the list of machines: {remedy}" for name in nodes if name not in listed]
 
 

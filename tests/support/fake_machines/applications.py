@@ -38,6 +38,8 @@ class Replica:
     """The rows that its clients rely on."""
     is_broken: bool = False
     """True if it does not become ready after its next start."""
+    is_given_up: bool = False
+    """True if its node was not ready when a command deleted it. Such a pod has been no endpoint before."""
 
 
 @dataclass
@@ -77,6 +79,7 @@ class Applications:
     def _place(self, world: "World", store: Store, replica: Replica) -> None:
         if replica.node not in store.nodes:
             replica.container = None
+            replica.is_given_up = False
             replica.node = self._choose_node(world, store, replica)
         if self.find_host(world, replica) or not world.is_ready(store, replica.node):
             return
@@ -131,7 +134,7 @@ class Applications:
     def observe(self, world: "World") -> set[str]:
         """Returns the applications that serve, and whose replicas are not all on one node."""
         spread = set()
-        for replica in self.list_serving(world):
+        for replica in (replica for replica in self.list_serving(world) if not replica.is_given_up):
             if any(other.application == replica.application and other.node != replica.node for other in self.replicas):
                 spread.add(replica.application)
         return spread

@@ -278,6 +278,8 @@ class FakeRemote(RepairCalls):
         store = self._get_api()
         if name in store.nodes and store.nodes[name].pods and self._world.is_ready(store, name):
             self._network.violations.append(f"{name}: pods were deleted without a drain")
+        for replica in self._world.applications.replicas:
+            replica.is_given_up |= replica.node == name and not self._world.is_ready(store, name)
         store.nodes.pop(name, None)
 
     def apply_objects(self, manifests: Sequence[Object], absent: Sequence[str], *, is_dry: bool) -> list[str]:
