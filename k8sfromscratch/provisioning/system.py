@@ -53,6 +53,8 @@ RESET = {
         "/usr/local/lib/k8sfromscratch",
         "/var/lib/k8sfromscratch",
         "/var/lib/etcd/before-????????T??????Z",
+        "/var/lib/etcd/removed-????????-??????",
+        "/var/lib/etcd/restore-unfinished",
         "/run/k8sfromscratch*/",
         *(f"/etc/{folder}.d/*k8sfromscratch*" for folder in ("sysctl", "modules-load", "sysusers", "apt/apt.conf")),
         "/etc/containerd/registries-*",
@@ -74,6 +76,7 @@ RESET = {
     # Directories that other software uses too. One remains if it had content before, or if its unit is not ours.
     "DATA": (
         "etcd.service:/var/lib/etcd",
+        *(f"etcd.service:/var/lib/etcd/{name}" for name in ("db", "wal", "incoming", "outgoing", "restored")),
         "kube-apiserver.service:/var/log/kube-apiserver",
         *(f"kubelet.service:/var/{name}" for name in ("lib/kubelet", "log/pods", "log/containers", "lib/cni")),
         *(f"kubelet.service:{path}" for path in ("/etc/cni", "/opt/cni", "/run/flannel")),

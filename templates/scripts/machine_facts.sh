@@ -2,7 +2,7 @@
 # Ports of our own components and flanneld's routes (`proto 98`) are left out.
 
 for f in /etc/os-release /usr/lib/os-release; do [ -e $f ] && (. $f; echo "release=$ID $VERSION_ID") && break; done
-for p in awk find grep gzip sed tar xargs; do command -v $p >/dev/null || echo "no_program=$p"; done
+for p in awk find getent grep gzip sed tar xargs; do command -v $p >/dev/null || echo "no_program=$p"; done
 echo "architecture=$(uname -m)"
 echo "uid=$(id -u)"
 echo "systemd=$(cat /proc/1/comm)"

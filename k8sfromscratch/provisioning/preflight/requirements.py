@@ -167,9 +167,7 @@ def _check_access(facts: MachineFacts) -> list[str]:
     if facts.uid != 0:
         return [NOT_ROOT.format(uid=facts.uid)]
     if facts.missing_programs:
-        return [
-            Code.PROGRAM_MISSING.mark(f"the programs {', '.join(facts.missing_programs)} are missing: install them")
-        ]
+        return [Code.PROGRAM_MISSING.mark(f"programs are missing: install {', '.join(facts.missing_programs)}")]
     return []
 
 

@@ -146,6 +146,7 @@ def _require_spare_member(machine: Machine) -> None:
 def _reboot(machine: Machine, master: Master, has_update: bool, restart: Callable[[Machine], str]) -> Disruption:
     """`restart` returns a text that identifies the boot which it ends. The caller waits for the workloads."""
     if has_update:
+        report_activity(f"{machine.name}: waiting for the package manager")
         machine.remote.prepare_update()
     _require_spare_member(machine)
     disruption = Disruption(machine.deployment, master.remote, machine.name)

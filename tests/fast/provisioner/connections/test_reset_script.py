@@ -100,6 +100,17 @@ def test_killed_resets_end_with_the_machine_as_its_owner_had_it(machine: FolderM
     assert machine.steps.count("systemctl stop containerd.service") == 2, "the third run keeps the owner's service"
 
 
+def test_the_data_of_our_etcd_leave_a_directory_that_another_etcd_uses(machine: FolderMachine) -> None:
+    owners = {f"{layout.ETCD_DATA}/default/member/db": "of the distribution's etcd"}
+    for path, text in owners.items():
+        machine.write(path, text)
+    deploy(machine, "etcd")
+    for name in ("db/data.mdb", "wal/0.wal", "removed-20270101-120000/db/data.mdb"):
+        machine.write(f"{layout.ETCD_DATA}/{name}", "ours")
+    machine.remote.reset()
+    assert read_files(machine) == owners
+
+
 def test_a_machine_without_our_software_is_left_alone(machine: FolderMachine) -> None:
     for path in (layout.KEYS, f"{layout.ETCD_DATA}/member/db", VOLUME):
         machine.write(path, "of another installer")

@@ -19,6 +19,8 @@ from tests.support.programs.clients import HELM_PACKAGES
 from tests.support.seeds import list_seeds
 
 COUNTERS = ("deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation")
+OF_JOBS = ("controller-uid", "job-name")
+"""The apiserver gives these labels to a Job that has no others. They stay when its manifest gets labels."""
 CLAIM = "PersistentVolumeClaim"
 UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
@@ -35,9 +37,10 @@ def read_objects(api: Api) -> dict[Reference, Object]:
 def select_content(live: Object) -> Object:
     """Omits what differs between two new clusters too, and the annotation that protects a claim from Helm."""
     content = json.loads(UID.sub("uid", json.dumps(live)))
+    labels = content["metadata"].get("labels", {})
     annotations = content["metadata"].get("annotations", {})
     content["metadata"] = {
-        "labels": content["metadata"].get("labels", {}),
+        "labels": {key: labels[key] for key in labels if not key.endswith(OF_JOBS)},
         "annotations": {key: annotations[key] for key in annotations if key not in (*COUNTERS, *KEEP)},
     }
     content.pop("status", None)
