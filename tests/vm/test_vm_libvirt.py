@@ -147,15 +147,12 @@ def test_a_libvirt_that_does_not_respond_is_named(lab: Lab, tmp_path: Path) -> N
     )
 
 
-def test_a_running_machine_with_other_keys_is_reported_with_a_remedy(lab: Lab, tmp_path: Path) -> None:
-    """Simulates a lost lab directory: the machine has another host key and does not accept the lab's key."""
+def test_a_lab_that_has_lost_its_directory_gets_a_remedy(lab: Lab, tmp_path: Path) -> None:
+    """Without its directory, a lab cannot know that the objects with its name are its own."""
     lab("boot", "master-1")
     refused = lab.result("boot", "master-1", KFS_LAB_DIR=str(tmp_path))
-    assert (
-        refused.returncode != 0
-        and f"machine master-1 is running at {ADDRESS}, but with other keys than this lab's" in refused.stderr
-    )
-    assert "virsh destroy kfsv-master-1" in refused.stderr and "Traceback" not in refused.stderr
+    assert refused.returncode != 0 and "'kfsv-machines' that this lab did not create" in refused.stderr
+    assert "remove it with virsh" in refused.stderr and "Traceback" not in refused.stderr
     assert lab.ssh("hostname") == "master-1\n", "it is left alone"
 
 

@@ -182,8 +182,7 @@ def test_a_range_that_a_machine_uses_is_rejected_before_any_change(own: Own) -> 
     finally:
         own.ssh("worker-1", "sudo ip address del 10.96.5.5/32 dev lo")
     assert done.returncode != 0
-    assert (
-        "service_cidr 10.96.0.0/16 contains 10.96.5.5, the machine's address on lo: choose another range"
-        in " ".join((done.stdout + done.stderr).split())
+    assert "service_cidr 10.96.0.0/16 contains 10.96.5.5, the machine's address on lo: change this address" in " ".join(
+        (done.stdout + done.stderr).split()
     )
     assert "Starting operation: Base" not in done.stdout + done.stderr
