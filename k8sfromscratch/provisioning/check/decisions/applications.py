@@ -7,7 +7,6 @@ if the API's own rules, such as a quota, leave a Deployment without any pod.
 import json
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
-from itertools import islice
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, key_of, labels_of, spec_of, status_of
@@ -116,9 +115,9 @@ def judge_placement(nodes: Sequence[Object], drained: Collection[str]) -> Iterat
         yield Finding("nodes", name, f"{cause}, {effect}", remedy, is_warning=has_room, is_isolated=True)
 
 
-def judge_workloads(found: ApplicationObjects, now_s: float) -> Iterator[Finding]:
+def judge_workloads(found: ApplicationObjects, now_s: float) -> list[Finding]:
     """Reports the first workloads that wait in vain. Call it only for a cluster without failures, which would explain them."""
-    return islice(_list_waiting(found, now_s), WORKLOADS_MAX)
+    return sorted(_list_waiting(found, now_s), key=lambda finding: finding.is_warning)[:WORKLOADS_MAX]
 
 
 def _list_waiting(found: ApplicationObjects, now_s: float) -> Iterator[Finding]:

@@ -122,6 +122,14 @@ def test_a_quota_that_leaves_a_deployment_without_pods_is_a_failure(ready: int) 
     assert "exceeded quota" in finding.cause and finding.is_warning == bool(ready)
 
 
+def test_many_warnings_hide_no_failure() -> None:
+    failure = {"type": "ReplicaFailure", "status": "True", "message": "exceeded quota: small"}
+    statuses = [{"readyReplicas": ready, "conditions": [failure]} for ready in (*[1] * 20, 0)]
+    deployments = [{"metadata": {"name": "web"}, "status": status} for status in statuses]
+    findings = judge_workloads(ApplicationObjects(refused_deployments=deployments), 0)
+    assert not all(finding.is_warning for finding in findings)
+
+
 @pytest.mark.parametrize(("broken", "count"), [((), 1), (("b",), 1), (("a",), 0)])
 def test_only_the_failure_of_its_own_node_hides_that_of_an_addon(broken: tuple[str, ...], count: int) -> None:
     addons = AddonPods([build_workload("coredns")], [build_pod(state=wait("ImagePullBackOff"))], [], [], ["a", "b"])
