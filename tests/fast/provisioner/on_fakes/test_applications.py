@@ -100,6 +100,9 @@ def test_a_workload_that_was_down_before_fails_no_command(site: Site) -> None:
     site.world.applications.create("broken", 1, has_volume=False)
     find(site, "broken-0").is_broken = True
     site.run(tasks.reboot)
+    assert {f"{name} reboot" for name in site.listed} <= {*site.list_calls()}
+    serving = site.world.applications.list_serving(site.world)
+    assert [replica.name for replica in site.world.applications.replicas if replica not in serving] == ["broken-0"]
 
 
 def test_an_upgrade_that_breaks_a_pod_goes_back(site: Site) -> None:
