@@ -19,6 +19,7 @@ from k8sfromscratch.provisioning.shell import run
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters
 from tests.search.provisioner.clusters.conftest import clusters as clusters
 from tests.search.provisioner.clusters.versions import use_wheel
+from tests.support.programs import libvirtd
 from tests.support.programs.libvirt_hosts import BRIDGE, run_host
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
@@ -71,6 +72,7 @@ def cluster(clusters: Clusters, needs: Callable[..., None]) -> Cluster:
     return clusters.lab(
         provider="libvirt",
         cpus=1,
+        driver=libvirtd.driver(),  # `auto` trusts a remote host, but that is this one, whose KVM may not work
         libvirt_uri=first.uri,
         libvirt_bridge=BRIDGE,
         ip_families="ipv4,ipv6",
