@@ -24,11 +24,11 @@ def plan(driver: str) -> Parts:
     elsewhere = [*vagrant.paths, *small.paths, *own.paths, *pools.paths, *(file for file, _ in SLOW_FILES.values())]
     others = run_pytest("roles and images", 14, "tests/vm", ignored=elsewhere)
     groups = (
-        Group("vagrant-small", (vagrant, small), needs_libvirt=True),
-        Group("machines", (others,), needs_libvirt=True),
-        Group("own-machines", (own,), needs_libvirt=True),
         Group("pools", (pools,), {"LAB_NAME": "kfsa", "LAB_MACHINE_CIDR": "10.85.0.0/24"}, needs_libvirt=True),
         build_vagrant_group(driver, ROOT),
+        Group("machines", (others,), needs_libvirt=True),
+        Group("own-machines", (own,), needs_libvirt=True),
+        Group("vagrant-small", (vagrant, small), needs_libvirt=True),
     )
     return {"all": groups}
 

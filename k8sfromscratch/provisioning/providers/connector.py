@@ -31,6 +31,8 @@ from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 
 UNANSWERED_S = 20
+LOGIN_S = {"timeout": 10, "banner_timeout": 15, "auth_timeout": 30}
+"""The defaults of pyinfra and paramiko. An emulated machine on a busy host needs more."""
 OTHER_KEYS = (
     "the machine has other keys than the lab's folder ssh: restore them, or destroy the lab and create it again"
 )
@@ -54,6 +56,7 @@ class LabConnector(SSHConnector):
             data = provider.access(machine).build_host_data() | {
                 "ssh_strict_host_key_checking": "yes",
                 "ssh_look_for_keys": False,
+                "ssh_paramiko_connect_kwargs": build_timeouts(provider.timeout_factor),
                 "node_name": machine.name,
                 "node_address": str(machine.address),
                 "node_ips": spec.node_addresses(machine),
@@ -122,6 +125,11 @@ class LabConnector(SSHConnector):
             if self.run_shell_command(link)[0]:
                 return True
         return super().put_file(filename_or_io, remote_filename, *more, **arguments)
+
+
+def build_timeouts(timeout_factor: int) -> dict[str, int]:
+    """Returns paramiko's time limits for a login."""
+    return {name: limit_s * timeout_factor for name, limit_s in LOGIN_S.items()}
 
 
 @cache

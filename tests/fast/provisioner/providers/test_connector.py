@@ -30,6 +30,12 @@ def test_hosts_have_their_ssh_data() -> None:
     assert data["ssh_known_hosts_file"] == str(StateDirectory.of_lab().known_hosts), "never the user's own"
 
 
+def test_a_virtual_machine_has_more_time_for_a_login(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LAB_PROVIDER", "libvirt")
+    ((_, data, _),) = LabConnector.make_names_data("worker-1")
+    assert data["ssh_paramiko_connect_kwargs"]["timeout"] == 60
+
+
 def test_without_a_name_all_machines_are_listed() -> None:
     assert [name for name, _, _ in LabConnector.make_names_data(None)] == [
         "@lab/master-1",
