@@ -5,17 +5,19 @@ VENV := .venv
 BIN := $(VENV)/bin
 # Ubuntu does not contain Debian's keys.
 IMAGE_PACKAGES := mmdebstrap debian-archive-keyring
-LAB_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs systemd-container iproute2 nftables openssh-client
+LAB_PACKAGES := e2fsprogs systemd-container iproute2 nftables openssh-client
 # Programs that the tests need: upstream's etcd, containerd, packet captures and others.
-TEST_PACKAGES := $(LAB_PACKAGES) age etcd-server etcd-client containerd docker.io runc containernetworking-plugins iptables conntrack curl openssl tcpdump patch \
+TEST_PACKAGES := $(LAB_PACKAGES) $(IMAGE_PACKAGES) age etcd-server etcd-client containerd docker.io runc containernetworking-plugins iptables conntrack curl openssl tcpdump patch \
 	busybox-static skopeo qemu-utils nginx libnginx-mod-http-lua libnginx-mod-stream chromium wireguard-tools wireguard-go
 BENCH_PACKAGES := $(LAB_PACKAGES) etcd-server nghttp2-client wrk conntrack nginx libnginx-mod-http-lua libnginx-mod-stream
 LIBVIRT_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils libvirt-daemon-system libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables
 VM_PACKAGES := $(LIBVIRT_PACKAGES) vagrant vagrant-libvirt
 VM_TEST_PACKAGES := $(VM_PACKAGES) qemu-system-arm qemu-efi-aarch64 ovmf
 CLUSTER_FILE := $(or $(KFS_LAB_FILE),inventories/lab.yaml)
-# What `make lab` installs for each provider. Docker needs nothing.
-PROVIDER := $(or $(LAB_PROVIDER),$(shell sed -n 's/^provider: *\([a-z]*\).*/\1/p' "$(CLUSTER_FILE)"),nspawn)
+# What `make lab` installs for each provider. Docker and Podman need nothing.
+NAMED_PROVIDER := $(or $(LAB_PROVIDER),$(shell sed -n 's/^provider: *\([a-z]*\).*/\1/p' "$(CLUSTER_FILE)"))
+DETECT_PROVIDER := $(PYTHON) -I k8sfromscratch/provisioning/providers/detection.py
+PROVIDER = $(or $(NAMED_PROVIDER),$(shell $(DETECT_PROVIDER) 2>/dev/null))
 PACKAGES_nspawn := $(LAB_PACKAGES)
 PACKAGES_libvirt := $(LIBVIRT_PACKAGES)
 PACKAGES_vagrant := $(VM_PACKAGES)
@@ -37,42 +39,50 @@ parts = $(addprefix $(VENV)/has-,$(1))
 EXTRAS := node provisioner
 GROUPS := browser check clients docs format release test
 FOR_LABS := $(call parts,provisioner)
-FOR_TESTS := $(call parts,$(EXTRAS) test)
+FOR_TESTS := $(call parts,$(EXTRAS) test bytecode)
 INSTALL := $(BIN)/python tools/install_packages.py
-# Python cannot store compiled modules later if the environment belongs to another user.
-INSTALL_LOCKED := $(INSTALL) --constraints development.lock --require-hashes --compile-bytecode
-BUILD_CONSOLE := $(BIN)/python tools/build_console.py || echo "All commands except kfs console work without it." >&2
+INSTALL_LOCKED := $(INSTALL) --constraints development.lock --require-hashes
+HAS_VENV := $(PYTHON) -c 'import ensurepip, venv' 2>/dev/null
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv lock schemas console clients libvirt-python tools up lab lab-down test test-lowest e2e-packages e2e-tools e2e e2e-programs e2e-lab check fix box long-test-tools nightly soak apps conformance bench docs version gate release
+.PHONY: help venv lock schemas console clients libvirt-python lab-packages lab-tools tools up lab lab-down test test-lowest e2e-packages e2e-tools e2e e2e-programs e2e-lab check fix box long-test-tools nightly soak apps conformance bench docs version gate release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
 
 venv: $(VENV)/ready ## create the Python environment for development in .venv, and build the web console
-	@$(BUILD_CONSOLE)
+	@$(BIN)/python tools/build_console.py || echo "All commands except kfs console work without it." >&2
 
-$(VENV)/ready: $(call parts,base $(EXTRAS) $(GROUPS))
+$(VENV)/ready: $(call parts,base $(EXTRAS) $(GROUPS) bytecode)
 	@touch $@
 
 $(call parts,uv): development.lock
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "Python 3.11 or later is needed; set PYTHON=..." >&2; exit 1; }
-	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || tools/system-packages python3-venv
-	@[ -x $(BIN)/python ] || $(PYTHON) -m venv $(VENV)
+	@$(HAS_VENV) || tools/system-packages python3-venv
+	@echo "Creating the Python environment in $(VENV)"
+	@[ -x $(BIN)/python ] || $(PYTHON) -m venv --without-pip $(VENV)
 	@$(INSTALL) --uv
 	@touch $@
 
 $(call parts,project): pyproject.toml hatch_build.py k8sfromscratch/__init__.py $(wildcard proto/*.proto) | $(call parts,uv)
+	@echo "Installing this package"
 	@$(INSTALL) --no-deps --reinstall-package k8sfromscratch --editable .
 	@touch $@
 
 $(call parts,base $(EXTRAS)): $(call parts,%): pyproject.toml development.lock | $(call parts,project)
+	@echo "Installing Python packages: $*"
 	@$(INSTALL_LOCKED) --requirements pyproject.toml $(addprefix --extra=,$(filter-out base,$*))
 	@touch $@
 
 $(call parts,$(GROUPS)): $(call parts,%): pyproject.toml development.lock | $(call parts,uv)
-	@$(INSTALL_LOCKED) --group=$*
+	@echo "Installing Python packages: $*"
+	@$(INSTALL_LOCKED) --group=$* --compile-bytecode
+	@touch $@
+
+# `kfs` compiles the few modules that it uses. Plain pyinfra stores none, and neither can a user who does not own .venv.
+$(call parts,bytecode): $(call parts,provisioner)
+	@$(BIN)/python -m compileall -q --workers 0 $(VENV)/lib
 	@touch $@
 
 # The nodes get the releases with which the tests run.
@@ -99,16 +109,24 @@ clients: $(FOR_LABS) # download kubectl and helm for the tests, unless they are 
 libvirt-python: $(FOR_LABS) # install the Python bindings that the libvirt provider needs
 	@tools/libvirt-python $(BIN)/python
 
-tools: ## install what the lab's provider needs, and pyinfra in .venv
+lab-packages:
 	$(if $(PACKAGES_$(PROVIDER)),@tools/system-packages $(PACKAGES_$(PROVIDER)))
-	@$(MAKE) --no-print-directory --silent $(FOR_LABS) $(TARGETS_$(PROVIDER))
+
+# The two installations run at the same time, unless the Python environment needs a system package itself.
+lab-tools:
+	$(if $(NAMED_PROVIDER),,@$(DETECT_PROVIDER) >/dev/null)
+	@$(HAS_VENV) || tools/system-packages python3-venv $(PACKAGES_$(PROVIDER))
+	@$(MAKE) --no-print-directory --silent --jobs=2 lab-packages $(FOR_LABS)
+	$(if $(TARGETS_$(PROVIDER)),@$(MAKE) --no-print-directory --silent $(TARGETS_$(PROVIDER)))
+
+tools: lab-tools ## install what the lab's provider needs, and pyinfra in .venv
+	@$(MAKE) --no-print-directory --silent $(call parts,bytecode)
 
 # README continues with `kfs up --runtime native`, which needs the extra `node`.
 up: $(call parts,node) ## run a cluster in this process, with simulated nodes, until Ctrl-C
-	@$(BUILD_CONSOLE)
 	@exec $(BIN)/kfs up
 
-lab: tools ## create or change a local cluster; PRUNE=yes agrees to remove what has left its settings
+lab: lab-tools ## create or change a local cluster; PRUNE=yes agrees to remove what has left its settings
 	@$(BIN)/kfs cluster apply --file "$(CLUSTER_FILE)" $(if $(filter yes,$(PRUNE)),--prune) $(if $(filter yes,$(DISCARD_VOLUMES)),--discard-volumes)
 
 lab-down: $(FOR_LABS) ## remove the local cluster with its machines, bridge and firewall rules
@@ -165,7 +183,7 @@ box: $(FOR_LABS) ## build a box for Vagrant, if none can be downloaded
 	@$(BIN)/kfs cluster box
 
 long-test-tools: $(VENV)/ready clients console # install what the gate, `make nightly` and `make soak` need
-	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf postgresql-client qemu-user-static
+	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf postgresql-client qemu-user-static podman netavark aardvark-dns
 	@$(MAKE) --no-print-directory libvirt-python
 
 nightly: long-test-tools ## run the tests on virtual machines, or the group PART=pools; report in .nightly

@@ -18,7 +18,7 @@ from pyinfra.api import FunctionCommand
 from pyinfra.context import host
 
 from k8sfromscratch import KUBERNETES_VERSION
-from k8sfromscratch.components.dns.config import build_corefile
+from k8sfromscratch.components.dns.config import build_corefile, build_name_block
 from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.core.network.gateway.references import CONTROLLER, DEFAULT_CLASS, GATEWAY_CLASSES
 from k8sfromscratch.core.network.gateway.statuses import build_class_status
@@ -27,6 +27,7 @@ from k8sfromscratch.machine_tool.layout import (
     API_PORT,
     MANIFESTS,
     PYTHON,
+    REGISTRY_PORT,
 )
 from k8sfromscratch.machine_tool.objects import REMOVED, REPLACEABLE, list_created
 from k8sfromscratch.provisioning.cluster.deployment import Machine
@@ -39,6 +40,8 @@ from k8sfromscratch.provisioning.operations.files import control_host_file, file
 from k8sfromscratch.provisioning.plan import CLUSTER
 
 SCRAPE_INTERVAL_S = 15
+HOST_NAME = "host.kfs.internal"
+"""The name with which the pods of a lab reach the control host."""
 
 
 @role("Add-ons")
@@ -87,7 +90,7 @@ def render_addons(machine: Machine) -> dict[str, str]:
             machine,
             "dns",
             cluster_domain=settings.cluster_domain,
-            corefile=build_corefile(settings.cluster_domain),
+            corefile=_build_corefile(machine),
             dns_address=machine.data.dns_address,
         ),
         "addon-starter": render("manifests/addon-starter.yaml"),
@@ -100,9 +103,24 @@ def render_addons(machine: Machine) -> dict[str, str]:
         "monitoring": _render_monitoring(machine),
         "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
         "kubeadm": _render_kubeadm(machine),
+        "registry": _render_registry(machine),
     }
-    switches = {name.replace("_", "-"): is_on for name, is_on in settings.addons} | {"kubeadm": settings.kubeadm_join}
+    switches = {name.replace("_", "-"): is_on for name, is_on in settings.addons}
+    switches |= {"kubeadm": settings.kubeadm_join, "registry": settings.registry}
     return {name: text if switches.get(name, True) else build_removal(text) for name, text in texts.items()}
+
+
+def _build_corefile(machine: Machine) -> str:
+    addresses = machine.data.host_addresses
+    return build_corefile(machine.settings.cluster_domain) + (
+        build_name_block(HOST_NAME, addresses) if addresses else ""
+    )
+
+
+def _render_registry(machine: Machine) -> str:
+    address = f"{machine.deployment.masters[0].address}:{REGISTRY_PORT}"
+    port = machine.data.published_registry_port
+    return render("manifests/registry.yaml.j2", address=address, from_host=f"localhost:{port}" if port else address)
 
 
 def _render_workload(machine: Machine, name: str, **values: object) -> str:

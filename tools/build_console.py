@@ -1,7 +1,7 @@
 """Builds the page of the web console from console/, unless it is newer than its sources.
 
-`make venv`, `make console` and the build of a wheel run this program. If the machine has no suitable Node.js, the program
-installs one from PyPI into `.cache/node`. It needs only the standard library.
+`make venv`, `make console`, the first `kfs console` and the build of a wheel run this program. If the machine has no
+suitable Node.js, the program installs one from PyPI into `.cache/node`. It needs only the standard library.
 """
 
 import os

@@ -1,6 +1,6 @@
 """Installs Python packages with uv into the environment whose Python runs this program.
 
-    .venv/bin/python tools/install_packages.py --uv           installs uv itself, as development.lock pins it
+    .venv/bin/python tools/install_packages.py --uv           installs pip, and uv as development.lock pins it
     .venv/bin/python tools/install_packages.py ARGUMENT…      runs `uv pip install ARGUMENT…`
 
 uv ignores the configuration of pip. But pip downloads uv and the packages of the machines, so users have configured their
@@ -8,10 +8,12 @@ index, proxy and certificates for pip. This program passes them on. It needs onl
 """
 
 import ast
+import ensurepip
 import os
 import re
 import subprocess
 import sys
+import sysconfig
 import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -74,7 +76,24 @@ def is_present(link: str) -> bool:
     return bool(parts.scheme) or os.path.exists(link)
 
 
+def install_pip() -> None:
+    """Installs the wheel of ensurepip. ensurepip itself needs seconds to compile modules that we never use."""
+    folders = (sysconfig.get_config_var("WHEEL_PKG_DIR"), Path(ensurepip.__file__).with_name("_bundled"))
+    wheel = next(wheel for folder in filter(None, folders) for wheel in sorted(Path(folder).glob("pip-*.whl")))
+    options = (
+        "--quiet",
+        "--isolated",
+        "--disable-pip-version-check",
+        "--no-index",
+        "--no-compile",
+        "--ignore-installed",
+    )
+    subprocess.check_call([sys.executable, wheel / "pip", "install", *options, wheel])
+
+
 def install_uv() -> int:
+    if not Path(sysconfig.get_path("scripts"), "pip").exists():  # pip writes this file last
+        install_pip()
     (pin,) = re.findall(r"^uv==.*\n(?: +--hash=.*\n)+", LOCK.read_text(), re.MULTILINE)
     with tempfile.NamedTemporaryFile("w", suffix=".txt") as file:
         file.write(pin)

@@ -17,6 +17,7 @@ FIXED_ARGUMENTS = {
     "api/schema/decode.py: find_definition",
     "components/apiserver/verbs/strategies.py: _build_initial_status",
     "components/kubelet/probes/http_get.py: _create_tls_context",
+    "provisioning/artifacts/build.py: _build_parts",
     "provisioning/artifacts/build.py: _ensure_environment",
     "provisioning/artifacts/build.py: _ensure_images",
     "component_base/temporary_folder.py: _delete_left_once",

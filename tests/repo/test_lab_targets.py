@@ -8,7 +8,7 @@ from k8sfromscratch.provisioning.paths import ROOT
 
 def read_recipe(*words: str) -> list[str]:
     """Returns the words after `kfs cluster` in the last line of a target of the Makefile."""
-    skipped = ["--old-file=tools", "--old-file=.venv/has-provisioner"]
+    skipped = ["--old-file=lab-tools", "--old-file=.venv/has-provisioner"]
     command = ["make", "--dry-run", "--no-print-directory", *skipped, *words]
     lines = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.splitlines()
     program, subcommand, *arguments = shlex.split(lines[-1])

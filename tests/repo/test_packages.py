@@ -40,6 +40,7 @@ PACKAGES = {
     "nginx": "nginx",
     "openssl": "openssl",
     "patch": "patch",
+    "podman": "podman",
     "psql": "postgresql-client",
     "qemu-aarch64-static": "qemu-user-static",
     "mcopy": "mtools",

@@ -16,7 +16,9 @@ def test_only_providers_contain_the_names_of_providers() -> None:
         "roles",
         "inventories",
     )
-    providers = [ROOT / "k8sfromscratch/provisioning/providers" / name for name in (*PROVIDERS, "traits.py")]
+    providers = [
+        ROOT / "k8sfromscratch/provisioning/providers" / name for name in (*PROVIDERS, "detection.py", "traits.py")
+    ]
     files = [ROOT / "deploy.py", *(file for folder in folders for file in (ROOT / folder).rglob("*.py"))]
     found = [
         f"{file.relative_to(ROOT)}:{node.lineno}"
@@ -25,9 +27,9 @@ def test_only_providers_contain_the_names_of_providers() -> None:
         for node in ast.walk(ast.parse(file.read_text()))
         if isinstance(node, ast.Constant)
         and node.value in PROVIDERS
-        # These are also the names of Python packages, and of a container runtime.
+        # These are also the names of Python packages, and of container engines.
         and (
-            node.value not in ("docker", "libvirt")
+            node.value not in ("docker", "libvirt", "podman")
             or "provider" in file.read_text().splitlines()[node.lineno - 1].lower()
         )
     ]

@@ -54,10 +54,7 @@ class DockerHost:
         return [["FORWARD", direction, self._link, "-j", "ACCEPT"] for direction in ("-i", "-o")]
 
     def start(self) -> None:
-        self.stop()  # a killed run has left it
-        for directory in (self.directory, self._runtime):
-            directory.mkdir(parents=True, exist_ok=True)
-        self._connect()
+        self.connect()
         (self.directory / "daemon.json").write_text("{}")
         command = [
             *(*self.prefix, "setpriv", f"--regid={GROUP}", "--clear-groups", "dockerd", f"--host={self.url}"),
@@ -71,7 +68,11 @@ class DockerHost:
             assert time.monotonic() < deadline_s, (self.directory / "log").read_text()
             threading.Event().wait(0.2)
 
-    def _connect(self) -> None:
+    def connect(self) -> None:
+        """Creates only the namespace. That is enough for Podman, which has no daemon."""
+        self.stop()  # a killed run has left it
+        for directory in (self.directory, self._runtime):
+            directory.mkdir(parents=True, exist_ok=True)
         outer, inner = (f"10.254.{self.number}.{last}" for last in (1, 2))
         self.namespace.touch()
         run(["unshare", f"--net={self.namespace}", "true"])
@@ -107,8 +108,8 @@ class DockerHost:
 
     @contextmanager
     def unrouted(self, cidr: str) -> Iterator[None]:
-        """Lets only Docker reach these addresses, as with Docker Desktop."""
-        rule = f"ip daddr {cidr} meta skgid != {GROUP} reject"
+        """Lets only Docker connect to these addresses, as with Docker Desktop."""
+        rule = f"ct state new ip daddr {cidr} meta skgid != {GROUP} reject"
         run(
             [
                 *self.prefix,

@@ -2,6 +2,7 @@
 
 from k8sfromscratch.component_base.flags import Flags, flag
 from k8sfromscratch.core.dns.default import build_corefile as build_corefile
+from k8sfromscratch.core.dns.default import build_name_block as build_name_block
 
 
 class DnsFlags(Flags):

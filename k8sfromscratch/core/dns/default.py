@@ -1,5 +1,7 @@
 """The default Corefile of the cluster's DNS server."""
 
+from collections.abc import Sequence
+
 
 def build_corefile(cluster_domain: str) -> str:
     """Returns the default Corefile: kubeadm's, and imports from the ConfigMap `coredns-custom`."""
@@ -30,3 +32,9 @@ def build_corefile(cluster_domain: str) -> str:
 }}
 import custom/*.server
 """
+
+
+def build_name_block(name: str, addresses: Sequence[str]) -> str:
+    """Returns a server block for one name. It leaves the directive `hosts` of the main block to the user."""
+    lines = "".join(f"        {address} {name}\n" for address in addresses)
+    return f"{name}:53 {{\n    hosts {{\n{lines}    }}\n}}\n"

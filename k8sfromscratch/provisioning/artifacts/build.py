@@ -6,7 +6,7 @@ each machine, in greenlets of one process. The first greenlet builds, and the ot
 
 import threading
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 
 from k8sfromscratch.provisioning.artifacts import environment, images, layers, node_bundle
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
@@ -15,6 +15,7 @@ from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.project import read_project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
+from k8sfromscratch.provisioning.parallel import run_in_parallel
 
 OPTIONAL_IMAGES = ("prometheus",)
 """The images that only clusters with `monitoring` need."""
@@ -40,6 +41,7 @@ def ensure(
     """
     optional = OPTIONAL_IMAGES if monitoring else ()
     with _LOCK:
+        _build_parts(architecture, optional)
         return Artifacts(
             _ensure_environment(architecture),
             _ensure_images(architecture, optional, is_lab),
@@ -48,6 +50,23 @@ def ensure(
 
 
 _ensure_layer = cache(node_bundle.ensure)
+_read_project = cache(read_project)
+
+
+@cache
+def _build_parts(architecture: str, optional: tuple[str, ...]) -> None:
+    """Builds in parallel what needs no other part. One downloads while the others unpack or compile."""
+
+    def build_packages() -> None:
+        with cache_lock("environment"):
+            environment.ensure_packages(Wheelhouse(architecture), _read_project())
+
+    def build_bases() -> None:
+        with cache_lock("images"):
+            images.ensure_bases(architecture, optional)
+
+    build_layers = (partial(_ensure_layer, kind, architecture) for kind in ("runtime", "system"))
+    run_in_parallel(build_packages, *build_layers, build_bases)
 
 
 @cache
@@ -55,7 +74,7 @@ def _ensure_environment(architecture: str) -> Environment:
     system = _ensure_layer("system", architecture)
     runtime = _ensure_layer("runtime", architecture)
     with cache_lock("environment"):
-        built = environment.ensure(Wheelhouse(architecture), read_project(), system, runtime)
+        built = environment.ensure(Wheelhouse(architecture), _read_project(), system, runtime)
         layers.hold((*built.archives, *built.trees))
         return built
 

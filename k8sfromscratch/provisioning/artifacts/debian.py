@@ -10,12 +10,12 @@ import hashlib
 import http.client
 import lzma
 import sys
+import threading
 import time
 import urllib.request
 from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from email.utils import parsedate_to_datetime
-from functools import cache, cached_property
 from pathlib import Path
 
 from k8sfromscratch.machine_tool.packages import DebianPackage
@@ -27,6 +27,8 @@ from k8sfromscratch.provisioning.artifacts.mirror import find_mirror
 from k8sfromscratch.provisioning.artifacts.tree import Tree
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.long_steps import LongStep, track
+from k8sfromscratch.provisioning.parallel import raise_if_canceled
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import attempt
 
@@ -38,6 +40,7 @@ KEYS = PACKAGE / "images" / "keys"
 TIMEOUT_S = 60
 ATTEMPTS = 3
 PARALLEL_DOWNLOADS = 4
+CHUNK_BYTES = 1 << 18
 FILE_BYTES_MAX = 1 << 30
 """Limits the memory for a mirror's response. Our largest package has 32 MB."""
 
@@ -50,11 +53,17 @@ class Archive:
         self.architecture = architecture
         self.date = ""
         """The day of the newest index that it has read, such as `2027-01-02`."""
+        self._index: Index | None = None
+        self._reading = threading.Lock()
 
-    @cached_property
+    @property
     def index(self) -> Index:
-        """In this index, the field `Filename` of each package is a complete URL."""
-        return Index(self._read_packages(url, suite) for url, suite in self._list_suites())
+        """In this index, the field `Filename` of each package is a complete URL. Only the first thread reads it."""
+        with self._reading:
+            if self._index is None:
+                with track(f"Reading the list of Debian's packages for {self.architecture}"):
+                    self._index = Index(self._read_packages(url, suite) for url, suite in self._list_suites())
+            return self._index
 
     @property
     def sources(self) -> str:
@@ -64,17 +73,19 @@ class Archive:
     def _list_suites(self) -> list[tuple[str, str]]:
         return list(zip(find_mirror(), (self.suite, f"{self.suite}-security"), strict=True))
 
-    def list_essential(self) -> list[str]:
-        """Returns the packages that every Debian system has, and on which packages need not declare a dependency."""
-        return self.index.list_with("Essential: yes")
+    def list_required(self) -> list[str]:
+        """Returns the packages that every Debian system has."""
+        return sorted({*self.index.list_with("Essential: yes"), *self.index.list_with("Priority: required")})
 
     def download(self, names: Iterable[str]) -> list[Path]:
         """Returns the .deb files of the packages and of their dependencies."""
         return self.download_packages(self.index.resolve(names))
 
     def download_packages(self, packages: Sequence[Fields]) -> list[Path]:
-        with ThreadPoolExecutor(PARALLEL_DOWNLOADS) as pool:
-            return list(pool.map(lambda package: _fetch_checked(package["Filename"], package["SHA256"]), packages))
+        total_bytes = sum(int(package.get("Size", 0)) for package in packages)
+        text = f"Downloading {len(packages)} packages of Debian"
+        with track(text, total_bytes) as step, ThreadPoolExecutor(PARALLEL_DOWNLOADS) as pool:
+            return list(pool.map(lambda fields: _fetch_checked(fields["Filename"], fields["SHA256"], step), packages))
 
     def extract(self, names: Iterable[str]) -> Tree:
         """Returns the files of the packages and of their dependencies. No maintainer scripts run."""
@@ -106,8 +117,14 @@ class Archive:
         return text.replace("\nFilename: ", f"\nFilename: {mirror}/")
 
 
-open_archive = cache(Archive)
-"""Lets the layers and images of a process share one index, which takes seconds to read."""
+_archives: dict[tuple[str, str], Archive] = {}
+_downloads: dict[Path, threading.Lock] = {}
+"""Parallel builds need the same packages. One thread downloads each."""
+
+
+def open_archive(suite: str, architecture: str) -> Archive:
+    """Lets the threads of a process share one index, which takes seconds to read."""
+    return _archives.setdefault((suite, architecture), Archive(suite, architecture))
 
 
 def verify_release(signed: bytes, suite: str, url: str) -> Fields:
@@ -136,29 +153,42 @@ def verify_release(signed: bytes, suite: str, url: str) -> Fields:
     return fields
 
 
-def _fetch_checked(url: str, sha256: str) -> Path:
+def _fetch_checked(url: str, sha256: str, step: LongStep | None = None) -> Path:
     """Returns the file from the cache, or downloads it. Several processes may do this at the same time."""
     file = CACHE_DIR / "debian" / f"{sha256[:16]}-{url.rpartition('/')[2]}"
-    if file.exists() and hashlib.sha256(file.read_bytes()).hexdigest() == sha256:
-        return file
-    content = _fetch(url)
-    if hashlib.sha256(content).hexdigest() != sha256:
-        raise ProvisioningError(
-            f"{url} differs from the file that Debian signed: the mirror may be updating, so try again later",
-            code=Code.DOWNLOAD_UNTRUSTED,
-        )
-    with cache_lock("debian", CACHE_DIR), new_file(file) as fresh:
-        fresh.write_bytes(content)
+    with _downloads.setdefault(file, threading.Lock()):
+        if file.exists() and hashlib.sha256(file.read_bytes()).hexdigest() == sha256:
+            if step:
+                step.done_bytes += file.stat().st_size
+            return file
+        content = _fetch(url, step)
+        if hashlib.sha256(content).hexdigest() != sha256:
+            raise ProvisioningError(
+                f"{url} differs from the file that Debian signed: the mirror may be updating, so try again later",
+                code=Code.DOWNLOAD_UNTRUSTED,
+            )
+        with cache_lock("debian", CACHE_DIR), new_file(file) as fresh:
+            fresh.write_bytes(content)
     return file
 
 
-def _fetch(url: str) -> bytes:
+def _fetch(url: str, step: LongStep | None = None) -> bytes:
+    step = step or LongStep(url)
     problem: Exception | None = None
     for _ in range(ATTEMPTS):
+        raise_if_canceled()
+        content = bytearray()
         try:
             with urllib.request.urlopen(url, timeout=TIMEOUT_S) as response:
-                return bytes(response.read(FILE_BYTES_MAX))
+                while chunk := response.read(min(CHUNK_BYTES, FILE_BYTES_MAX - len(content))):
+                    raise_if_canceled()
+                    content += chunk
+                    step.done_bytes += len(chunk)
+                if getattr(response, "length", None):
+                    raise http.client.IncompleteRead(bytes(content), response.length)
+            return bytes(content)
         except (OSError, ValueError, http.client.HTTPException) as error:
+            step.done_bytes -= len(content)
             problem = error
     raise ProvisioningError(
         f"cannot download {url}: {problem}: check this host's network, set http_proxy or {MIRROR_VARIABLE}, or use a"

@@ -4,6 +4,7 @@ Nothing here reads a file or the network. `debian` downloads the data and checks
 """
 
 import io
+import lzma
 import posixpath
 import re
 import tarfile
@@ -24,6 +25,7 @@ MERGED = ("bin", "sbin", "lib", "lib64")
 _FIELD = re.compile(r"^([^\s:]+):[ \t]*(.*(?:\n[ \t].*)*)", re.MULTILINE)
 _RELATION = re.compile(r"\s*([^\s:(]+)(?::\S+)?\s*(?:\(\s*([<=>]+)\s*([^\s)]+)\s*\))?")
 _OPERATORS = {"<<": (-1,), "<=": (-1, 0), "=": (0,), ">=": (0, 1), ">>": (1,)}
+_XZ_MAGIC = b"\xfd7zXZ"
 _AR_MAGIC_BYTES = 8
 _AR_HEADER_BYTES = 60
 
@@ -141,7 +143,10 @@ def _parse_relations(text: str) -> Iterator[list[tuple[str, str, str]]]:
 
 def unpack(name: str, deb: bytes, tree: Tree) -> None:
     """Adds the files of a package to the tree. Files of the directories `MERGED` go below /usr."""
-    with tarfile.open(fileobj=io.BytesIO(_find_data(deb)), mode="r|*") as tar:
+    data = _find_data(deb)
+    if data.startswith(_XZ_MAGIC):
+        data = lzma.decompress(data)  # other threads run meanwhile, which they hardly do with tarfile's small reads
+    with tarfile.open(fileobj=io.BytesIO(data)) as tar:
         for member in tar:
             path = _merge(member.name)
             if member.islnk():

@@ -31,9 +31,11 @@ from k8sfromscratch.provisioning.artifacts.cache_lock import UNFINISHED, cache_l
 from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.project import Project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON, Wheelhouse
+from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR, SHIPPED
 from k8sfromscratch.provisioning.shell import run
 
+SITE = f"{VENV}/lib/python{NODE_PYTHON}/site-packages"
 FOR_MASTERS = ("bcrypt", "numpy", "obstore", "pynacl", "pyrage")
 """A third of the environment's size. A contract in pyproject.toml ensures that no program of a worker imports them."""
 UNUSED = (
@@ -90,7 +92,7 @@ class Environment:
 
     @property
     def site(self) -> str:
-        return f"{VENV}/lib/python{NODE_PYTHON}/site-packages"
+        return SITE
 
     @property
     def archives(self) -> tuple[Path, ...]:
@@ -105,39 +107,54 @@ class Environment:
 
 def ensure(wheels: Wheelhouse, code: Project, system: Layer, runtime: Layer) -> Environment:
     """Builds the parts that do not exist, and removes earlier ones that no machine uses."""
+    project, dependencies, for_masters = ensure_packages(wheels, code)
+    inputs = (_hash_wheels(wheels), system.name, runtime.name, PROGRAM_NAMES)
+    return Environment(
+        system,
+        runtime,
+        _locate_archive(dependencies),
+        _locate_archive(for_masters),
+        hashlib.sha256(repr(inputs).encode()).hexdigest()[:16],
+        _locate_archive(project),
+        code.hash,
+        find_compiler() is not None,
+        (project, dependencies, for_masters),
+        architecture=wheels.architecture,
+    )
+
+
+def ensure_packages(wheels: Wheelhouse, code: Project) -> tuple[Path, Path, Path]:
+    """Builds the part of `ensure` that does not need the node bundle. Returns `Environment.trees`."""
     compiler = find_compiler()
     directory = CACHE_DIR / "environment"
     # The name states whether a part has bytecode, because the user can install the machines' Python later.
     label = NODE_PYTHON if compiler else f"source-{NODE_PYTHON}"
     architecture = "" if wheels.architecture == "amd64" else f"{wheels.architecture}-"
-    digest = hashlib.sha256(repr((wheels.hash, FOR_MASTERS, UNUSED, OPTIONS)).encode()).hexdigest()[:16]
-    dependencies = directory / f"dependencies-{architecture}{label}-{digest}"
-    for_masters = directory / f"masters-{architecture}{label}-{digest}"
+    dependencies = directory / f"dependencies-{architecture}{label}-{_hash_wheels(wheels)}"
+    for_masters = directory / f"masters-{architecture}{label}-{_hash_wheels(wheels)}"
     project = directory / f"project-{label}-{code.hash}"
-    environment = Environment(
-        system,
-        runtime,
-        SHIPPED / f"{dependencies.name}.tar.gz",
-        SHIPPED / f"{for_masters.name}.tar.gz",
-        hashlib.sha256(repr((digest, system.name, runtime.name, PROGRAM_NAMES)).encode()).hexdigest()[:16],
-        SHIPPED / f"{project.name}.tar.gz",
-        code.hash,
-        compiler is not None,
-        (project, dependencies, for_masters),
-        architecture=wheels.architecture,
-    )
-    if not dependencies.exists():
-        _build_dependencies(wheels, environment, dependencies, compiler)
-    if not for_masters.exists():
-        _build_for_masters(wheels, for_masters, compiler)
-    if not project.exists():
-        _build_project(code, environment, project, compiler)
-    for tree, archive in zip(environment.trees, environment.archives, strict=True):
-        if not archive.exists():
-            _write_archive(tree / (MASTER_PACKAGES if tree == for_masters else environment.site)[1:], archive)
-        layers.prune(directory, (tree,), _match_siblings(tree))
-        layers.prune_files(archive, _match_siblings(tree))
-    return environment
+    with track("Building the nodes' Python environment"):
+        if not dependencies.exists():
+            _build_dependencies(wheels, dependencies, compiler)
+        if not for_masters.exists():
+            _build_for_masters(wheels, for_masters, compiler)
+        if not project.exists():
+            _build_project(code, project, compiler)
+        for tree, packages in ((project, SITE), (dependencies, SITE), (for_masters, MASTER_PACKAGES)):
+            archive = _locate_archive(tree)
+            if not archive.exists():
+                _write_archive(tree / packages[1:], archive)
+            layers.prune(directory, (tree,), _match_siblings(tree))
+            layers.prune_files(archive, _match_siblings(tree))
+    return project, dependencies, for_masters
+
+
+def _hash_wheels(wheels: Wheelhouse) -> str:
+    return hashlib.sha256(repr((wheels.hash, FOR_MASTERS, UNUSED, OPTIONS)).encode()).hexdigest()[:16]
+
+
+def _locate_archive(tree: Path) -> Path:
+    return SHIPPED / f"{tree.name}.tar.gz"
 
 
 def list_machine_trees(environment: Environment, *, is_master: bool) -> list[Path]:
@@ -181,11 +198,11 @@ def _new_tree(tree: Path, packages: str) -> Iterator[tuple[Path, Path]]:
                 path.chmod(0o755 if path.stat().st_mode & 0o100 else 0o644)
 
 
-def _build_dependencies(wheels: Wheelhouse, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
-    with _new_tree(tree, environment.site) as (root, site):
+def _build_dependencies(wheels: Wheelhouse, tree: Path, compiler: Compiler | None) -> None:
+    with _new_tree(tree, SITE) as (root, site):
         files = [file for name, file in wheels.ensure().items() if name not in FOR_MASTERS]
         _install(files, wheels, root, site, compiler)
-        (site / "masters.pth").write_text(f"{os.path.relpath(MASTER_PACKAGES, environment.site)}\n")
+        (site / "masters.pth").write_text(f"{os.path.relpath(MASTER_PACKAGES, SITE)}\n")
 
 
 def _build_for_masters(wheels: Wheelhouse, tree: Path, compiler: Compiler | None) -> None:
@@ -218,15 +235,15 @@ def _install(files: Sequence[Path], wheels: Wheelhouse, root: Path, site: Path, 
         compile_files(compiler, root, sorted(site.rglob("*.py")))
 
 
-def _build_project(code: Project, environment: Environment, tree: Path, compiler: Compiler | None) -> None:
+def _build_project(code: Project, tree: Path, compiler: Compiler | None) -> None:
     """Copies the files. Files that the newest earlier tree has with the same content get its bytecode."""
     earlier = [
         sibling
         for sibling in tree.parent.glob(_match_siblings(tree))
         if not sibling.name.endswith((UNFINISHED, layers.USERS))
     ]
-    newest = max(earlier, key=lambda sibling: sibling.stat().st_mtime, default=tree) / environment.site[1:]
-    with _new_tree(tree, environment.site) as (root, site):
+    newest = max(earlier, key=lambda sibling: sibling.stat().st_mtime, default=tree) / SITE[1:]
+    with _new_tree(tree, SITE) as (root, site):
         changed = []
         for name, content in code.files.items():
             path = Path(name)
@@ -241,7 +258,7 @@ def _build_project(code: Project, environment: Environment, tree: Path, compiler
                     changed.append(site / path)
         if compiler is not None:
             compile_files(compiler, root, changed)
-        (root / VENV[1:] / "project.stamp").write_text(f"{environment.project_hash}\n")
+        (root / VENV[1:] / "project.stamp").write_text(f"{code.hash}\n")
 
 
 def _write_archive(site: Path, archive: Path) -> None:

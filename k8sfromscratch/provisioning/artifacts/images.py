@@ -32,6 +32,7 @@ from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.layers import prune_files
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Tree, make_file, make_link
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE, SHIPPED
 
 RECIPES = PACKAGE / "images"
@@ -95,7 +96,7 @@ def ensure(environment: Environment, optional: Iterable[str] = (), *, is_lab: bo
     whose archive does not exist.
     """
     images = []
-    for file in (*sorted(RECIPES.glob("*.yaml")), *(RECIPES / "optional" / f"{name}.yaml" for name in optional)):
+    for file in _list_recipes(optional):
         recipe = load_recipe(file)
         lowest = debian_lock.read_lowest(file.stem)
         inputs = [file.read_bytes(), json.dumps(lowest).encode()]
@@ -109,12 +110,24 @@ def ensure(environment: Environment, optional: Iterable[str] = (), *, is_lab: bo
             prefix = f"lab-{prefix}"
         archive = SHIPPED / f"{prefix}-{digest}{'' if environment.compiled else '-source'}.tar"
         if not archive.exists():
-            _build(
-                recipe, reference, archive, environment, open_archive(recipe.debian, environment.architecture), lowest
-            )
+            debian = open_archive(recipe.debian, environment.architecture)
+            with track(f"Building the image {file.stem}"):
+                _build(recipe, reference, archive, environment, debian, lowest)
             prune_files(archive, f"{prefix}-*.tar")
         images.append(Image(file.stem, reference, archive, oci.manifest_digest(archive)))
     return images
+
+
+def ensure_bases(architecture: str, optional: Iterable[str] = ()) -> None:
+    """Builds the part of `ensure` that does not need the environment: the layers with Debian's files."""
+    for file in _list_recipes(optional):
+        recipe = load_recipe(file)
+        with track(f"Building the image {file.stem}"):
+            _ensure_base(recipe, open_archive(recipe.debian, architecture), debian_lock.read_lowest(file.stem))
+
+
+def _list_recipes(optional: Iterable[str]) -> list[Path]:
+    return [*sorted(RECIPES.glob("*.yaml")), *(RECIPES / "optional" / f"{name}.yaml" for name in optional)]
 
 
 def load_recipe(file: Path) -> Recipe:
@@ -127,7 +140,7 @@ def load_recipe(file: Path) -> Recipe:
 def _build(
     recipe: Recipe, reference: str, archive: Path, environment: Environment, debian: Archive, lowest: Mapping[str, str]
 ) -> None:
-    base, urls = _ensure_base(recipe, debian, find_compiler() if recipe.bytecode else None, lowest)
+    base, urls = _ensure_base(recipe, debian, lowest)
     layers = [base]
     with tempfile.TemporaryDirectory() as work:
         if recipe.wheels:
@@ -144,10 +157,9 @@ def _build(
         oci.write_archive(archive, reference, layers, config)
 
 
-def _ensure_base(
-    recipe: Recipe, debian: Archive, compiler: Compiler | None, lowest: Mapping[str, str]
-) -> tuple[oci.Layer, list[str]]:
+def _ensure_base(recipe: Recipe, debian: Archive, lowest: Mapping[str, str]) -> tuple[oci.Layer, list[str]]:
     """Returns the layer with Debian's files, and the URLs of its packages. Raises ProvisioningError if one is too old."""
+    compiler = find_compiler() if recipe.bytecode else None
     files = recipe.model_dump_json(exclude={"reference", "entrypoint", "cmd", "env", "user", "wheels", "without"})
     file = _name_layer(files, json.dumps(lowest), debian.architecture, str(compiler and OPTIONS))
     listing = file.with_suffix(".packages")

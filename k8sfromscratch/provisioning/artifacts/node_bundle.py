@@ -12,6 +12,7 @@ import hashlib
 import json
 import tarfile
 from collections.abc import Iterator
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -26,6 +27,7 @@ from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_dir
 from k8sfromscratch.provisioning.artifacts.debian import SUITE, Archive, open_archive
 from k8sfromscratch.provisioning.artifacts.tree import Tree, make_file, make_link
 from k8sfromscratch.provisioning.artifacts.wheelhouse import MACHINES
+from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE, SHIPPED
 
 RECIPES = PACKAGE / "images" / "node"
@@ -79,7 +81,7 @@ _LAYER = TypeAdapter(Layer)
 
 def ensure(kind: str, architecture: str) -> Layer:
     """Returns the layer that the cache has for a recipe, or builds it. Raises ProvisioningError."""
-    with cache_lock("node-bundle"):
+    with _lock(kind):
         layer = _read_cached(kind, architecture) or _build(kind, open_archive(SUITE, architecture))
         layers.hold([layer.archive])
         return layer
@@ -87,9 +89,9 @@ def ensure(kind: str, architecture: str) -> Layer:
 
 def update() -> Iterator[tuple[str, Layer, Layer]]:
     """Builds each layer of the cache from the mirror's present packages. Yields its architecture, and it before and after."""
-    with cache_lock("node-bundle"):
-        for architecture in MACHINES:
-            for recipe in sorted(RECIPES.glob("*.yaml")):
+    for architecture in MACHINES:
+        for recipe in sorted(RECIPES.glob("*.yaml")):
+            with _lock(recipe.stem):
                 if earlier := _read_cached(recipe.stem, architecture):
                     yield architecture, earlier, _build(recipe.stem, open_archive(SUITE, architecture))
 
@@ -97,7 +99,7 @@ def update() -> Iterator[tuple[str, Layer, Layer]]:
 def unpack(layer: Layer) -> Path:
     """Returns a directory that has the layer at its place below a machine's root. Needs Linux."""
     tree = DIRECTORY / layer.archive.name.removesuffix(".tar.gz")
-    with cache_lock("node-bundle"):
+    with _lock(layer.kind):
         if not tree.exists():
             with new_directory(tree) as fresh, tarfile.open(layer.archive) as tar:
                 root = fresh / layer.root[1:]
@@ -124,6 +126,11 @@ def select_files(recipe: Recipe, debian: Archive) -> tuple[Tree, list[DebianPack
     return tree, debian.list_sources(recipe.packages, tree)
 
 
+def _lock(kind: str) -> AbstractContextManager[None]:
+    """Each recipe has its own lock, so that the layers are built in parallel."""
+    return cache_lock(f"node-bundle-{kind}")
+
+
 def _name_triplet(architecture: str) -> str:
     return f"{MACHINES[architecture]}-linux-gnu"
 
@@ -144,6 +151,11 @@ def _read_cached(kind: str, architecture: str) -> Layer | None:
 
 
 def _build(kind: str, debian: Archive) -> Layer:
+    with track(f"Building the nodes' programs: {kind}"):
+        return _build_layer(kind, debian)
+
+
+def _build_layer(kind: str, debian: Archive) -> Layer:
     recipe = load_recipe(kind)
     tree, packages = select_files(recipe, debian)
     debian_lock.require_lowest(packages, debian_lock.read_lowest(kind))

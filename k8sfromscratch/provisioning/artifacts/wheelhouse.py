@@ -18,6 +18,7 @@ from packaging.utils import parse_wheel_filename
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import new_directory
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import run
 
@@ -120,7 +121,7 @@ class Wheelhouse:
         return {pin.name: files[pin.name] for pin in self.pins}
 
     def _download(self) -> None:
-        with new_directory(self.directory) as fresh:
+        with track(f"Downloading {len(self.pins)} Python packages"), new_directory(self.directory) as fresh:
             listed = fresh / "requirements.txt"
             listed.write_text("".join(f"{pin}\n" for pin in self.pins))
             options = ("--quiet", "--disable-pip-version-check", "--no-deps", "--require-hashes", *self.pip_options)

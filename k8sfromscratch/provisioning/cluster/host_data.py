@@ -27,6 +27,10 @@ class HostData(BaseModel):
     shares_disk: bool = False
     published_api_ports: dict[str, int] = {}
     """The port of the control host's loopback address that leads to each master's apiserver, if there are any."""
+    published_registry_port: int = 0
+    """The port of that address that leads to the registry, if there is one."""
+    host_addresses: tuple[str, ...] = ()
+    """The addresses at which the pods of a lab reach the control host."""
     bundle: str = ""
     cluster_file: Path | None = None
     plan_file: Path | None = None

@@ -15,10 +15,9 @@ from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.commands.schema import build_schema
-from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
-from k8sfromscratch.provisioning.providers import loader
+from k8sfromscratch.provisioning.errors import MissingTool, ProvisioningError, SpecError
+from k8sfromscratch.provisioning.providers import detection, loader
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
-from k8sfromscratch.provisioning.providers.traits import select_provider
 
 SCHEMA_FILE = "cluster.schema.json"
 HEADER = f"""# yaml-language-server: $schema={SCHEMA_FILE}
@@ -39,7 +38,7 @@ def run(arguments: argparse.Namespace) -> int:
     is_own = arguments.provider == OWN_PROVIDER or not (arguments.provider or (arguments.masters or "1").isdecimal())
     values = {
         "name": arguments.name or next(name for name in candidates if name not in taken),
-        "provider": OWN_PROVIDER if is_own else arguments.provider or select_provider(),
+        "provider": OWN_PROVIDER if is_own else arguments.provider or _choose_provider(),
         **(_list_machines(arguments) if is_own else _count_machines(arguments)),
     }
     draft = ClusterFile(file, values=values)
@@ -62,6 +61,12 @@ def run(arguments: argparse.Namespace) -> int:
     if is_own and not arguments.masters:
         print("First replace the addresses in it with those of your machines.", file=sys.stderr)
     return 0
+
+
+def _choose_provider() -> str:
+    if provider := detection.detect_provider():
+        return provider
+    raise MissingTool(f"{detection.advise_installation()}. --provider writes the file anyway")
 
 
 def _list_machines(arguments: argparse.Namespace) -> dict[str, Any]:

@@ -14,6 +14,7 @@ from pydantic import TypeAdapter
 
 from k8sfromscratch.provisioning.connections.shell import Shell, build_script, checking_answer
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.volumes.decisions.differences import Entry, Step
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
 
@@ -65,8 +66,11 @@ class VolumeCalls:
         """Writes a compressed tar archive. Returns whether tar has noticed that files changed meanwhile."""
         self._run_volume_step("begin_download", name, str(CHUNK_MIB))
         try:
-            while not (chunk := self._run_volume_step("download_chunk")).startswith(":"):
-                output.write(base64.b64decode(chunk))
+            with track(f"Downloading the volume {name}") as step:
+                while not (chunk := self._run_volume_step("download_chunk")).startswith(":"):
+                    content = base64.b64decode(chunk)
+                    output.write(content)
+                    step.done_bytes += len(content)
         finally:
             with suppress(StepFailed):
                 self._run_volume_step("end_transfer")
@@ -76,9 +80,10 @@ class VolumeCalls:
         """Unpacks the result of `download_volume` beside the volumes. Removes the files after a failure."""
         try:
             self._run_volume_step("begin_upload", name)
-            with archive.open("rb") as source:
+            with archive.open("rb") as source, track(f"Uploading the volume {name}", archive.stat().st_size) as step:
                 while chunk := source.read(CHUNK_MIB * 2**20):
                     self._run_volume_step("upload_chunk", stdin=base64.b64encode(chunk).decode())
+                    step.done_bytes += len(chunk)
             self._run_volume_step("end_upload", name)
         except StepFailed:
             with suppress(StepFailed):

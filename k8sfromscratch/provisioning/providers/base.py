@@ -16,10 +16,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
+from k8sfromscratch.provisioning.cluster.ip_families import select_versions
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
+from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.providers import created, fixed_fields, keys
 from k8sfromscratch.provisioning.providers.pools import MachineSpec, Role
 from k8sfromscratch.provisioning.providers.private import protect_lab
@@ -168,7 +170,11 @@ class Provider(ABC):
             timeout_factor=self.timeout_factor,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
             shares_disk=self.shares_disk(),
-        ) | {"is_lab": True, "published_api_ports": self.get_api_ports()}
+        ) | {"is_lab": True, "published_api_ports": self.get_api_ports(), "host_addresses": self.list_host_addresses()}
+
+    def list_host_addresses(self) -> list[str]:
+        """Returns the addresses at which pods reach this host, one of each IP family."""
+        return select_versions(self.spec.ip_families, str(self.spec.gateway), str(self.spec.gateway_ipv6))
 
     def get_api_ports(self) -> dict[str, int]:
         """Returns the port of this host's loopback address that leads to each master's apiserver, if there are any."""
@@ -221,6 +227,10 @@ class Provider(ABC):
         existing = {name: self.find_machine(name) for name in self.list_existing()}
         created.check(existing, self.spec.machines, self.spec.traits)
 
+    def plan_ports(self) -> list[Change]:
+        """Returns the changes of the published ports."""
+        return []
+
     def list_warnings(self) -> list[str]:
         """Returns what the hosts lack for the configured machines. Changes nothing."""
         return []
@@ -239,16 +249,16 @@ class Provider(ABC):
             code=Code.UNKNOWN_CLUSTER,
         )
 
+    def get_architecture(self) -> str:
+        """Returns Debian's name for the processor of the first master."""
+        return self.spec.machines[0].architecture
+
     def shares_disk(self) -> bool:
         """Returns whether the machines use the disk of this host, which others can fill."""
         return False
 
     def leads_to_machines(self, device: str | None) -> bool:
         """Returns whether a route of this host to a device that the lab did not create may contain the machines."""
-        return False
-
-    def needs_image_build(self) -> bool:
-        """Returns True if it is certain that `prepare` builds the image of the machines, which takes minutes."""
         return False
 
     def qualify(self, name: str) -> str:
@@ -295,7 +305,7 @@ class Provider(ABC):
     def get_store(self) -> MachineStore:
         """Returns the store of snapshots. Raises SpecError if this provider has none."""
         raise SpecError(
-            f"snapshots are not supported for {self.spec.provider} machines, only for nspawn, docker and libvirt: use `kfs"
+            f"snapshots are not supported for {self.spec.provider} machines, only for containers and libvirt: use `kfs"
             " cluster backup` to save the cluster's objects",
             code=Code.WRONG_KIND_OF_CLUSTER,
         )

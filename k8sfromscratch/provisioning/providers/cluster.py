@@ -5,6 +5,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ from k8sfromscratch.provisioning.cluster.state_directory import LAB_VARIABLE, MA
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.managed.cluster import DEPLOY, ManagedCluster
+from k8sfromscratch.provisioning.parallel import run_in_parallel
 from k8sfromscratch.provisioning.paths import PACKAGE
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
 from k8sfromscratch.provisioning.providers import created, loader
@@ -83,6 +85,7 @@ class LabCluster(ManagedCluster):
         changes = [self._describe_absent(machine, exists=machine.name in existing) for machine in absent]
         detail = "with its disk, after a drain" + ("" if prunes else f"; {AFTER_CONFIRMATION}")
         changes += [Change(name, "delete", "machine", detail) for name in self.spec.surplus(existing)]
+        changes += self.provider.plan_ports()
         return changes, len(absent) < len(self.spec.machines)
 
     def _describe_absent(self, machine: MachineSpec, *, exists: bool) -> Change:
@@ -149,8 +152,6 @@ class LabCluster(ManagedCluster):
         )
         for warning in self.list_warnings():
             console.print(f"Warning: {warning}", markup=False)
-        if self.provider.needs_image_build():
-            console.print("This run first builds the image of the machines, which takes some minutes.")
         surplus = spec.surplus(existing)
         is_running = all(existing.get(name) for name in self.machine_names)
         data = {**data, "deletes_machines": True} if surplus else data
@@ -172,10 +173,8 @@ class LabCluster(ManagedCluster):
         """Builds what the machines need at their start. pyinfra's process would build one part after the other."""
         from k8sfromscratch.provisioning.artifacts import build  # loads slowly
 
-        with ThreadPoolExecutor() as pool:
-            built = pool.submit(build.ensure, monitoring=self.spec.monitoring)
-            pool.submit(self.provider.prepare_deployment).result()
-            built.result()
+        build_artifacts = partial(build.ensure, self.provider.get_architecture(), monitoring=self.spec.monitoring)
+        run_in_parallel(self.provider.prepare_deployment, build_artifacts)
 
     def destroy(self, *, skips_unreachable: bool = False) -> int:
         with self.state_directory.lock():

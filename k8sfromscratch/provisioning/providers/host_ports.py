@@ -3,6 +3,7 @@
 A lab has a block of ports. Each port depends only on the configuration, so kubeconfigs stay valid after a restart:
 
     first_host_port + 1 … 9       the apiservers of master-1 … master-9
+    first_host_port + 10          the registry
     first_host_port + 11 … 19     SSH of the masters, whose addresses are .11 … .19
     first_host_port + 21 … 110    SSH of the workers, whose addresses are .101 … .190
 
@@ -16,6 +17,7 @@ from ipaddress import IPv4Address, IPv4Network
 LOOPBACK = "127.0.0.1"
 PORT_MAX = 65535
 BLOCK_SIZE = 111
+REGISTRY_OFFSET = 10
 _BLOCKS_FROM = 20000
 _BLOCKS = 89
 """The default blocks end below the range of NodePorts (30000), and below the ports of outgoing connections."""
@@ -31,6 +33,10 @@ class HostPort:
     machine: str
     machine_port: int
     protocol: str = "tcp"
+
+    def __str__(self) -> str:
+        """Returns its entry in the setting `ports`."""
+        return f"{self.host_port}:{self.machine}:{self.machine_port}/{self.protocol}"
 
 
 def choose_first_port(machine_cidr: IPv4Network) -> int:

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run, run_alone
 
@@ -65,7 +66,8 @@ def ensure(node_image: Path, artifacts: "Artifacts") -> Path:
     store = CACHE_DIR / "containerd" / f"{node_image.name}-{digest}"
     with cache_lock("containerd"):
         if not store.exists():
-            build(store, node_image, artifacts)
+            with track("Unpacking the images for the machines"):
+                build(store, node_image, artifacts)
             # A lab with another node image may be copying its store now.
             other_images = {image.name for image in node_image.parent.iterdir()} - {node_image.name}
             for other in store.parent.iterdir():

@@ -26,7 +26,8 @@ from k8sfromscratch.provisioning.cluster.sections.section import parse_yaml
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.cluster.state_directory import LAB_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.providers.detection import detect_provider
 from k8sfromscratch.provisioning.providers.pools import move_counts
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
@@ -60,7 +61,7 @@ def load_file(path: Path | None = None, environ: Environment = os.environ) -> Cl
         )
     is_left_out = path == LAB_FILE and not paths.IS_CHECKOUT  # the wheel has no inventories
     file = ClusterFile(path) if is_left_out else ClusterFile.read(path)
-    return apply_variables(file, environ)
+    return _add_provider(apply_variables(file, environ), environ)
 
 
 def load_spec(path: Path | None = None, environ: Environment = os.environ) -> ClusterSpec:
@@ -96,6 +97,18 @@ def apply_variables(file: ClusterFile, environ: Environment) -> ClusterFile:
         variable = f"LAB_{field.upper()}" if field in values else "LAB_POOLS"
         file = override(file, {field: value}, variable)
     return file
+
+
+def _add_provider(file: ClusterFile, environ: Environment) -> ClusterFile:
+    """If the file names no provider, an existing lab keeps its own, and a new lab gets one that this host can run."""
+    if file.lists_own_machines or "provider" in file.values:
+        return file
+    try:
+        existing = LabRecord.load(find_state_directory(file, environ)).provider
+    except (ProvisioningError, OSError):
+        return file  # the command that reads the name or the record reports this
+    provider = existing or detect_provider(environ) or DEFAULT_PROVIDER
+    return file if provider == DEFAULT_PROVIDER else override(file, {"provider": provider}, "this host")
 
 
 def apply_host_data(file: ClusterFile, data: Mapping[str, Any]) -> ClusterFile:

@@ -53,7 +53,11 @@ class MachineSettings(ClusterSettings):
         "kfs", pattern=r"^[a-z][a-z0-9]{0,7}$", description="prefix of everything that the lab creates on the host"
     )
     provider: ProviderName = Field(
-        DEFAULT_PROVIDER, description=f"what the machines are: {', '.join(PROVIDERS)}; `vagrant up` ignores it"
+        DEFAULT_PROVIDER,
+        description=(
+            f"what the machines are: {', '.join(PROVIDERS)}. Without it, a user other than Linux's root gets docker or"
+            " podman. `vagrant up` ignores it"
+        ),
     )
     masters: int = Field(1, ge=1, le=9, description="an odd number up to 9")
     workers: int = Field(2, ge=0, le=90, description="0 to 90")

@@ -1,5 +1,6 @@
-"""Builds the root file system of all machines with mmdebstrap in about 20 s: Debian with systemd and SSH, and some
-programs for debugging.
+"""Builds the root file system of all machines: Debian with systemd and SSH, and some programs for debugging.
+
+That of containers needs no package manager on this host (`debian_root`). mmdebstrap builds that of virtual machines.
 
 The image is cached under a hash of its recipe (the packages and files below), so it is built again only if the recipe
 changes. It contains no part of the cluster: the roles install that, as on any other machine.
@@ -8,6 +9,7 @@ changes. It contains no part of the cluster: the roles install that, as on any o
 import hashlib
 import json
 import os
+import platform
 import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -15,7 +17,10 @@ from pathlib import Path
 from k8sfromscratch.machine_tool.layout import PYTHON, RUNTIME, SYSTEM
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.errors import MissingTool
+from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR
+from k8sfromscratch.provisioning.providers import debian_root
 from k8sfromscratch.provisioning.shell import require_root, run_alone
 
 BUILD_S = 1800
@@ -76,6 +81,17 @@ rm -f "$1"/etc/ssh/ssh_host_* "$1/etc/machine-id" "$1/etc/hostname"
 rm -rf "$1"/usr/share/doc/* "$1"/usr/share/man/* "$1"/usr/share/locale/*
 """.replace("COMMANDS", " ".join(COMMANDS))
 
+LOOP_DEVICES = 128
+"""The host's kernel assigns their numbers, and a desktop with snaps already uses about 40."""
+CONTAINER_FILES = {
+    **FILES,
+    # A container has no udev. Privileged pods get the devices that their machine has.
+    "/etc/tmpfiles.d/lab-devices.conf": "c /dev/fuse 0666 - - - 10:229\nc /dev/loop-control 0660 - disk - 10:237\n"
+    + "".join(f"b /dev/loop{number} 0660 - disk - 7:{number}\n" for number in range(LOOP_DEVICES)),
+}
+INSTALL = f"{debian_root.INSTALL}set -- /\n{SETUP}"
+BUILDING = "Building the image of the machines"
+
 BUILD_INITRD = r"""
 echo MODULES=list >"$1/etc/initramfs-tools/conf.d/lab"
 printf '%s\n' virtio_pci virtio_blk ext4 >>"$1/etc/initramfs-tools/modules"
@@ -89,7 +105,8 @@ def list_packages(debian: str, runtime: str) -> tuple[str, ...]:
 
 
 def recipe_hash(debian: str, runtime: str) -> str:
-    recipe = json.dumps([debian, list_packages(debian, runtime), FILES, SETUP], sort_keys=True)
+    packages = (*debian_root.CHOICES[debian], *list_packages(debian, runtime))
+    recipe = json.dumps([debian, packages, CONTAINER_FILES, INSTALL], sort_keys=True)
     return hashlib.sha256(recipe.encode()).hexdigest()[:16]
 
 
@@ -104,12 +121,32 @@ def ensure(debian: str, runtime: str) -> Path:
     with cache_lock("node-image"):
         if not image.exists():
             building = image.with_suffix(".building")
-            make_root(debian, building, list_packages(debian, runtime), FILES, SETUP)
+            _build(debian, runtime, building)
             building.rename(image)
             current = [path(release, other) for release in DOCKER_PACKAGES for other in ("containerd", "docker")]
             layers.prune(image.parent, current)
         layers.hold([image])  # no machine protects it before its creation
     return image
+
+
+def name_architecture(processor: str) -> str:
+    """Returns Debian's name for the output of `uname -m`. Raises MissingTool if machines cannot have this processor."""
+    from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES  # loads slowly
+
+    if processor in ARCHITECTURES.values():
+        return processor
+    if processor not in ARCHITECTURES:
+        raise MissingTool(f"the processor is {processor}, but machines need one of {', '.join(ARCHITECTURES)}")
+    return ARCHITECTURES[processor]
+
+
+def _build(debian: str, runtime: str, root: Path) -> None:
+    require_root("building the image of the machines")
+    shutil.rmtree(root, ignore_errors=True)
+    architecture = name_architecture(platform.machine())
+    with track(BUILDING):
+        bootstrap = debian_root.download(debian, architecture, list_packages(debian, runtime), CONTAINER_FILES)
+        debian_root.install_in_chroot(bootstrap, root, INSTALL)
 
 
 def make_root(
@@ -127,21 +164,22 @@ def make_root(
         file = source / name.lstrip("/")
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text)
-    run_alone(
-        [
-            "mmdebstrap",
-            "--quiet",
-            "--variant=minbase",
-            "--mode=root",
-            *([f"--architectures={architecture}", "--skip=check/qemu"] if architecture else []),
-            f"--include={','.join(packages)}",
-            '--aptopt=APT::Install-Recommends "false"',
-            f"--customize-hook=copy-in {' '.join(str(entry) for entry in sorted(source.iterdir()))} /",
-            f"--customize-hook={setup}",
-            debian,
-            root,
-        ],
-        timeout_s=BUILD_S,
-        env={**os.environ, "DEBIAN_FRONTEND": "noninteractive", "INITRD": "No", "QEMU_CPU": "cortex-a72"},
-    )
+    with track(BUILDING):
+        run_alone(
+            [
+                "mmdebstrap",
+                "--quiet",
+                "--variant=minbase",
+                "--mode=root",
+                *([f"--architectures={architecture}", "--skip=check/qemu"] if architecture else []),
+                f"--include={','.join(packages)}",
+                '--aptopt=APT::Install-Recommends "false"',
+                f"--customize-hook=copy-in {' '.join(str(entry) for entry in sorted(source.iterdir()))} /",
+                f"--customize-hook={setup}",
+                debian,
+                root,
+            ],
+            timeout_s=BUILD_S,
+            env={**os.environ, "DEBIAN_FRONTEND": "noninteractive", "INITRD": "No", "QEMU_CPU": "cortex-a72"},
+        )
     shutil.rmtree(source)

@@ -4,9 +4,7 @@ To add a provider, write a subclass of `providers.base.Provider` in a new folder
 the paths of the classes, because the providers import the configuration, and some need more Python packages.
 """
 
-import os
-import shutil
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 _POOL_FIELDS = ("count", "memory_mb", "labels", "taints", "addresses")
 _VM_POOL_FIELDS = (*_POOL_FIELDS, "cpus", "disk_gb", "extra_disks")
@@ -34,6 +32,12 @@ class Traits:
     """Whether the cluster of the lab's file keeps its state in `.vagrant` instead of `.lab`."""
 
 
+_DOCKER = Traits(
+    "docker.provider:DockerProvider",
+    fixed_fields=("memory_mb", "first_host_port"),
+    own_fields=("ports",),
+    publishes_ports=True,
+)
 PROVIDERS = {
     "nspawn": Traits(
         "nspawn.provider:NspawnProvider",
@@ -42,11 +46,8 @@ PROVIDERS = {
         supports_ipv6=True,
         supports_shared_directory=True,
     ),
-    "docker": Traits(
-        "docker.provider:DockerProvider",
-        fixed_fields=("memory_mb", "ports", "first_host_port"),
-        publishes_ports=True,
-    ),
+    "docker": _DOCKER,
+    "podman": replace(_DOCKER, provider_class="docker.podman:PodmanProvider"),
     "libvirt": Traits(
         "libvirt.provider:LibvirtProvider",
         fixed_fields=("libvirt_uri", "libvirt_bridge"),
@@ -68,8 +69,4 @@ PROVIDERS = {
     ),
 }
 DEFAULT_PROVIDER = "nspawn"
-
-
-def select_provider() -> str:
-    """Returns the provider for a new cluster file: nspawn if this host can run it at once, otherwise Docker."""
-    return "nspawn" if os.geteuid() == 0 and shutil.which("systemd-nspawn") else "docker"
+"""That of a copy without the field. For the user's file, `loader` chooses one."""

@@ -19,6 +19,7 @@ from pyinfra.api.state import BaseStateCallback, State
 
 from k8sfromscratch.component_base import memory
 from k8sfromscratch.provisioning.codes import find_codes
+from k8sfromscratch.provisioning.long_steps import add_display
 from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
 from k8sfromscratch.provisioning.runner.events import (
     CONNECT_REMEDY,
@@ -51,7 +52,9 @@ def attach() -> None:
     logging.getLogger("paramiko").setLevel(logging.CRITICAL)
     descriptor = int(os.environ[EVENTS_VARIABLE])
     os.set_inheritable(descriptor, False)
-    logger.addHandler(LogReader(Reporter(EventWriter(os.fdopen(descriptor, "w")))))
+    event_writer = EventWriter(os.fdopen(descriptor, "w"))
+    logger.addHandler(LogReader(Reporter(event_writer)))
+    add_display(event_writer.report)
     memory.tune(collects=False)
     atexit.register(gc.freeze)  # Python would search all objects for cycles at its end
     sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)  # pyinfra would compile the roles in each run
@@ -113,13 +116,14 @@ class Reporter(BaseStateCallback):
         if op_hash != self._operation:
             return  # a function of another operation runs it
         name = _get_name(host)
-        (phase, _) = _get_title(state, op_hash)
+        (phase, operation) = _get_title(state, op_hash)
         if op_hash not in state.ops[host]:
             self.event_writer.end_phase(name, phase)
             return
         self._started.append(host)
         self.logged.pop(host, None)
         self.event_writer.begin_phase(name, phase, self._finished[host], len(state.ops[host]))
+        self.event_writer.send(Event("start", name, phase, operation))
 
     def operation_end(self, state: State, op_hash: str) -> None:  # type: ignore[override]
         started = self._started

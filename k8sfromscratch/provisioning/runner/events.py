@@ -13,7 +13,9 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import IO, Literal
 
-EventKind = Literal["begin", "step", "wait", "done", "failed", "notice", "removal", "activity"]
+from k8sfromscratch.provisioning.long_steps import LongStep
+
+EventKind = Literal["begin", "start", "step", "wait", "done", "failed", "notice", "removal", "activity", "long step"]
 THIS_HOST = "this host"
 EVENTS_VARIABLE = "KFS_EVENTS_FD"
 """Contains the file descriptor to which pyinfra writes the events."""
@@ -26,6 +28,7 @@ class Event:
     """A change in the state of a host.
 
     begin     the host starts a phase
+    start     the host starts an operation
     step      an operation has ended
     wait      other hosts run a phase that this host does not have
     done      the host has finished all operations
@@ -33,6 +36,7 @@ class Event:
     notice    a role has a message for the user, in `cause`
     removal   a role has kept what `cause` names, because `prune` is not set
     activity  a long step reports in `cause` what it does at the moment
+    long step `cause` has the JSON of a `long_steps.LongStep`
     """
 
     what: EventKind
@@ -68,6 +72,9 @@ class EventWriter:
             self._stream.write(event.line() + "\n")
             self._stream.flush()
 
+    def report(self, step: LongStep) -> None:
+        self.send(Event("long step", THIS_HOST, "", cause=json.dumps(asdict(step))))
+
     def begin_phase(self, host: str, phase: str, place: int = 0, of: int = 0) -> None:
         """Sends `begin`, unless the host is already in this phase."""
         if self._phases.get(host) != phase:
@@ -99,7 +106,7 @@ class Timings:
     def handle(self, event: Event) -> Span | None:
         """Processes an event. Returns the phase that it ended, if any."""
         ended = None
-        if event.what in ("step", "notice", "removal"):
+        if event.what in ("start", "step", "notice", "removal"):
             return None
         if event.host in self._open:
             phase, since_s = self._open.pop(event.host)

@@ -1,9 +1,12 @@
 """Displays a running deployment: a live table on a terminal, otherwise a line for each phase that changes a machine.
+Without a terminal, a line with the running operations also follows each 15 s of silence.
 
 All events are also written to the run's log, together with pyinfra's output. The summary shows for each failure
 the host, operation, cause and remedy. `shows_timings` adds the duration of each phase.
 """
 
+import json
+import threading
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +20,8 @@ from rich.progress_bar import ProgressBar
 from rich.spinner import Spinner
 from rich.table import Table
 
+from k8sfromscratch.provisioning import long_steps
+from k8sfromscratch.provisioning.long_steps import Lines, LongStep
 from k8sfromscratch.provisioning.runner.events import THIS_HOST, Event, Timings
 
 REFRESHES_PER_S = 8
@@ -31,6 +36,10 @@ class Row:
     place: int = 0
     of: int = 0
     state: str = "running"
+
+    def describe(self) -> str:
+        step = " | ".join(filter(None, (self.phase, self.operation)))
+        return f"{step}, step {self.place + 1} of {self.of}" if self.place < self.of else step
 
 
 class Progress:
@@ -56,6 +65,11 @@ class Progress:
         self._spinner = Spinner("dots")
         self._live: Live | None = None
         self._stream: IO[str] | None = None
+        self._long_steps: dict[float, LongStep] = {}
+        self._lines = Lines(self._print_line)
+        self._last_line_s = time.monotonic()
+        self._ended = threading.Event()
+        self._heartbeat = threading.Thread(target=self._break_silence, daemon=True)
 
     def __enter__(self) -> "Progress":
         self.log.parent.mkdir(parents=True, exist_ok=True)
@@ -68,17 +82,30 @@ class Progress:
                 transient=True,
             )
             self._live.start()
+        else:
+            self._heartbeat.start()
+        long_steps.add_display(self._show_long_step)
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        long_steps.remove_display(self._show_long_step)
+        self._ended.set()
         if self._live is not None:
             self._live.stop()
+        else:
+            self._heartbeat.join()
         if self._stream is not None:
             self._stream.close()
 
     def handle(self, event: Event) -> None:
+        if event.what == "long step":
+            self._show_long_step(LongStep(**json.loads(event.cause)))
+            return
+        if event.what == "start":
+            self._rows.setdefault(event.host, Row()).operation = event.operation
+            return
         self._write(event)
         if event.what in self.messages:
             self.messages[event.what][event.cause] = None
@@ -86,19 +113,17 @@ class Progress:
         self._activity = event.cause if event.what == "activity" else ""
         if self._activity:
             if self._live is None:
-                self.console.print(self._activity, highlight=False, markup=False)
+                self._print_line(self._activity)
             return
         row = self._rows.setdefault(event.host, Row())
         span = self.timings.handle(event)
         if self._live is None and not self._shows_timings:
             if event.changed and (event.host, event.phase) not in self._shown:
                 self._shown.add((event.host, event.phase))
-                self.console.print(f"{event.host}: {event.phase}", highlight=False, markup=False)
+                self._print_line(f"{event.host}: {event.phase}")
         elif span is not None and self._live is None:
-            self.console.print(
-                f"{event.at_s - self.began_s:7.1f} s  {span.host:<12} {span.phase:<16} {span.took_s:5.1f} s",
-                highlight=False,
-                markup=False,
+            self._print_line(
+                f"{event.at_s - self.began_s:7.1f} s  {span.host:<12} {span.phase:<16} {span.took_s:5.1f} s"
             )
         row.place = event.place or row.place
         row.of = event.of or row.of
@@ -121,6 +146,32 @@ class Progress:
             # Each host may report the error that ends the whole run.
             if not any((finding.host, finding.cause) == (event.host, event.cause) for finding in self.failures):
                 self.failures.append(event)
+
+    def _print_line(self, line: str) -> None:
+        self._last_line_s = time.monotonic()
+        self.console.print(line, highlight=False, markup=False)
+
+    def _show_long_step(self, step: LongStep) -> None:
+        if self._live is None:
+            self._lines(step)
+        elif step.has_ended:
+            self._long_steps.pop(step.began_s, None)
+        else:
+            self._long_steps[step.began_s] = step
+
+    def _break_silence(self) -> None:
+        while not self._ended.wait(long_steps.REPORT_S):
+            now_s = time.monotonic()
+            if now_s > self._last_line_s + long_steps.LINE_S + long_steps.REPORT_S:  # a long step's own line is first
+                self._print_line(f"After {now_s - self.began_s:.0f} s: {self._describe_work()}")
+
+    def _describe_work(self) -> str:
+        busy = [(name, row) for name, row in list(self._rows.items()) if row.state == "running" and row.phase]
+        if self._activity or not busy:
+            return self._activity or "pyinfra starts"
+        name, row = min(busy, key=lambda entry: entry[1].place)
+        others = f" (and {len(busy) - 1} more)" if len(busy) > 1 else ""
+        return f"{name}{others}: {row.describe()}"
 
     @property
     def is_complete(self) -> bool:
@@ -176,7 +227,7 @@ class Progress:
         table = Table.grid(padding=(0, 1))
         table.add_column(width=2)
         marks = {"done": "[green]✓[/]", "failed": "[red]✗[/]"}
-        for name, row in self._rows.items():
+        for name, row in list(self._rows.items()):
             bar = ProgressBar(
                 total=row.of or None, completed=row.place, width=24, pulse=not row.of and row.state == "running"
             )
@@ -187,5 +238,8 @@ class Progress:
                 row.phase,
                 f"[dim]{escape(row.operation)}[/]",
             )
+        for step in list(self._long_steps.values()):
+            bar = ProgressBar(total=step.total_bytes or None, completed=step.done_bytes, width=24)
+            table.add_row("", "", bar, step.describe_bytes(), escape(step.text))
         table.add_row("", f"{time.monotonic() - self.began_s:.0f} s", "", "", escape(self._activity))
         return table

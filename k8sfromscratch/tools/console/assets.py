@@ -1,5 +1,7 @@
 """The files of the web page, which Vite builds from console/ into this package's folder `assets`."""
 
+import subprocess
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -7,6 +9,8 @@ from k8sfromscratch.component_base.errors import Fatal
 from k8sfromscratch.component_base.http.messages import Response
 
 FOLDER = Path(__file__).parent / "assets"
+BUILDER = Path(__file__).parents[3] / "tools" / "build_console.py"
+"""Only a checkout has it. A wheel contains the built page."""
 
 CONTENT_TYPES = {
     ".html": "text/html; charset=utf-8",
@@ -29,6 +33,12 @@ HEADERS = {
 
 class AssetsMissing(Fatal):
     """The page was not built. The message contains the command that builds it."""
+
+
+def build_if_missing() -> None:
+    """Builds the page in a checkout, at the first use of the console. The builder prints its own errors."""
+    if not (FOLDER / "index.html").exists() and BUILDER.exists():
+        subprocess.run([sys.executable, BUILDER], check=False)
 
 
 def load_assets(folder: Path = FOLDER) -> Mapping[str, Response]:

@@ -16,7 +16,7 @@ from k8sfromscratch.component_base import watchdog
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.answer import answer
 from k8sfromscratch.component_base.http.server import serve
-from k8sfromscratch.tools.console.assets import load_assets
+from k8sfromscratch.tools.console.assets import build_if_missing, load_assets
 from k8sfromscratch.tools.console.gateway import Gateway
 from k8sfromscratch.tools.console.sign_in import SignIn
 
@@ -29,6 +29,7 @@ HOST = "127.0.0.1"
 async def serve_console(arguments: argparse.Namespace) -> None:
     """Raises Fatal, and OSError if the port is in use."""
     access = load_kubeconfig(arguments.kubeconfig or find_kubeconfig(), context=arguments.context)
+    build_if_missing()
     openid = None
     if arguments.oidc_issuer_url:
         access = access.without_credentials()

@@ -23,9 +23,15 @@ KEEP_SCRIPT = f"#!/bin/sh\nmkdir -p {KEPT} && cp -a /etc/hostname /etc/hosts /et
 
 NAME_SERVER = "169.254.53.53"
 """Docker's name server listens on 127.0.0.11 of the machine, which pods cannot reach. This address leads to it."""
+HOST = "169.254.53.1"
+"""This address leads to the user's computer. With Docker Desktop, the network's gateway is only its virtual machine."""
+HOST_ALIAS = "host.kfs.internal"
+"""Docker writes the computer's address to /etc/hosts under this name. Podman uses host.containers.internal."""
 
 SCRIPT = f"""#!/bin/sh
 set -e
+host=$(awk '$1 !~ /:/ && / *(host.containers.internal|{HOST_ALIAS})/ {{ print $1; exit }}' /etc/hosts)
+server=$(awk '$1 == "nameserver" && $2 !~ /:/ {{ print $2; exit }}' /etc/resolv.conf)
 # Docker mounts these files, so that no program could replace them.
 umount /etc/hostname /etc/hosts /etc/resolv.conf
 if [ -e {SEED} ]; then tar -xpf {SEED} -C / --no-same-owner; rm {SEED}; fi
@@ -50,10 +56,12 @@ mount -o remount,bind,ro /proc/sys
 cat /proc/sys/kernel/random/uuid >/run/boot_id
 mount --bind -o ro /run/boot_id /proc/sys/kernel/random/boot_id
 
-port() {{ ss --no-header --listening --numeric --$1 src 127.0.0.11 | awk '{{ sub(".*:", "", $4); print $4 }}'; }}
+# Docker's name server has random ports. That of Podman is outside of the machine.
+port() {{ ss --no-header --listening --numeric --$1 src $server | awk '{{ sub(".*:", "", $4); print ":" $4 }}'; }}
 forward="
-    ip daddr {NAME_SERVER} udp dport 53 dnat to 127.0.0.11:$(port udp)
-    ip daddr {NAME_SERVER} tcp dport 53 dnat to 127.0.0.11:$(port tcp)"
+    ${{server:+ip daddr {NAME_SERVER} udp dport 53 dnat to $server$(port udp)}}
+    ${{server:+ip daddr {NAME_SERVER} tcp dport 53 dnat to $server$(port tcp)}}
+    ${{host:+ip daddr {HOST} dnat to $host}}"
 nft -f - <<RULES
 table ip lab-name-server {{
     chain prerouting {{

@@ -15,6 +15,7 @@ from k8sfromscratch.provisioning.providers import seed
 
 API_VERSION_MIN = (1, 41)
 """Docker 20.10, the first release with cgroup namespaces."""
+RELEASES_MIN = {"Docker": "20.10", "Podman": "4"}
 REQUEST_TIMEOUT_S = 900
 """Docker responds to a commit only after it has copied all files."""
 LOG_LINES = 25
@@ -26,12 +27,21 @@ IMAGE_LABEL = "io.k8sfromscratch.image"
 """All images that a lab builds have this label."""
 
 
-def connect() -> docker.DockerClient:
-    """Returns a client for DOCKER_HOST or the current context. Raises MissingTool if the daemon cannot run machines."""
+def connect(podman_url: str = "") -> docker.DockerClient:
+    """Returns a client for Podman, or for DOCKER_HOST or the current context. Raises MissingTool if the daemon cannot run
+    machines.
+    """
     try:
-        client = docker.from_env(timeout=REQUEST_TIMEOUT_S, use_ssh_client=True)
+        if podman_url:
+            client = docker.DockerClient(podman_url, timeout=REQUEST_TIMEOUT_S, use_ssh_client=True)
+        else:
+            client = docker.from_env(timeout=REQUEST_TIMEOUT_S, use_ssh_client=True)
         info = client.info()
     except (DockerException, RequestException) as error:
+        if podman_url:
+            raise MissingTool(
+                f"Podman does not respond at {podman_url}: start it, on macOS with `podman machine start` ({error})"
+            ) from error
         if "Permission denied" in str(error):
             raise MissingTool(
                 "this user may not use Docker: add it to the group `docker` and sign in again, or use sudo"
@@ -40,36 +50,44 @@ def connect() -> docker.DockerClient:
             "Docker does not respond: install and start it, and check that `docker info` works with the same"
             f" DOCKER_HOST and context ({error})"
         ) from error
-    if problem := find_problem(client.api.base_url, client.api.api_version, info):
+    if problem := find_problem(client.api.base_url, client.api.api_version, info, "Podman" if podman_url else "Docker"):
         client.close()
         raise MissingTool(problem)
     return client
 
 
-def find_problem(url: str, api_version: str, info: Mapping[str, Any]) -> str:
+def find_problem(url: str, api_version: str, info: Mapping[str, Any], engine: str = "Docker") -> str:
     """Returns why this daemon cannot run machines, or "". `info` is the response to `docker info`."""
     if urlsplit(url).hostname not in LOCAL_HOSTS:
         return (
-            "Docker runs on another host, so this host cannot reach the ports that the machines publish: run the"
+            f"{engine} runs on another host, so this host cannot reach the ports that the machines publish: run the"
             " command there, or unset DOCKER_HOST and use the context `default`"
         )
     if info.get("OSType") != "linux":
         return "Docker runs Windows containers: switch it to Linux containers"
     if tuple(map(int, api_version.split("."))) < API_VERSION_MIN:
-        return f"Docker {info.get('ServerVersion')} is too old: install 20.10 or later"
+        return f"{engine} {info.get('ServerVersion')} is too old: install {RELEASES_MIN[engine]} or later"
     if "name=rootless" in (info.get("SecurityOptions") or ()):
-        return "rootless Docker is not supported, because the kubelet needs root: use a daemon that runs as root"
+        return describe_rootless(engine)
     return ""
+
+
+def describe_rootless(engine: str) -> str:
+    remedies = {
+        "Docker": "use a daemon that runs as root (`docker context use default`)",
+        "Podman": "run the command with sudo, or on macOS `podman machine set --rootful`",
+    }
+    return f"rootless {engine} is not supported, because the kubelet needs root: {remedies[engine]}"
 
 
 @contextmanager
 def explained(action: str) -> Iterator[None]:
-    """Raises CommandFailed for errors of Docker. `action` completes the sentence "Docker cannot …"."""
+    """Raises CommandFailed for errors of Docker and Podman. `action` completes the sentence "… cannot"."""
     try:
         yield
     except (DockerException, RequestException) as error:
         reason = error.explanation if isinstance(error, APIError) else error
-        raise CommandFailed(f"Docker cannot {action}: {reason}") from error
+        raise CommandFailed(f"the container engine cannot {action}: {reason}") from error
 
 
 def find_container(client: docker.DockerClient, name: str) -> Container | None:

@@ -1,7 +1,6 @@
 """Builds the image of the machines in Docker. It needs Debian's mirror, but no registry and no root on this host.
 
-    Debian's mirror ─► essential packages ─► unpacked, imported ─► a container installs all packages ─► commit
-                    └► other packages ──────────────────────────────┘
+    `debian_root` ─► imported ─► a container installs all packages ─► commit
 
 The content is that of `node_image`, for the processor of the Docker daemon. The tag contains a hash of the recipe.
 """
@@ -9,15 +8,15 @@ The content is that of `node_image`, for the processor of the Docker daemon. The
 import hashlib
 import logging
 from contextlib import suppress
-from pathlib import Path
 
 from docker import DockerClient
 from docker.errors import NotFound
 
 from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
-from k8sfromscratch.provisioning.providers import node_image
+from k8sfromscratch.provisioning.errors import CommandFailed
+from k8sfromscratch.provisioning.long_steps import track
+from k8sfromscratch.provisioning.providers import debian_root, node_image
 from k8sfromscratch.provisioning.providers.docker import daemon
 
 log = logging.getLogger(__name__)
@@ -25,33 +24,21 @@ log = logging.getLogger(__name__)
 REPOSITORY = "k8sfromscratch/machine"
 OFFICIAL = "debian:stable-slim"
 """Only a host that knows no mirror needs this image."""
-ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
-"""Docker's name of a processor → Debian's."""
-CHOICES = {"bookworm": ("mawk", "usr-is-merged"), "trixie": ("mawk",)}
-"""The smallest alternatives for dependencies of essential packages."""
 BOOT_PACKAGES = ("nftables",)
 """`boot` needs them before any deployment."""
 
-INSTALL = """
-export DEBIAN_FRONTEND=noninteractive PATH=/usr/sbin:/usr/bin
-touch /var/lib/dpkg/status
-printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d; chmod 755 /usr/sbin/policy-rc.d
-# The scripts of essential packages need each other's files, which the image contains already.
-dpkg --force-unsafe-io --force-depends --install /packages/essential/*.deb
-apt-get --yes --no-install-recommends -o Dpkg::Options::=--force-unsafe-io install /packages/other/*.deb
-rm -rf /packages /usr/sbin/policy-rc.d /var/cache/apt/*.bin
+INSTALL = f"""
 # Docker mounts this file, so it could not be removed.
 umount /etc/hostname
-set -- /
-SETUP
+{node_image.INSTALL}
 # Docker configures the network, `boot` the cgroups, and the host loads modules.
 systemctl --quiet disable systemd-networkd.service lab-writable-cgroups.service
 systemctl --quiet mask modprobe@.service systemd-modules-load.service systemd-binfmt.service systemd-networkd.socket
-""".replace("SETUP", node_image.SETUP)
+"""
 
 
 def get_name(debian: str, runtime: str) -> str:
-    recipe = f"{node_image.recipe_hash(debian, runtime)} {CHOICES[debian]} {BOOT_PACKAGES} {INSTALL}"
+    recipe = f"{node_image.recipe_hash(debian, runtime)} {BOOT_PACKAGES} {INSTALL}"
     return f"{REPOSITORY}:{debian}-{hashlib.sha256(recipe.encode()).hexdigest()[:16]}"
 
 
@@ -59,7 +46,8 @@ def ensure(client: DockerClient, debian: str, runtime: str) -> None:
     """Builds the image if Docker does not have it. Raises ProvisioningError."""
     with cache_lock("docker-image"), daemon.explained("build the image of the machines"):
         if not daemon.has_image(client, get_name(debian, runtime)):
-            _build(client, debian, runtime)
+            with track(node_image.BUILDING):
+                _build(client, debian, runtime)
 
 
 def read_sources(client: DockerClient) -> str:
@@ -81,25 +69,14 @@ def read_sources(client: DockerClient) -> str:
 
 
 def _build(client: DockerClient, debian: str, runtime: str) -> None:
-    from k8sfromscratch.provisioning.artifacts.debian import Archive  # loads slowly, and is rarely needed
-
-    processor = client.info()["Architecture"]
-    if processor not in ARCHITECTURES:
-        raise MissingTool(f"Docker runs on {processor}, but machines need one of {', '.join(ARCHITECTURES)}")
-    archive = Archive(debian, ARCHITECTURES[processor])
-    essential = (*CHOICES[debian], *archive.list_essential(), "apt")
-    first = archive.download(essential)
-    others = set(archive.download((*essential, *BOOT_PACKAGES, *node_image.list_packages(debian, runtime)))) - set(
-        first
-    )
-    files = {name: (0o644, text.encode()) for name, text in node_image.FILES.items()}
-    files["/etc/apt/sources.list"] = (0o644, archive.sources.encode())
-    for directory, packages in (("essential", first), ("other", sorted(others))):
-        files |= {f"/packages/{directory}/{_get_file_name(file)}": (0o644, file.read_bytes()) for file in packages}
+    architecture = node_image.name_architecture(client.info()["Architecture"])
+    packages = (*BOOT_PACKAGES, *node_image.list_packages(debian, runtime))
+    bootstrap = debian_root.download(debian, architecture, packages, node_image.CONTAINER_FILES)
     name = get_name(debian, runtime)
     tag = f"{name.partition(':')[2]}-unpacked"
+    # Podman 4.3 ignores the parameter `tag`.
     client.api.import_image_from_data(
-        archive.extract(essential).pack(), REPOSITORY, tag, changes=[f"LABEL {daemon.IMAGE_LABEL}=true"]
+        bootstrap.unpacked.pack(), f"{REPOSITORY}:{tag}", changes=[f"LABEL {daemon.IMAGE_LABEL}=true"]
     )
     try:
         daemon.derive_image(
@@ -108,7 +85,7 @@ def _build(client: DockerClient, debian: str, runtime: str) -> None:
             name,
             INSTALL,
             container_name=f"kfs-{tag}",
-            files=files,
+            files=bootstrap.files,
             network_mode="none",
             cap_add=["SYS_ADMIN"],
             security_opt=["apparmor=unconfined"],
@@ -117,8 +94,3 @@ def _build(client: DockerClient, debian: str, runtime: str) -> None:
     finally:
         with suppress(NotFound):
             client.api.remove_image(f"{REPOSITORY}:{tag}")
-
-
-def _get_file_name(file: Path) -> str:
-    """Returns the package's own file name. The cache adds a hash before it, which would decide the order of installation."""
-    return file.name.partition("-")[2]

@@ -4,7 +4,7 @@
                                                    └── container LAB-worker-1 (10.89.0.101), …
 
 Docker Desktop routes no addresses of containers, and shares few directories. So this host reaches the machines only
-through published ports, and they mount none of its files. All objects have a label with the lab's name. They can
+through published ports (`forwarder`), and they mount none of its files. All objects have a label with the lab's name. They can
 therefore be listed and removed without the lab's directory.
 """
 
@@ -12,25 +12,30 @@ import hashlib
 import os
 import socket
 import uuid
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import cached_property
 from ipaddress import ip_network
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 from docker import DockerClient
+from docker.errors import NotFound
 from docker.types import IPAMConfig, IPAMPool, Mount
 
+from k8sfromscratch.machine_tool.layout import REGISTRY_PORT
 from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
-from k8sfromscratch.provisioning.providers import fixed_fields, host_ports, seed
+from k8sfromscratch.provisioning.plan import Change
+from k8sfromscratch.provisioning.providers import fixed_fields, host_ports, node_image, seed
 from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, Access, MachineStore, Provider
 from k8sfromscratch.provisioning.providers.docker import boot, daemon, image
 from k8sfromscratch.provisioning.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
+from k8sfromscratch.provisioning.providers.docker.forwarder import Forwarder
 from k8sfromscratch.provisioning.providers.docker.store import DockerStore
 from k8sfromscratch.provisioning.providers.host_ports import LOOPBACK, HostPort
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
@@ -41,6 +46,7 @@ BOOT_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 20
 API_PORT = 6443
 SSH_PORT = 22
+FORWARDER_ADDRESS = 2
 CPU_SHARES = 1024
 MTU_OPTION = "com.docker.network.driver.mtu"
 
@@ -69,6 +75,10 @@ SYSTEMD_OPTIONS: dict[str, Any] = {
 class DockerProvider(Provider):
     timeout_factor = 1
     node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
+    container_options: ClassVar[Mapping[str, Any]] = {
+        **SYSTEMD_OPTIONS,
+        "extra_hosts": {boot.HOST_ALIAS: "host-gateway"},
+    }
 
     def __init__(
         self, spec: ClusterSpec, state_directory: StateDirectory, variables: Mapping[str, str] = os.environ
@@ -92,6 +102,15 @@ class DockerProvider(Provider):
         masters = (machine.name for machine in self.spec.machines if machine.role == "master")
         return {name: host_ports.get_api_port(self.spec.own_ports_from, name) for name in masters}
 
+    def build_host_data(self) -> dict[str, Any]:
+        return super().build_host_data() | {"published_registry_port": self._registry_port.host_port}
+
+    def list_host_addresses(self) -> list[str]:
+        return [boot.HOST]
+
+    def get_architecture(self) -> str:
+        return node_image.name_architecture(self.get_store().get_architecture())
+
     def needs_image_build(self) -> bool:
         with explained("list its images"):
             is_missing = not daemon.has_image(self.client, image.get_name(self.spec.debian, self.spec.runtime))
@@ -110,15 +129,61 @@ class DockerProvider(Provider):
         for network in networks:
             if (network.get("Labels") or {}).get(CLUSTER_LABEL) != self.spec.name:
                 self._check_network(network)
-        own_ports = {(port.get("PublicPort"), port["Type"]) for machine in machines for port in machine["Ports"] or ()}
-        for machine in self.spec.machines:
-            for port in self._list_ports(machine):
-                if (port.host_port, port.protocol) not in own_ports and _is_in_use(port):
-                    setting = "ports" if port in self.spec.published_ports else "first_host_port"
-                    raise SpecError(
-                        f"another program uses port {port.host_port} of this host, which {machine.name} needs for its"
-                        f" port {port.machine_port}: stop that program, or change the setting {setting}"
-                    )
+        self._check_ports()
+
+    def _check_ports(self) -> None:
+        with explained("list the machines"):
+            containers = self.client.api.containers(filters=self._filter)
+        own = {(port.get("PublicPort"), port["Type"]) for found in containers for port in found["Ports"] or ()}
+        fixed = [port for machine in self.spec.machines for port in self._list_ports(machine)]
+        for port in (*fixed, *self._list_forwarded()):
+            if (port.host_port, port.protocol) not in own and _is_in_use(port):
+                setting = "ports" if port in self.spec.published_ports else "first_host_port"
+                raise SpecError(
+                    f"another program uses port {port.host_port} of this host, which {port.machine} needs for its"
+                    f" port {port.machine_port}: stop that program, or change the setting {setting}"
+                )
+
+    @property
+    def _registry_port(self) -> HostPort:
+        return HostPort(self.spec.own_ports_from + host_ports.REGISTRY_OFFSET, "master-1", REGISTRY_PORT)
+
+    @property
+    def _forwarder(self) -> Forwarder:
+        labels = {CLUSTER_LABEL: self.spec.name, MACHINE_LABEL: ""}  # the image of a snapshot names its machine
+        address = self.spec.machine_cidr.network_address + FORWARDER_ADDRESS
+        return Forwarder(self.client, self.qualify("ports"), self._network, str(address), labels)
+
+    def _list_forwarded(self) -> list[HostPort]:
+        """Raises SpecError if the file lacks a port that a machine of release 0.37.1 publishes itself."""
+        wanted = [*self.spec.published_ports, *([self._registry_port] if self.spec.registry else [])]
+        for port in self._list_published_by_machines():
+            if port in wanted:
+                wanted.remove(port)
+            elif not 0 <= port.host_port - self.spec.own_ports_from < host_ports.BLOCK_SIZE:
+                raise SpecError(
+                    f"ports: release 0.37.1 has created {port.machine} with {port}, which cannot be removed: keep this"
+                    " entry, or save and restore a snapshot first",
+                    code=Code.IMMUTABLE_SETTING,
+                )
+        return wanted
+
+    def _list_published_by_machines(self) -> Iterator[HostPort]:
+        for container in self._list_machines():
+            with explained("list the ports"), suppress(NotFound):  # another thread may have removed the machine
+                bindings = self.client.api.inspect_container(container["Id"])["HostConfig"]["PortBindings"]
+                for target, sources in (bindings or {}).items():
+                    number, _, protocol = target.partition("/")
+                    for source in sources:
+                        yield HostPort(
+                            int(source["HostPort"]), container["Labels"][MACHINE_LABEL], int(number), protocol
+                        )
+
+    def plan_ports(self) -> list[Change]:
+        wanted = self._list_forwarded()
+        present = self._forwarder.list_ports()
+        added = [Change(port.machine, "create", f"port {port}") for port in wanted if port not in present]
+        return added + [Change(port.machine, "delete", f"port {port}") for port in present if port not in wanted]
 
     def _refuse_another_lab(self) -> None:
         """Raises ProvisioningError if the machines with this lab's name belong to another directory that still exists."""
@@ -176,6 +241,9 @@ class DockerProvider(Provider):
                 container.unpause()
             elif started:
                 container.start()
+            with self._preparing:
+                addresses = {other.name: str(other.address) for other in self.spec.machines}
+                self._forwarder.ensure(self._list_forwarded(), addresses, container.attrs["Image"])
             self._wait_for_ssh(machine, BOOT_TIMEOUT_S, is_started=started)
         return bool(started)
 
@@ -193,15 +261,15 @@ class DockerProvider(Provider):
             OWNER_LABEL: _read_owner(self.state_directory),
             DIRECTORY_LABEL: str(self.state_directory.path),
         }
-        ports: dict[str, list[tuple[str, int]]] = {}
-        for port in self._list_ports(machine):
-            ports.setdefault(f"{port.machine_port}/{port.protocol}", []).append((LOOPBACK, port.host_port))
+        ports = {f"{port.machine_port}/tcp": (LOOPBACK, port.host_port) for port in self._list_ports(machine)}
+        for volume in boot.VOLUMES:
+            self.client.volumes.create(f"{name}-{volume}", labels=labels)  # Podman ignores the labels of a mount
         container = self.client.containers.create(
             image_name,
             name=f"{name}.new",
             hostname=machine.name,
             labels=labels,
-            mounts=[Mount(path, f"{name}-{volume}", labels=labels) for volume, path in boot.VOLUMES.items()],
+            mounts=[Mount(path, f"{name}-{volume}") for volume, path in boot.VOLUMES.items()],
             network=self._network,
             networking_config={
                 self._network: self.client.api.create_endpoint_config(ipv4_address=str(machine.address))
@@ -210,7 +278,7 @@ class DockerProvider(Provider):
             mem_limit=machine.memory_mb << 20,
             memswap_limit=machine.memory_mb << 20,
             cpu_shares=CPU_SHARES * (CONTROL_PLANE_WEIGHT if machine.role == "master" else 1),
-            **SYSTEMD_OPTIONS,
+            **self.container_options,
         )
         added = {boot.PATH: (0o755, boot.SCRIPT.encode()), boot.KEEP_PATH: (0o755, boot.KEEP_SCRIPT.encode())}
         if is_new:
@@ -228,10 +296,13 @@ class DockerProvider(Provider):
                 if power_off and container.status == "running":
                     container.kill()
                 container.stop(timeout=STOP_TIMEOUT_S + round(self.spec.shutdown_grace_s))
+            with self._preparing:
+                if not any(self.names().values()):
+                    self._forwarder.remove()  # a stopped lab holds no port
 
     def remove(self, name: str) -> None:
         with explained(f"remove the machine {name}"):
-            self._remove_labeled({"label": [self._filter["label"], f"{MACHINE_LABEL}={name}"]})
+            self._remove_labeled({CLUSTER_LABEL: self.spec.name, MACHINE_LABEL: name})
 
     def names(self) -> dict[str, bool]:
         found = {
@@ -245,7 +316,7 @@ class DockerProvider(Provider):
     def tear_down(self) -> None:
         self._refuse_another_lab()
         with explained("remove the machines"):
-            self._remove_labeled(self._filter)
+            self._remove_labeled({CLUSTER_LABEL: self.spec.name})
             for network in self.client.networks.list(filters=self._filter, greedy=True):
                 # Users attach their own containers, such as a registry.
                 for container in network.attrs.get("Containers") or ():
@@ -262,17 +333,23 @@ class DockerProvider(Provider):
     def _network(self) -> str:
         return f"kfs-{self.spec.name}"
 
-    def _remove_labeled(self, filters: dict[str, Any]) -> None:
-        containers = [container["Id"] for container in self.client.api.containers(all=True, filters=filters)]
+    def _remove_labeled(self, labels: Mapping[str, str]) -> None:
+        """Compares the labels itself. For a filter with two labels, Podman 4.3 lists the volumes that have either."""
+
+        def select(objects: list[dict[str, Any]] | None, key: str) -> list[str]:
+            return [found[key] for found in objects or () if labels.items() <= found["Labels"].items()]
+
+        api = self.client.api
+        containers = select(api.containers(all=True, filters=self._filter), "Id")
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda container: daemon.remove_container(self.client, container), containers))
-            list(pool.map(lambda volume: volume.remove(), self.client.volumes.list(filters=filters)))
+            list(pool.map(api.remove_volume, select(api.volumes(filters=self._filter)["Volumes"], "Name")))
 
     def _list_ports(self, machine: MachineSpec) -> list[HostPort]:
         ports = [HostPort(self.access(machine).port, machine.name, SSH_PORT)]
         if machine.role == "master":
             ports.append(HostPort(self.get_api_ports()[machine.name], machine.name, API_PORT))
-        return [*ports, *(port for port in self.spec.published_ports if port.machine == machine.name)]
+        return ports
 
     def _ensure_network(self) -> None:
         with self._preparing, explained(f"create the network {self._network}"):

@@ -101,7 +101,7 @@ class DockerStore(MachineStore):
         loaded = (directory / REPOSITORY).read_text()
         with explained("import the images of the snapshot"):
             # The exported snapshot can still exist in this Docker. Each snapshot needs its own names.
-            if client.api.images(loaded):
+            if self._list_tags(loaded):
                 (directory / REPOSITORY).unlink()
             for message in client.api.load_image(chunks):
                 if "error" in message:
@@ -123,11 +123,14 @@ class DockerStore(MachineStore):
 
     def _untag(self, repository: str) -> None:
         """Removes the names. Docker keeps an image as long as a machine uses it."""
-        for image in self._provider.client.api.images(repository):
-            for tag in image["RepoTags"] or ():
-                if tag.startswith(f"{repository}:"):
-                    with suppress(NotFound):
-                        self._provider.client.api.remove_image(tag, force=True)
+        for tag in self._list_tags(repository):
+            with suppress(NotFound):
+                self._provider.client.api.remove_image(tag, force=True)
+
+    def _list_tags(self, repository: str) -> list[str]:
+        """Podman puts a registry before each name, and its filter for names then finds nothing."""
+        tags = (tag for image in self._provider.client.api.images() for tag in image["RepoTags"] or ())
+        return [tag for tag in tags if f"/{repository}:" in f"/{tag}"]
 
 
 def _get_repository(directory: Path) -> str:

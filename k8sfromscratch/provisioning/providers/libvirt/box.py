@@ -24,6 +24,7 @@ from pathlib import Path
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
 from k8sfromscratch.provisioning.artifacts.project import read_project
+from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.providers import image_store, node_image, seed
 from k8sfromscratch.provisioning.providers.libvirt import emulation
@@ -151,7 +152,7 @@ def ensure(debian: str = DEBIAN) -> Box:
             with new_directory(system) as fresh:
                 _build_system(debian, fresh)
         if not directory.exists():
-            with new_directory(directory) as fresh:
+            with track("Building the disk of the virtual machines"), new_directory(directory) as fresh:
                 _build_disk(system, fresh)
         layers.prune(directory.parent, (system, directory), f"{debian}-*")
         layers.hold([directory])

@@ -8,7 +8,6 @@ kernel directly.
 
 import hashlib
 import json
-import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -20,6 +19,7 @@ from urllib.request import urlopen
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.plan import hide_secrets
 from k8sfromscratch.provisioning.providers.libvirt import box
@@ -28,6 +28,7 @@ from k8sfromscratch.provisioning.shell import run
 
 CONVERT_TIMEOUT_S = 600
 SILENCE_S = 60
+CHUNK_BYTES = 1 << 20
 
 
 @dataclass(frozen=True)
@@ -107,7 +108,10 @@ def _identify(file: Path) -> str:
 def _download(url: str, folder: Path) -> Path:
     file = folder / f"download{Path(urlsplit(url).path).suffix}"
     with urlopen(url, timeout=SILENCE_S) as response, file.open("wb") as output:
-        shutil.copyfileobj(response, output)
+        size_bytes = int(response.headers.get("Content-Length", 0))
+        with track("Downloading the cloud image", size_bytes) as step:
+            while chunk := response.read(CHUNK_BYTES):
+                step.done_bytes += output.write(chunk)
     return file
 
 

@@ -144,6 +144,11 @@ class LibvirtProvider(Provider):
         """With an existing bridge or a remote host, this host already has a route to the machines."""
         return device == self.spec.libvirt_bridge or any(urlsplit(uri).hostname for uri in self.spec.hosts)
 
+    def list_host_addresses(self) -> list[str]:
+        """On an existing bridge or a remote host, the gateway is another computer."""
+        is_gateway = not self.spec.libvirt_bridge and not any(urlsplit(uri).hostname for uri in self.spec.hosts)
+        return super().list_host_addresses() if is_gateway else []
+
     def get_store(self) -> LibvirtStore:
         return LibvirtStore(self.spec, self._get_site, self._register)
 
@@ -316,6 +321,10 @@ class LibvirtProvider(Provider):
 
     def _describe_console(self, name: str) -> str:
         domain = self._get_domain(name)
+        if domain.read_state() == "suspended":
+            return (
+                f"QEMU has paused it: free space on its host, or set `driver: qemu` if KVM fails at {domain.host.uri}"
+            )
         return f"check its console: virsh -c {domain.host.uri} console {domain.name}"
 
     def _wait_cloud_init(self, machine: MachineSpec, deadline: float) -> None:

@@ -20,6 +20,7 @@ configured in the root before the machine boots.
 """
 
 import os
+import platform
 import shutil
 import signal
 import time
@@ -34,7 +35,7 @@ from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERI
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import MissingTool, ProvisioningError
 from k8sfromscratch.provisioning.paths import SHIPPED
-from k8sfromscratch.provisioning.providers import fixed_fields, image_store, network, node_image, seed
+from k8sfromscratch.provisioning.providers import detection, fixed_fields, image_store, network, node_image, seed
 from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider
 from k8sfromscratch.provisioning.providers.nspawn import cgroups, disk
 from k8sfromscratch.provisioning.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
@@ -66,7 +67,6 @@ SHARED_INSIDE = "/mnt/shared"
 class NspawnProvider(Provider):
     programs = {
         "systemd-nspawn": "systemd-container",
-        "mmdebstrap": "mmdebstrap",
         "mkfs.ext4": "e2fsprogs",
         "ip": "iproute2",
         "nft": "nftables",
@@ -78,6 +78,9 @@ class NspawnProvider(Provider):
 
     def shares_disk(self) -> bool:
         return self.spec.disk_gb == 0
+
+    def get_architecture(self) -> str:
+        return node_image.name_architecture(platform.machine())
 
     def needs_image_build(self) -> bool:
         is_complete = all(os.path.isdir(self.state_directory.machines / machine.name) for machine in self.spec.machines)
@@ -190,7 +193,7 @@ class NspawnProvider(Provider):
         from k8sfromscratch.provisioning.artifacts.environment import list_machine_trees
 
         image = self.image()
-        built_artifacts = artifacts.ensure(monitoring=self.spec.monitoring)
+        built_artifacts = artifacts.ensure(self.get_architecture(), monitoring=self.spec.monitoring)
         environment = built_artifacts.environment
         trees = [
             *(list_machine_trees(environment, is_master=machine.role == "master") if self.is_prefilled else ()),
@@ -323,10 +326,12 @@ class NspawnProvider(Provider):
 
 
 def _require_root() -> None:
-    if os.geteuid() != 0:
+    provider = detection.detect_provider()
+    if not provider:
+        raise MissingTool(detection.advise_installation())
+    if provider != "nspawn":
         raise MissingTool(
-            "nspawn machines need root: run the command with sudo, or choose another provider. Docker's machines and"
-            " your own need none"
+            f"nspawn machines need root on Linux: run the command with sudo, or set `provider: {provider}`"
         )
 
 

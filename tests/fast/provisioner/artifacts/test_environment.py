@@ -169,7 +169,7 @@ def test_a_file_with_another_hash_is_used_only_after_the_lock_has_changed(cache:
 
 def test_another_version_removes_no_file_of_a_running_deployment(cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(build, "cache_lock", partial(cache_lock, directory=cache))
-    monkeypatch.setattr(build, "read_project", lambda: Project({"p/a.py": b"x = 1\n"}))
+    monkeypatch.setattr(build, "_read_project", lambda: Project({"p/a.py": b"x = 1\n"}))
     monkeypatch.setattr(build, "_ensure_layer", build_layer)
     running = build._ensure_environment.__wrapped__("amd64")
     ended = ensure(Project({"p/a.py": b"x = 2\n"}))

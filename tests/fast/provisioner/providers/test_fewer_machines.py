@@ -31,7 +31,6 @@ def test_surplus_machines(
     removed: list[str] = []
     provider = SimpleNamespace(
         spec=ClusterSpec(workers=1),
-        needs_image_build=lambda: False,
         names=lambda: dict.fromkeys(("master-1", "worker-1", *SURPLUS), True),
         check_changes=lambda: None,
         list_warnings=list,

@@ -39,6 +39,7 @@ def test_both_kinds_of_cluster_give_the_roles_the_same_data(
         settings | {"cluster": "kfs", "masters": MASTERS, "directory": str(provider.directory)}
     )
     assert provider.build_host_data() | {"shares_disk": False, "bundle": ""} == own.cluster_data() | {
+        "host_addresses": provider.list_host_addresses(),
         "is_lab": True,
         "published_api_ports": {},
     }

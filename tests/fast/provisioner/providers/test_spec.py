@@ -39,7 +39,7 @@ def test_environment_overrides_the_file(tmp_path: Path) -> None:
         ("", {"LAB_WORKERS": "-1"}, "workers: Input should be greater than or equal to 0 (got '-1', from LAB_WORKERS)"),
         ("masters: 2", {}, "masters: 2 masters tolerate no more failures than 1"),
         ("", {"LAB_MASTERS": "11"}, "masters: Input should be less than or equal to 9 (got '11', from LAB_MASTERS)"),
-        ("provider: xen", {}, "provider: Input should be 'nspawn', 'docker', 'libvirt'"),
+        ("provider: xen", {}, "provider: Input should be 'nspawn', 'docker', 'podman', 'libvirt'"),
         ("runtime: runc", {}, "runtime: Input should be 'containerd' or 'docker'"),
         (
             "provider: libvirt",

@@ -11,6 +11,7 @@ from shlex import quote
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from tests.real.provisioner.lab.conftest import Lab, Namespace
 from tests.real.provisioner.lab.workloads import IMAGE, idle
+from tests.support.greeting_server import GREETING, greeting_server
 
 DEBUG = (f"--image={IMAGE}", "--image-pull-policy=IfNotPresent", "--attach=false")
 
@@ -30,6 +31,22 @@ def test_debug_sees_the_processes_of_a_pod_and_the_files_of_a_node(lab: Lab, nam
     (name,) = (name for name in names if name.startswith(f"node-debugger-{node}-"))
     namespace.kubectl("wait", f"pod/{name}", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=60s", timeout_s=70)
     assert namespace.kubectl("logs", name).strip() == lab.ssh(node, "cat /etc/hostname").strip()
+
+
+def test_privileged_pods_get_fuse_and_loop_devices(lab: Lab, namespace: Namespace) -> None:
+    pod = idle("devices", node=lab.workers[0])
+    pod["spec"]["containers"][0]["securityContext"] = {"privileged": True}
+    namespace.apply(pod)
+    namespace.kubectl("wait", "pod/devices", "--for=condition=Ready", "--timeout=60s", timeout_s=70)
+    script = "</dev/fuse && truncate -s 4M /disk && mke2fs -F /disk >/dev/null && mount -o loop /disk /var && ls /var && umount /var"
+    assert namespace.kubectl("exec", "devices", "--", "sh", "-c", script) == "lost+found\n"
+
+
+def test_pods_have_a_name_for_this_host(lab: Lab, namespace: Namespace) -> None:
+    namespace.apply(idle("caller"))
+    namespace.kubectl("wait", "pod/caller", "--for=condition=Ready", "--timeout=60s", timeout_s=70)
+    with greeting_server() as port:
+        assert namespace.kubectl("exec", "caller", "--", "wget", "-qO-", f"http://host.kfs.internal:{port}") == GREETING
 
 
 def test_a_static_pod_appears_in_the_api_until_its_manifest_is_deleted(lab: Lab, namespace: Namespace) -> None:

@@ -32,14 +32,14 @@ def packages(needs: Callable[..., None], target: str, **variables: str) -> set[s
 
 def test_a_lab_requires_no_packages_for_other_types_of_machines(needs: Callable[..., None]) -> None:
     nspawn, libvirt, box = (
-        packages(needs, "lab"),
+        packages(needs, "lab", LAB_PROVIDER="nspawn"),
         packages(needs, "lab", LAB_PROVIDER="libvirt"),
         packages(needs, "box"),
     )
-    assert {"mmdebstrap", "systemd-container"} <= nspawn and not any("libvirt" in name for name in nspawn)
+    assert "systemd-container" in nspawn and not any("libvirt" in name or name == "mmdebstrap" for name in nspawn)
     assert {"mmdebstrap", "libvirt-daemon-system", "qemu-system-x86"} <= libvirt
     assert "vagrant" not in libvirt, "not every release has it, and such a lab needs none"
     assert {"vagrant", "vagrant-libvirt"} <= box
-    assert all("debian-archive-keyring" in wanted for wanted in (nspawn, libvirt, box)), (
+    assert all("debian-archive-keyring" in wanted for wanted in (libvirt, box)), (
         "Ubuntu's apt trusts no Debian archive without it"
     )

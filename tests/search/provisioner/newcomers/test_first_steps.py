@@ -9,7 +9,7 @@ def test_readme_leads_to_running_pods(machine: Machine) -> None:
     with machine.clone_for_lab() as reader:
         reader.typed = "\n"  # for pyinfra's question
         follow(ROOT / "README.md", reader, "tests/search/provisioner/newcomers/test_first_steps.py")
-    reader.run("test -e k8sfromscratch/tools/console/assets/index.html")  # although the machine has no Node.js
+    reader.run("make console")  # although the machine has no Node.js
 
 
 def test_tutorial_leads_to_a_green_operator_test(machine: Machine) -> None:

@@ -1,0 +1,4 @@
+name: dev
+provider: docker
+workers: 0
+registry: true

@@ -1,0 +1,111 @@
+"""A lab without a provider in its file gets one that the host can run, and `make lab` installs its packages."""
+
+import os
+import platform
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.providers import loader
+from k8sfromscratch.provisioning.providers.detection import advise_installation
+from k8sfromscratch.provisioning.providers.record import LabRecord
+
+
+def add_programs(folder: Path, **scripts: str) -> None:
+    for name, script in scripts.items():
+        (folder / name).write_text(f"#!/bin/sh\n{script}\n")
+        (folder / name).chmod(0o755)
+
+
+def choose(folder: Path, text: str = "") -> str:
+    (folder / "cluster.yaml").write_text(text)
+    return loader.load_spec(folder / "cluster.yaml", {"PATH": str(folder), "KFS_LAB_DIR": str(folder / "lab")}).provider
+
+
+@pytest.mark.parametrize(
+    ("system", "user_id", "programs", "provider"),
+    [
+        ("Linux", 0, ["docker"], "nspawn"),
+        ("Linux", 1000, ["docker", "podman"], "docker"),
+        ("Linux", 1000, ["podman"], "podman"),
+        ("Darwin", 0, ["docker"], "docker"),
+    ],
+)
+def test_a_new_lab_gets_what_the_host_has(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, system: str, user_id: int, programs: list[str], provider: str
+) -> None:
+    monkeypatch.setattr(platform, "system", lambda: system)
+    monkeypatch.setattr(os, "geteuid", lambda: user_id)
+    add_programs(tmp_path, **dict.fromkeys(programs, ""))
+    assert choose(tmp_path) == provider
+    assert choose(tmp_path, "provider: libvirt") == "libvirt"
+
+
+@pytest.mark.parametrize(("provider", "user_id"), [("docker", 0), ("nspawn", 1000)])
+def test_an_existing_lab_keeps_its_provider(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, provider: str, user_id: int
+) -> None:
+    LabRecord(provider=provider).save(StateDirectory.of_lab({"KFS_LAB_DIR": str(tmp_path / "lab")}))
+    monkeypatch.setattr(os, "geteuid", lambda: user_id)
+    add_programs(tmp_path, docker="")
+    assert choose(tmp_path) == provider
+
+
+@pytest.mark.parametrize(
+    ("system", "release", "manager", "command"),
+    [
+        ("Linux", "6.8.0-45-generic", "apt-get", "apt-get install docker.io"),
+        ("Linux", "6.11.4-301.fc41.x86_64", "dnf", "dnf install"),
+        ("Linux", "5.15.167.4-microsoft-standard-WSL2", "apt-get", "winget"),
+        ("Linux", "6.6.0", "apk", "https://"),
+        ("Darwin", "24.1.0", "brew", "brew install"),
+    ],
+)
+def test_the_advice_fits_the_system(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, system: str, release: str, manager: str, command: str
+) -> None:
+    add_programs(tmp_path, **{manager: ""})
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(platform, "system", lambda: system)
+    monkeypatch.setattr(platform, "release", lambda: release)
+    assert command in advise_installation()
+
+
+def install(folder: Path, *packages: str, **programs: str) -> subprocess.CompletedProcess[str]:
+    """Runs a copy of tools/system-packages that finds only these programs."""
+    for name in ("mktemp", "rm", "sleep", "tail", "touch", "cat", "grep"):
+        (folder / name).symlink_to(str(shutil.which(name)))
+    add_programs(folder, **programs)
+    script = (ROOT / "tools/system-packages").read_text().replace(":/usr/sbin:/sbin", "")
+    command = ["/bin/sh", "-c", script, "system-packages", *packages]
+    return subprocess.run(command, env={"PATH": str(folder)}, capture_output=True, text=True, check=False)
+
+
+def test_dnf_installs_the_missing_packages_after_their_names(tmp_path: Path) -> None:
+    done = install(tmp_path, "iproute2", "nftables", id="echo 0", nft="", dnf=f'echo "$*" >{tmp_path}/called')
+    assert (done.returncode, done.stdout) == (0, "Installing system packages with dnf: iproute\n")
+    assert (tmp_path / "called").read_text().endswith(" iproute\n")
+
+
+@pytest.mark.parametrize(
+    ("package", "programs", "message"),
+    [
+        ("iproute2", {"id": "echo 1000", "dnf": ""}, "sudo dnf install iproute\n"),
+        ("iproute2", {"id": "echo 0", "dnf": "echo no network; exit 1"}, "no network\n"),
+        ("iproute2", {"id": "echo 0", "pacman": ""}, "This system lacks: ip. "),
+        ("mmdebstrap", {"id": "echo 0", "dnf": ""}, "Debian's packages are: mmdebstrap"),
+    ],
+)
+def test_packages_that_cannot_be_installed_are_named(
+    tmp_path: Path, package: str, programs: dict[str, str], message: str
+) -> None:
+    done = install(tmp_path, package, **programs)
+    assert done.returncode == 1 and message in done.stderr
+
+
+def test_a_system_with_all_programs_needs_no_package_manager(tmp_path: Path) -> None:
+    assert install(tmp_path, "iproute2", ip="").returncode == 0
