@@ -26,6 +26,30 @@ jobs:
       - run: sudo make lab
       - run: sudo .venv/bin/kfs cluster check --name kfs
       - run: sudo make lab-down
+  action:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      matrix:
+        file: ["", examples/tilt/cluster.yaml]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/cluster
+        with:
+          file: ${{ matrix.file }}
+      - run: kubectl wait nodes --all --for=condition=Ready
+  # These runners cannot run containers.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.13"
+      - run: make venv
+      - run: .venv/bin/python -m pytest tests/fast/provisioner/test_without_linux.py -k "not linux_is_hidden"
+      - run: .venv/bin/python -m pytest examples/kopf_operator
   docs:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

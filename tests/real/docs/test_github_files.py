@@ -23,7 +23,7 @@ def test_make_targets_and_test_folders_exist(path: Path) -> None:
     assert commands
     for command in commands:
         assert set(re.findall(r"\bmake ([a-z0-9-]+)", command)) <= targets, command
-        assert all((ROOT / folder).is_dir() for folder in re.findall(r"\btests/[\w/]+", command)), command
+        assert all((ROOT / path).exists() for path in re.findall(r"\btests/[\w/.]+", command)), command
 
 
 @pytest.mark.parametrize("path", WORKFLOWS, ids=lambda path: path.name)
