@@ -19,6 +19,11 @@ from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
 _PART_CHARS = 2000
 """An error contains this much of the beginning and of the end of a long output."""
 _CHUNK_BYTES = 1 << 20
+REMEDIES = {
+    "No space left on device": "free some space (`df -h`), then run the command again to continue",
+    "Retrying (Retry(total=0": "check this host's network and pip's configuration, then run the command again",
+}
+"""For texts in the output of a failed program."""
 _ALONE = (
     "setpriv",
     "--pdeathsig",
@@ -49,7 +54,7 @@ def run(
         if len(output) > 2 * _PART_CHARS:
             # `kubectl drain`, for example, prints the cause first, and then its consequences for each pod.
             output = f"{output[:_PART_CHARS]}\n[…]\n{output[-_PART_CHARS:]}"
-        raise CommandFailed(f"{shlex.join(map(str, argv))} ended with {result.returncode}: {output}")
+        raise _build_failure(argv, result.returncode, output)
     return result.stdout
 
 
@@ -114,7 +119,12 @@ def _start(argv: Sequence[str | Path], *, stdin: int, stdout: int) -> Iterator[s
         if process.returncode != 0:
             errors.seek(0)
             output = errors.read(_PART_CHARS).decode(errors="replace").strip()
-            raise CommandFailed(f"{shlex.join(map(str, argv))} ended with {process.returncode}: {output}")
+            raise _build_failure(argv, process.returncode, output)
+
+
+def _build_failure(argv: Sequence[str | Path], status: int, output: str) -> CommandFailed:
+    remedies = "".join(f"\nWhat to do: {remedy}" for sign, remedy in REMEDIES.items() if sign in output)
+    return CommandFailed(f"{shlex.join(map(str, argv))} ended with {status}: {output}{remedies}")
 
 
 def _build_missing_tool_error(program: str) -> MissingTool:

@@ -11,6 +11,7 @@ SLOW_FILES = {
     "fresh-host": ("tests/vm/test_vm_fresh_host.py", 24),
     "day-two": ("tests/vm/test_vm_day_two.py", 30),
     "arm64": ("tests/vm/test_vm_arm64.py", 52),
+    "engines": ("tests/vm/test_vm_engines.py", 40),
     "tiny": ("tests/vm/test_vm_tiny.py", 27),
 }
 """The file and the minutes of each group that is too long for every night. `make soak` runs them."""

@@ -23,6 +23,7 @@ HOLD = """
 mount --bind "$0" "$0" && cd "$0"
 for name in dev proc sys; do mount --rbind /$name $name; done
 mount -t tmpfs -o mode=755 tmpfs run
+for folder; do mkdir -p ".$folder" && mount --bind "$folder" ".$folder"; done
 pivot_root . mnt && umount --lazy /mnt
 echo ready && exec cat
 """
@@ -57,9 +58,10 @@ class Machine:
 
 
 @contextmanager
-def create_machine(root: Path, release: str, packages: str = "python3,make") -> Iterator[Machine]:
+def create_machine(root: Path, release: str, packages: str = "python3,make", *shared: str) -> Iterator[Machine]:
+    """`shared` are folders of this host that the machine has too."""
     make_clean_root(root, packages, release)
-    command = ["unshare", "--mount", "--propagation=private", "sh", "-ec", HOLD, str(root)]
+    command = ["unshare", "--mount", "--propagation=private", "sh", "-ec", HOLD, str(root), *shared]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
         assert holder.stdout is not None and holder.stdout.readline() == "ready\n"
         yield Machine(root, ("nsenter", "--mount", f"--target={holder.pid}"))
