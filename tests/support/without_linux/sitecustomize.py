@@ -61,5 +61,6 @@ def hide() -> None:
     sys.addaudithook(refuse)
 
 
-if __name__ == "sitecustomize" and sys.platform == "linux":
+# pip would load the libraries of macOS.
+if __name__ == "sitecustomize" and sys.platform == "linux" and sys.orig_argv[1:3] != ["-m", "pip"]:
     hide()

@@ -42,7 +42,8 @@ class PodmanStore(DockerStore):
 
 
 class PodmanProvider(DockerProvider):
-    container_options = SYSTEMD_OPTIONS
+    # Podman 4.3 ignores `device_cgroup_rules`, without which no privileged pod starts.
+    container_options = SYSTEMD_OPTIONS | {"privileged": True, "cap_add": [], "cap_drop": []}
 
     def get_store(self) -> MachineStore:
         return PodmanStore(self)
