@@ -23,6 +23,9 @@ runs:
         else
           read -ra flags <<<"$FLAGS"
           kfs up --name github --detach "${flags[@]}"
+          # The API is ready before the nodes are.
+          for _ in {1..60}; do kfs cluster check --name github >/dev/null && break || sleep 1; done
+          kfs cluster check --name github
           kubeconfig=$(kfs cluster kubeconfig --name github --path)
         fi
         echo "KUBECONFIG=$kubeconfig" >>"$GITHUB_ENV"
