@@ -88,6 +88,7 @@ def test_a_service_with_sctp(lab: Lab, namespace: Namespace) -> None:
     pod_address = namespace.get("pod", "server")["status"]["podIP"]
     client_address = namespace.get("pod", "client")["status"]["podIP"]
     from_pod = ("exec", "client", "--", "chroot", "/host", "/usr/local/bin/python3", "-c", FETCH)
+    lab.wait_until(lambda: namespace.kubectl(*from_pod, pod_address, str(PORT), check=False), "the server listens")
     assert namespace.kubectl(*from_pod, pod_address, str(PORT)).split()[::2] == ["server", client_address]
     assert namespace.kubectl(*from_pod, address, "80").startswith("server answers ")
     fetch = run_python(FETCH)
