@@ -42,7 +42,7 @@ PACKAGES = (
 USER = "admin"
 
 FILES = {
-    **{path: text for path, text in node_image.FILES.items() if "cgroups" in path},
+    **{path: text for path, text in node_image.CONTAINER_FILES.items() if "cgroups" in path or "devices" in path},
     "/etc/ssh/sshd_config.d/own.conf": (
         "PermitRootLogin no\nPasswordAuthentication no\nUseDNS no\nHostKey /etc/ssh/ssh_host_ed25519_key\n"
     ),

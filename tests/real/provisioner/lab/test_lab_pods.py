@@ -34,6 +34,7 @@ def test_debug_sees_the_processes_of_a_pod_and_the_files_of_a_node(lab: Lab, nam
 
 
 def test_privileged_pods_get_fuse_and_loop_devices(lab: Lab, namespace: Namespace) -> None:
+    lab.ssh(lab.workers[0], "[ -e /dev/loop0 ] || modprobe loop")  # only a virtual machine can load it
     pod = idle("devices", node=lab.workers[0])
     pod["spec"]["containers"][0]["securityContext"] = {"privileged": True}
     namespace.apply(pod)
