@@ -57,19 +57,22 @@ class VirtualMachine:
             "VM_KNOWN_HOSTS": str(self.known_hosts),
         }
 
-    def build_argv(self) -> list[str]:
-        """Returns ssh's command line without a command."""
+    def ssh(self, command: str, *, stdin: str = "", timeout_s: float = 180) -> str:
+        """Runs a shell command as root. Returns its output. The test fails if the command fails."""
         options = [
             f"-oUserKnownHostsFile={self.known_hosts}",
             "-oStrictHostKeyChecking=accept-new",
             "-oBatchMode=yes",
             "-oLogLevel=ERROR",
         ]
-        return ["ssh", *options, f"-p{self.port}", f"-i{self.key}", f"{box.USER}@127.0.0.1"]
-
-    def ssh(self, command: str, *, stdin: str = "", timeout_s: float = 180) -> str:
-        """Runs a shell command as root. Returns its output. The test fails if the command fails."""
-        argv = [*self.build_argv(), f"sudo sh -c {shlex.quote(command)}"]
+        argv = [
+            "ssh",
+            *options,
+            f"-p{self.port}",
+            f"-i{self.key}",
+            f"{box.USER}@127.0.0.1",
+            f"sudo sh -c {shlex.quote(command)}",
+        ]
         done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=timeout_s, check=False)
         if done.returncode != 0:
             pytest.fail(f"{command} ended with {done.returncode}:\n{done.stderr}{done.stdout}", pytrace=False)
@@ -77,7 +80,7 @@ class VirtualMachine:
 
 
 @contextmanager
-def running(made: Box, directory: Path, memory_mb: int = 2048) -> Iterator[VirtualMachine]:
+def running(made: Box, directory: Path) -> Iterator[VirtualMachine]:
     """Runs a machine while the block runs, which starts when SSH responds."""
     disk = directory / "disk.qcow2"
     subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", "-F", "qcow2", "-b", made.disk, disk], check=True)
@@ -90,7 +93,7 @@ def running(made: Box, directory: Path, memory_mb: int = 2048) -> Iterator[Virtu
             "-cpu",
             emulation.CPU,
             "-m",
-            str(memory_mb),
+            "2048",
             "-nodefaults",
             "-no-reboot",
         ),
