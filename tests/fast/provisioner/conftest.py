@@ -5,6 +5,16 @@ from collections.abc import Iterator
 
 import pytest
 
+from k8sfromscratch.provisioning.providers import loader
+
+
+@pytest.fixture(autouse=True)
+def _without_engines() -> Iterator[None]:
+    """A lab without a provider would otherwise use the Docker of a developer who is not root."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(loader, "detect_provider", lambda environ: "")
+        yield
+
 
 @pytest.fixture(autouse=True)
 def _without_lab_variables() -> Iterator[None]:

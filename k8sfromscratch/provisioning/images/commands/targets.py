@@ -113,7 +113,7 @@ def find_targets(root: Path) -> Targets:
         native = {}  # only root can use it
     state_directory = StateDirectory.of_lab()
     provider = provider_for(loader.parse_existing_spec(loader.load_file(), state_directory), state_directory)
-    running = provider.names()
+    running = provider.names() if provider.has_state() else {}
     if not running and not native:
         raise ProvisioningError(
             "no cluster with containers runs: start one with `make lab` or `sudo kfs up --runtime native`, or select one of"

@@ -11,8 +11,13 @@ import pytest
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers import loader
-from k8sfromscratch.provisioning.providers.detection import advise_installation
+from k8sfromscratch.provisioning.providers.detection import advise_installation, detect_provider
 from k8sfromscratch.provisioning.providers.record import LabRecord
+
+
+@pytest.fixture(autouse=True)
+def _with_engines(_without_engines: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(loader, "detect_provider", detect_provider)
 
 
 def add_programs(folder: Path, **scripts: str) -> None:
