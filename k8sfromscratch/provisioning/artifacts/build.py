@@ -66,7 +66,8 @@ def _build_parts(architecture: str, optional: tuple[str, ...]) -> None:
             images.ensure_bases(architecture, optional)
 
     build_layers = (partial(_ensure_layer, kind, architecture) for kind in ("runtime", "system"))
-    run_in_parallel(build_packages, *build_layers, build_bases)
+    download_wheels = partial(environment.download_wheels, Wheelhouse(architecture))
+    run_in_parallel(download_wheels, build_packages, *build_layers, build_bases)
 
 
 @cache

@@ -17,11 +17,19 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from email.utils import parsedate_to_datetime
 from pathlib import Path
+from weakref import WeakValueDictionary
 
 from k8sfromscratch.machine_tool.packages import DebianPackage
 from k8sfromscratch.provisioning.artifacts import signatures
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
-from k8sfromscratch.provisioning.artifacts.debian_formats import Fields, Index, describe_package, parse_fields, unpack
+from k8sfromscratch.provisioning.artifacts.debian_formats import (
+    Fields,
+    Index,
+    combine,
+    describe_package,
+    parse_fields,
+    unpack,
+)
 from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
 from k8sfromscratch.provisioning.artifacts.mirror import find_mirror
 from k8sfromscratch.provisioning.artifacts.tree import Tree
@@ -89,11 +97,9 @@ class Archive:
 
     def extract(self, names: Iterable[str]) -> Tree:
         """Returns the files of the packages and of their dependencies. No maintainer scripts run."""
-        tree = Tree()
         packages = self.index.resolve(names)
-        for package, file in zip(packages, self.download_packages(packages), strict=True):
-            unpack(package["Package"], file.read_bytes(), tree)
-        return tree
+        files = zip(packages, self.download_packages(packages), strict=True)
+        return combine([_unpack_once(package["Package"], file) for package, file in files])
 
     def list_sources(self, names: Iterable[str], tree: Tree) -> list[DebianPackage]:
         """Returns those of the packages and their dependencies of which the tree has a file."""
@@ -118,8 +124,10 @@ class Archive:
 
 
 _archives: dict[tuple[str, str], Archive] = {}
-_downloads: dict[Path, threading.Lock] = {}
-"""Parallel builds need the same packages. One thread downloads each."""
+_locks: dict[Path, threading.Lock] = {}
+"""Parallel builds need the same packages. One thread downloads each, and one unpacks it."""
+_unpacked: WeakValueDictionary[Path, Tree] = WeakValueDictionary()
+"""The packages that a running `extract` has unpacked."""
 
 
 def open_archive(suite: str, architecture: str) -> Archive:
@@ -153,10 +161,17 @@ def verify_release(signed: bytes, suite: str, url: str) -> Fields:
     return fields
 
 
+def _unpack_once(name: str, file: Path) -> Tree:
+    with _locks[file]:
+        tree = _unpacked.get(file) or unpack(name, file.read_bytes())
+        _unpacked[file] = tree
+        return tree
+
+
 def _fetch_checked(url: str, sha256: str, step: LongStep | None = None) -> Path:
     """Returns the file from the cache, or downloads it. Several processes may do this at the same time."""
     file = CACHE_DIR / "debian" / f"{sha256[:16]}-{url.rpartition('/')[2]}"
-    with _downloads.setdefault(file, threading.Lock()):
+    with _locks.setdefault(file, threading.Lock()):
         if file.exists() and hashlib.sha256(file.read_bytes()).hexdigest() == sha256:
             if step:
                 step.done_bytes += file.stat().st_size

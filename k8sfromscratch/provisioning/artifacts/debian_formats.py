@@ -141,8 +141,9 @@ def _parse_relations(text: str) -> Iterator[list[tuple[str, str, str]]]:
             yield alternatives
 
 
-def unpack(name: str, deb: bytes, tree: Tree) -> None:
-    """Adds the files of a package to the tree. Files of the directories `MERGED` go below /usr."""
+def unpack(name: str, deb: bytes) -> Tree:
+    """Returns the files of a package. Those of the directories `MERGED` go below /usr."""
+    tree = Tree()
     data = _find_data(deb)
     if data.startswith(_XZ_MAGIC):
         data = lzma.decompress(data)  # other threads run meanwhile, which they hardly do with tarfile's small reads
@@ -160,9 +161,20 @@ def unpack(name: str, deb: bytes, tree: Tree) -> None:
                 kind = tarfile.REGTYPE if stream else tarfile.DIRTYPE
                 content, package = (stream.read(), name) if stream else (b"", "")
                 tree.add(path, Entry(kind, member.mode, content, "", member.uid, member.gid, package))
+    return tree
+
+
+def combine(packages: Iterable[Tree]) -> Tree:
+    """Returns the files of unpacked packages, with the links `MERGED`. A link replaces no file of an earlier package."""
+    tree = Tree()
+    for package in packages:
+        for path, entry in package.entries.items():
+            if not entry.target or path not in tree.entries:
+                tree.add(path, entry)
     for directory in MERGED:
         if f"usr/{directory}" in tree.entries:
             tree.add(directory, make_link(f"usr/{directory}"))
+    return tree
 
 
 def _merge(name: str) -> str:

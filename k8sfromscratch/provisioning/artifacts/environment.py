@@ -11,17 +11,19 @@ do not matter, because the directories are always replaced as a whole. There is 
 archives have the same bytes in each build. Its Python is that of the node bundle.
 """
 
-import gzip
 import hashlib
 import os
 import posixpath
 import shutil
 import sys
 import tarfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+
+from isal import igzip
 
 from k8sfromscratch import __version__
 from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, PROGRAM_NAMES, VENV
@@ -32,9 +34,11 @@ from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.project import Project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON, Wheelhouse
 from k8sfromscratch.provisioning.long_steps import track
+from k8sfromscratch.provisioning.parallel import run_in_parallel
 from k8sfromscratch.provisioning.paths import CACHE_DIR, SHIPPED
 from k8sfromscratch.provisioning.shell import run
 
+DIRECTORY = CACHE_DIR / "environment"
 SITE = f"{VENV}/lib/python{NODE_PYTHON}/site-packages"
 FOR_MASTERS = ("bcrypt", "numpy", "obstore", "pynacl", "pyrage")
 """A third of the environment's size. A contract in pyproject.toml ensures that no program of a worker imports them."""
@@ -123,30 +127,41 @@ def ensure(wheels: Wheelhouse, code: Project, system: Layer, runtime: Layer) -> 
     )
 
 
+def download_wheels(wheels: Wheelhouse) -> None:
+    """Downloads what `ensure_packages` will need. It does not wait for the compiler."""
+    if not any(DIRECTORY.glob(f"dependencies-*-{_hash_wheels(wheels)}")):
+        wheels.ensure()
+
+
 def ensure_packages(wheels: Wheelhouse, code: Project) -> tuple[Path, Path, Path]:
     """Builds the part of `ensure` that does not need the node bundle. Returns `Environment.trees`."""
     compiler = find_compiler()
-    directory = CACHE_DIR / "environment"
     # The name states whether a part has bytecode, because the user can install the machines' Python later.
     label = NODE_PYTHON if compiler else f"source-{NODE_PYTHON}"
     architecture = "" if wheels.architecture == "amd64" else f"{wheels.architecture}-"
-    dependencies = directory / f"dependencies-{architecture}{label}-{_hash_wheels(wheels)}"
-    for_masters = directory / f"masters-{architecture}{label}-{_hash_wheels(wheels)}"
-    project = directory / f"project-{label}-{code.hash}"
+    dependencies = DIRECTORY / f"dependencies-{architecture}{label}-{_hash_wheels(wheels)}"
+    for_masters = DIRECTORY / f"masters-{architecture}{label}-{_hash_wheels(wheels)}"
+    project = DIRECTORY / f"project-{label}-{code.hash}"
     with track("Building the nodes' Python environment"):
-        if not dependencies.exists():
-            _build_dependencies(wheels, dependencies, compiler)
-        if not for_masters.exists():
-            _build_for_masters(wheels, for_masters, compiler)
-        if not project.exists():
-            _build_project(code, project, compiler)
-        for tree, packages in ((project, SITE), (dependencies, SITE), (for_masters, MASTER_PACKAGES)):
-            archive = _locate_archive(tree)
-            if not archive.exists():
-                _write_archive(tree / packages[1:], archive)
-            layers.prune(directory, (tree,), _match_siblings(tree))
-            layers.prune_files(archive, _match_siblings(tree))
+        run_in_parallel(
+            partial(_ensure_part, project, SITE, lambda: _build_project(code, project, compiler)),
+            partial(_ensure_part, dependencies, SITE, lambda: _build_dependencies(wheels, dependencies, compiler)),
+            partial(
+                _ensure_part, for_masters, MASTER_PACKAGES, lambda: _build_for_masters(wheels, for_masters, compiler)
+            ),
+        )
     return project, dependencies, for_masters
+
+
+def _ensure_part(tree: Path, packages: str, build: Callable[[], None]) -> None:
+    """Builds a tree and the archive of its directory `packages`, unless they exist. Removes the earlier ones."""
+    archive = _locate_archive(tree)
+    if not tree.exists():
+        build()
+    if not archive.exists():
+        _write_archive(tree / packages[1:], archive)
+    layers.prune(tree.parent, (tree,), _match_siblings(tree))
+    layers.prune_files(archive, _match_siblings(tree))
 
 
 def _hash_wheels(wheels: Wheelhouse) -> str:
@@ -272,7 +287,7 @@ def _write_archive(site: Path, archive: Path) -> None:
 
     with (
         new_file(archive) as fresh,
-        gzip.GzipFile(fresh, "wb", compresslevel=1, mtime=0) as compressed,
+        igzip.GzipFile(fresh, "wb", compresslevel=1, mtime=0) as compressed,
         tarfile.open(fileobj=compressed, mode="w", format=tarfile.GNU_FORMAT) as tar,
     ):
         tar.add(site, arcname=".", filter=normalize)

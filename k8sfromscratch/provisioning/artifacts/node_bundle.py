@@ -7,7 +7,6 @@ so a running program keeps its files during an upgrade. The cache remembers the 
 no mirror then, and only `update` or a new recipe brings newer packages.
 """
 
-import gzip
 import hashlib
 import json
 import tarfile
@@ -16,6 +15,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
+from isal import igzip
 from pydantic import BaseModel, ConfigDict, TypeAdapter
 
 from k8sfromscratch.api.encoding import yaml_limits
@@ -101,7 +101,7 @@ def unpack(layer: Layer) -> Path:
     tree = DIRECTORY / layer.archive.name.removesuffix(".tar.gz")
     with _lock(layer.kind):
         if not tree.exists():
-            with new_directory(tree) as fresh, tarfile.open(layer.archive) as tar:
+            with new_directory(tree) as fresh, igzip.open(layer.archive) as plain, tarfile.open(fileobj=plain) as tar:
                 root = fresh / layer.root[1:]
                 tar.extraction_filter = lambda member, _: member  # we have written the archive
                 tar.extractall(root)
@@ -172,7 +172,7 @@ def _build_layer(kind: str, debian: Archive) -> Layer:
             add_bytecode(tree, recipe.bytecode, compiler)
         tree.add(LAYER_CONTENTS, make_file(json.dumps({"date": debian.date, "packages": urls}, indent=1).encode()))
         with new_file(layer.archive) as fresh:
-            fresh.write_bytes(gzip.compress(tree.pack(), compresslevel=1, mtime=0))
+            fresh.write_bytes(igzip.compress(tree.pack(), compresslevel=1, mtime=0))
     with new_file(_locate_record(kind, debian.architecture)) as fresh:
         fresh.write_text(json.dumps(_LAYER.dump_python(layer, mode="json") | {"archive": layer.archive.name}))
     layers.prune_files(layer.archive, f"{prefix}-{'?' * len(digest)}.tar.gz")

@@ -5,7 +5,6 @@ named by their SHA-256 (OCI image specification 1.0). Archives are reproducible:
 names are sorted, so that a digest changes only if the content changes.
 """
 
-import gzip
 import hashlib
 import io
 import json
@@ -64,12 +63,14 @@ def ensure_layer(file: Path, build: Callable[[], Tree]) -> Layer:
     """Packs the result of `build` into the layer `file`. An existing file is reused, so its name must depend on the
     sources of the tree.
     """
+    from isal import igzip  # `kfs image` imports this module without the extra `provisioner`
+
     diff_id_file = file.with_suffix(".diff_id")
     if not (file.exists() and diff_id_file.exists()):
         plain = build().pack()
         with new_file(file) as fresh:
             diff_id_file.write_text("sha256:" + hashlib.sha256(plain).hexdigest())
-            fresh.write_bytes(gzip.compress(plain, GZIP_LEVEL, mtime=0))
+            fresh.write_bytes(igzip.compress(plain, GZIP_LEVEL, mtime=0))
     return Layer(file, diff_id_file.read_text())
 
 

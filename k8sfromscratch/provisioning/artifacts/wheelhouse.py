@@ -16,7 +16,7 @@ from pathlib import Path
 from packaging.requirements import Requirement
 from packaging.utils import parse_wheel_filename
 
-from k8sfromscratch.provisioning.artifacts.cache_lock import new_directory
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
@@ -112,8 +112,9 @@ class Wheelhouse:
 
         Raises ProvisioningError if a file has another hash than the lock.
         """
-        if not self.directory.exists():
-            self._download()
+        with cache_lock(self.hash, self.directory.parent):
+            if not self.directory.exists():
+                self._download()
         files = {str(parse_wheel_filename(file.name)[0]): file for file in self.directory.glob("*.whl")}
         for pin in self.pins:
             if pin.name not in files or hashlib.sha256(files[pin.name].read_bytes()).hexdigest() not in pin.hashes:

@@ -137,10 +137,8 @@ class Provider(ABC):
     """pyinfra's inventory of the machines."""
     programs: ClassVar[Mapping[str, str]] = {}
     """The programs that this host needs, and the Debian package of each."""
-    # Virtual machines may run without KVM and are then ten times slower. Health checks get six times as much time, and
-    # leases twice as much.
-    timeout_factor: ClassVar[int] = 6
-    node_monitor_grace_period_s: ClassVar[float] = 2 * NODE_MONITOR_GRACE_PERIOD_S
+    default_timeout_factor: ClassVar[int] = 6
+    """Virtual machines may run without KVM and are then ten times slower."""
 
     def __init__(
         self, spec: ClusterSpec, state_directory: StateDirectory, variables: Mapping[str, str] = os.environ
@@ -151,6 +149,15 @@ class Provider(ABC):
         self.variables = variables
         self._preparing = threading.RLock()
         self._is_prepared = False
+
+    @property
+    def timeout_factor(self) -> int:
+        return self.spec.timeout_factor or self.default_timeout_factor
+
+    @property
+    def node_monitor_grace_period_s(self) -> float:
+        """The leases of slow machines get twice as much time."""
+        return min(self.timeout_factor, 2) * NODE_MONITOR_GRACE_PERIOD_S
 
     @property
     def directory(self) -> Path:

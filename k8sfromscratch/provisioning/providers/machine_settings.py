@@ -87,6 +87,12 @@ class MachineSettings(ClusterSettings):
     cpus: int = Field(
         2, ge=1, le=64, description="processors of each virtual machine; nspawn machines share the host's"
     )
+    timeout_factor: int = Field(
+        0,
+        ge=0,
+        le=100,
+        description="multiplies most time limits, for a slow host; 0 selects 1 for containers and 6 for virtual machines",
+    )
     driver: Literal["kvm", "qemu", "auto"] = Field(
         "auto", description="virtualization of virtual machines; qemu emulates the processor"
     )

@@ -89,7 +89,11 @@ CONTAINER_FILES = {
     "/etc/tmpfiles.d/lab-devices.conf": "c /dev/fuse 0666 - - - 10:229\nc /dev/loop-control 0660 - disk - 10:237\n"
     + "".join(f"b /dev/loop{number} 0660 - disk - 7:{number}\n" for number in range(LOOP_DEVICES)),
 }
-INSTALL = f"{debian_root.INSTALL}set -- /\n{SETUP}"
+# systemd delays all mounts for a second after several changes, and only then finds that a container skips these.
+INSTALL = f"""{debian_root.INSTALL}set -- /
+{SETUP}
+systemctl --quiet mask sys-fs-fuse-connections.mount sys-kernel-config.mount
+"""
 BUILDING = "Building the image of the machines"
 
 BUILD_INITRD = r"""

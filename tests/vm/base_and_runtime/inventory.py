@@ -14,7 +14,7 @@ masters = [
             "ssh_key": os.environ["VM_SSH_KEY"],
             "ssh_known_hosts_file": os.environ["VM_KNOWN_HOSTS"],
             "ssh_strict_host_key_checking": "accept-new",
-            "ssh_paramiko_connect_kwargs": build_timeouts(Provider.timeout_factor),
+            "ssh_paramiko_connect_kwargs": build_timeouts(Provider.default_timeout_factor),
             "_sudo": True,
             "node_name": "machine",
             "node_address": "10.0.2.15",  # of every guest in QEMU's user network

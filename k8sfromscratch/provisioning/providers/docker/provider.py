@@ -26,7 +26,6 @@ from docker.types import IPAMConfig, IPAMPool, Mount
 
 from k8sfromscratch.machine_tool.layout import REGISTRY_PORT
 from k8sfromscratch.provisioning.artifacts import mirror
-from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
@@ -73,8 +72,7 @@ SYSTEMD_OPTIONS: dict[str, Any] = {
 
 
 class DockerProvider(Provider):
-    timeout_factor = 1
-    node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
+    default_timeout_factor = 1
     container_options: ClassVar[Mapping[str, Any]] = {
         **SYSTEMD_OPTIONS,
         "extra_hosts": {boot.HOST_ALIAS: "host-gateway"},

@@ -9,48 +9,74 @@ system is mounted only in the mount namespace of the machine. The kernel unmount
 the machine ends, even if it is killed.
 """
 
+import shutil
 import time
 from contextlib import suppress
 from pathlib import Path
 
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, NotReady
+from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run
 
 FILE = "disk.img"
 MOUNT_POINT = "disk"
+DIRECTORIES = ("upper", "work", "containerd", "docker")
 RELEASE_TIMEOUT_S = 60
+COPY_S = 300
+TEMPLATES = CACHE_DIR / "disks"
+"""Has a disk with the images for each size. Copying it takes a tenth of the time for copying its 6,000 files."""
 
 # noinit_itable: the kernel would otherwise write zeros to all inode tables, although the new file contains only zeros.
-# Mounts the disk $1 at $2 and copies the directories $3 (upper) and $4 (containerd) to it. The data need not be durable
-# yet: an incomplete machine is created again.
-FILL = """
-mount -o loop,noinit_itable,nobarrier "$1" "$2" || exit 3
-mkdir "$2/work" "$2/docker" && cp -a "$3" "$2/upper" && cp -a "$4" "$2/containerd"
-"""
+# Mounts the disk $1 at $2, and runs the remaining arguments there. The data need not be durable yet: an incomplete
+# machine is created again.
+FILL = 'mount -o loop,noinit_itable,nobarrier "$1" "$2" || exit 3; cd "$2" && shift 2 && exec "$@"'
 # Mounts the disk $1 at $2, then executes the remaining arguments.
 MOUNT = 'mount -o loop,noinit_itable "$1" "$2" || exit 3; shift 2; exec "$@"'
 
 
-def create(machine: Path, size_gb: int, containerd: Path) -> None:
-    """Creates the disk in the machine's directory, with the content of its directory `upper` and of `containerd`.
+def create(machine: Path, size_gb: int, store: Path | None) -> None:
+    """Creates the disk in the machine's directory, with its directories `DIRECTORIES`. `store` is a result of
+    `image_store.ensure`, and fills `containerd`.
 
     Raises MissingTool if this host has no loop devices.
     """
     file = machine / FILE
     point = machine / MOUNT_POINT
+    point.mkdir()
+    if store:
+        with cache_lock(TEMPLATES.name):
+            run(["cp", "--reflink=auto", _ensure_template(store, size_gb, point), file], timeout_s=COPY_S)
+    else:
+        _format(file, size_gb)
+    _run_inside(file, point, "cp", "--archive", *(machine / name for name in DIRECTORIES), ".")
+
+
+def _ensure_template(store: Path, size_gb: int, point: Path) -> Path:
+    """Removes the templates of deleted stores."""
+    template = TEMPLATES / store.name / f"{size_gb}.img"
+    if not template.exists():
+        with new_file(template) as fresh:
+            _format(fresh, size_gb)
+            _run_inside(fresh, point, "cp", "--archive", store, "containerd")
+        for folder in TEMPLATES.iterdir():
+            if not store.with_name(folder.name).exists():
+                shutil.rmtree(folder)
+    return template
+
+
+def _format(file: Path, size_gb: int) -> None:
     file.touch(mode=0o600)
     with file.open("wb") as stream:
         stream.truncate(size_gb << 30)
     run(["mkfs.ext4", "-q", "-F", "-m", "0", "-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1", file])
-    point.mkdir()
+
+
+def _run_inside(file: Path, point: Path, *command: str | Path) -> None:
+    """Runs a command in the top directory of the disk."""
     try:
-        run(
-            [
-                *("unshare", "--mount", "--propagation=private"),
-                *("sh", "-c", FILL, "fill", file, point, machine / "upper", containerd),
-            ],
-            timeout_s=300,
-        )
+        private = ("unshare", "--mount", "--propagation=private")
+        run([*private, "sh", "-c", FILL, "fill", file, point, *command], timeout_s=COPY_S)
     except CommandFailed as error:
         if "ended with 3:" not in str(error):
             raise
@@ -58,6 +84,7 @@ def create(machine: Path, size_gb: int, containerd: Path) -> None:
             "this host cannot mount a file as a loop device, which the disks of the machines need. Set `disk_gb: 0`, so"
             f" that the machines share the host's disk: {error}"
         ) from error
+    _wait_until_unused(file)
 
 
 def has_disk(machine: Path) -> bool:
@@ -67,8 +94,12 @@ def has_disk(machine: Path) -> bool:
 
 def wait_released(machine: Path) -> None:
     """Waits until the kernel has unmounted the disk of a stopped machine. Before that, a copy would lack data."""
+    _wait_until_unused(machine / FILE)
+
+
+def _wait_until_unused(image: Path) -> None:
     deadline_s = time.monotonic() + RELEASE_TIMEOUT_S
-    disk = str((machine / FILE).resolve())
+    disk = str(image.resolve())
     for file in Path("/sys/block").glob("loop*/loop/backing_file"):
         with suppress(OSError):  # the file disappears when the device is released
             while file.read_text().strip() == disk:

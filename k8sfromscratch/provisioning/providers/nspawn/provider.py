@@ -31,7 +31,6 @@ from pathlib import Path
 from k8sfromscratch.linux.cgroups import limit_memory
 from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.provisioning.artifacts import layers
-from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import MissingTool, ProvisioningError
 from k8sfromscratch.provisioning.paths import SHIPPED
@@ -71,8 +70,7 @@ class NspawnProvider(Provider):
         "ip": "iproute2",
         "nft": "nftables",
     }
-    timeout_factor = 1
-    node_monitor_grace_period_s = NODE_MONITOR_GRACE_PERIOD_S
+    default_timeout_factor = 1
     is_prefilled = True
     """Whether new machines get the programs and images at their creation, which saves time and memory."""
 
@@ -83,8 +81,10 @@ class NspawnProvider(Provider):
         return node_image.name_architecture(platform.machine())
 
     def needs_image_build(self) -> bool:
-        is_complete = all(os.path.isdir(self.state_directory.machines / machine.name) for machine in self.spec.machines)
-        return not is_complete and not node_image.path(self.spec.debian, self.spec.runtime).exists()
+        return self._lacks_machines() and not node_image.path(self.spec.debian, self.spec.runtime).exists()
+
+    def _lacks_machines(self) -> bool:
+        return not all(os.path.isdir(self.state_directory.machines / machine.name) for machine in self.spec.machines)
 
     def get_store(self) -> MachineStore:
         return NspawnStore(self.spec, self.state_directory)
@@ -106,6 +106,15 @@ class NspawnProvider(Provider):
         with LabRecord.locked(self.state_directory) as record:
             fixed_fields.save(self.spec, record)
         network.ensure(self.spec, self.state_directory)
+
+    def prepare_deployment(self) -> None:
+        """Unpacks the node bundle while another thread builds the images."""
+        from k8sfromscratch.provisioning.artifacts import node_bundle  # loads slowly
+
+        super().prepare_deployment()
+        if self.is_prefilled and self._lacks_machines():
+            for kind in ("runtime", "system"):
+                node_bundle.unpack(node_bundle.ensure(kind, self.get_architecture()))
 
     def image(self) -> Path:
         """Returns the root file system of the machines. Builds it if it does not exist."""
@@ -201,13 +210,13 @@ class NspawnProvider(Provider):
         ]
         fresh = machine_directory.with_suffix(".new")
         shutil.rmtree(fresh, ignore_errors=True)
-        for part in ("upper", "work", "root", "containerd", "docker"):
+        for part in (*disk.DIRECTORIES, "root"):
             (fresh / part).mkdir(parents=True)
         (fresh / "upper").chmod(0o755)
         # Docker stores its images itself, and the roles load them.
         has_images = self.is_prefilled and self.spec.runtime == "containerd"
-        store = image_store.ensure(image, built_artifacts) if has_images else fresh / "containerd"
-        if has_images and not self.spec.disk_gb:
+        store = image_store.ensure(image, built_artifacts) if has_images else None
+        if store and not self.spec.disk_gb:
             image_store.copy_to(store, fresh / "containerd")
         for name, (mode, text) in self._own_files(machine).items():
             file = fresh / "upper" / name
@@ -216,7 +225,7 @@ class NspawnProvider(Provider):
             file.chmod(mode)
         if self.spec.disk_gb:
             disk.create(fresh, machine.disk_gb, store)
-            for part in ("upper", "work", "containerd", "docker"):
+            for part in disk.DIRECTORIES:
                 shutil.rmtree(fresh / part)
         with LabRecord.locked(self.state_directory) as record:
             record.machines[machine.name].layers = [str(tree) for tree in trees]

@@ -58,7 +58,7 @@ HOST_FIELDS = (
     *("libvirt_uri", "libvirt_bridge", "libvirt_images", "driver", "autostart", "cpus"),
 )
 """The machines do not contain these settings, so a restored cluster can have other values."""
-CHANGEABLE_FIELDS = ("masters", "workers", "debian", "shutdown_grace_s", "registry")
+CHANGEABLE_FIELDS = ("masters", "workers", "debian", "shutdown_grace_s", "registry", "timeout_factor")
 """The next deployment applies these settings if the file has other values than the snapshot."""
 
 

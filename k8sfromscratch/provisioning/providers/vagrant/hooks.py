@@ -82,7 +82,7 @@ def deploy_if_all_run(
     name: str,
     spec: ClusterSpec,
     responds: Callable[[str], bool] = lambda address: answers_ssh(
-        address, timeout_factor=VagrantProvider.timeout_factor
+        address, timeout_factor=VagrantProvider.default_timeout_factor
     ),
     deploy: Callable[[], int] = _apply,
 ) -> int:

@@ -14,7 +14,7 @@ import pytest
 
 from k8sfromscratch.native_runtime.image_archive import read_images
 from k8sfromscratch.provisioning.artifacts import debian, debian_lock, images
-from k8sfromscratch.provisioning.artifacts.debian_formats import Index, compare_versions
+from k8sfromscratch.provisioning.artifacts.debian_formats import Index, compare_versions, unpack
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Recipe, build_base
 from k8sfromscratch.provisioning.artifacts.tree import Tree, make_file, make_link
@@ -180,6 +180,25 @@ def test_a_damaged_file_in_the_cache_is_downloaded_again(mirror: Mirror) -> None
     (file,) = debian.Archive("trixie", "arm64").download(["libc"])
     file.write_bytes(b"")
     assert debian.Archive("trixie", "arm64").extract(["libc"]).entries["usr/lib/libc.so"].content == b"fixed"
+
+
+def test_parallel_builds_unpack_a_package_once_and_keep_no_memory(
+    mirror: Mirror, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    archive = debian.Archive("trixie", "arm64")
+    unpacked = []
+
+    def unpack_during_another_build(name: str, deb: bytes) -> Tree:
+        unpacked.append(name)
+        if name == "tool":
+            archive.extract(["libc"]).drop(["usr"])
+        return unpack(name, deb)
+
+    monkeypatch.setattr(debian, "unpack", unpack_during_another_build)
+    assert archive.extract(["tool"]).entries["usr/lib/libc.so"].content == b"fixed"
+    assert unpacked.count("libc") == 1
+    archive.extract(["libc"])
+    assert unpacked.count("libc") == 2
 
 
 def test_dependencies_prefer_packages_that_are_needed_anyway() -> None:

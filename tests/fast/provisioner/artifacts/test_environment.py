@@ -42,7 +42,7 @@ def write_wheel(directory: Path, name: str, answer: int = 42) -> str:
 
 
 def use_cache(folder: Path, index: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(environment, "CACHE_DIR", folder)
+    monkeypatch.setattr(environment, "DIRECTORY", folder / "environment")
     monkeypatch.setattr(environment, "SHIPPED", folder / "shipped")
     monkeypatch.setattr(wheelhouse, "CACHE_DIR", folder)
     monkeypatch.setattr(environment, "cache_lock", partial(cache_lock, directory=folder))
