@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.machine_tool.layout import PYTHON
 from tests.real.provisioner.lab.conftest import Lab, Namespace
 from tests.real.provisioner.lab.workloads import IMAGE
 
@@ -21,6 +22,7 @@ listener = socket.socket(socket.AF_INET6, socket.SOCK_STREAM, socket.IPPROTO_SCT
 listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
 listener.bind(("::", {PORT}))
 listener.listen()
+print("listening", flush=True)
 while True:
     connection, client = listener.accept()
     with connection:
@@ -37,7 +39,7 @@ with socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_SCTP) as connectio
 
 
 def run_python(code: str) -> str:
-    return f"python3 -c {shlex.quote(code)}"
+    return f"{PYTHON} -c {shlex.quote(code)}"
 
 
 def build_pod(name: str, node: str, command: str) -> dict[str, Any]:
@@ -87,8 +89,8 @@ def test_a_service_with_sctp(lab: Lab, namespace: Namespace) -> None:
         return
     pod_address = namespace.get("pod", "server")["status"]["podIP"]
     client_address = namespace.get("pod", "client")["status"]["podIP"]
-    from_pod = ("exec", "client", "--", "chroot", "/host", "/usr/local/bin/python3", "-c", FETCH)
-    lab.wait_until(lambda: namespace.kubectl(*from_pod, pod_address, str(PORT), check=False), "the server listens")
+    from_pod = ("exec", "client", "--", "chroot", "/host", PYTHON, "-c", FETCH)
+    lab.wait_until(lambda: "listening" in namespace.kubectl("logs", "server"), "the server listens")
     assert namespace.kubectl(*from_pod, pod_address, str(PORT)).split()[::2] == ["server", client_address]
     assert namespace.kubectl(*from_pod, address, "80").startswith("server answers ")
     fetch = run_python(FETCH)
