@@ -110,14 +110,14 @@ libvirt-python: $(FOR_LABS) # install the Python bindings that the libvirt provi
 	@tools/libvirt-python $(BIN)/python
 
 lab-packages:
-	$(if $(PACKAGES_$(PROVIDER)),@tools/system-packages $(PACKAGES_$(PROVIDER)))
+	@tools/system-packages $(PACKAGES_$(PROVIDER))
 
 # The two installations run at the same time, unless the Python environment needs a system package itself.
 lab-tools:
 	$(if $(NAMED_PROVIDER),,@$(DETECT_PROVIDER) >/dev/null)
-	@$(HAS_VENV) || tools/system-packages python3-venv $(PACKAGES_$(PROVIDER))
+	$(if $(wildcard $(call parts,uv)),,@$(HAS_VENV) || tools/system-packages python3-venv $(PACKAGES_$(PROVIDER)))
 	@$(MAKE) --no-print-directory --silent --jobs=2 lab-packages $(FOR_LABS)
-	$(if $(TARGETS_$(PROVIDER)),@$(MAKE) --no-print-directory --silent $(TARGETS_$(PROVIDER)))
+	$(if $(TARGETS_$(NAMED_PROVIDER)),@$(MAKE) --no-print-directory --silent $(TARGETS_$(NAMED_PROVIDER)))
 
 tools: lab-tools ## install what the lab's provider needs, and pyinfra in .venv
 	@$(MAKE) --no-print-directory --silent $(call parts,bytecode)

@@ -14,6 +14,8 @@ SLOW_FILES = {
     "tiny": ("tests/vm/test_vm_tiny.py", 27),
 }
 """The file and the minutes of each group that is too long for every night. `make soak` runs them."""
+ENGINES = "tests/vm/test_vm_engines.py"
+"""`make soak` runs it with the other tests of a first cluster."""
 
 
 def plan(driver: str) -> Parts:
@@ -22,7 +24,7 @@ def plan(driver: str) -> Parts:
     own = run_pytest("a cluster on Debian 13 over SSH", 5, "tests/vm/test_vm_own_machines.py")
     pools = run_pytest("pools, sizes and a snapshot on two hosts", 17, "tests/vm/test_vm_pools.py")
     elsewhere = [*vagrant.paths, *small.paths, *own.paths, *pools.paths, *(file for file, _ in SLOW_FILES.values())]
-    others = run_pytest("roles and images", 14, "tests/vm", ignored=elsewhere)
+    others = run_pytest("roles and images", 14, "tests/vm", ignored=[*elsewhere, ENGINES])
     groups = (
         Group("pools", (pools,), {"LAB_NAME": "kfsa", "LAB_MACHINE_CIDR": "10.85.0.0/24"}, needs_libvirt=True),
         build_vagrant_group(driver, ROOT),

@@ -21,7 +21,7 @@ from tests.runners.lab_steps import (
     run_vm_lab_tests,
 )
 from tests.runners.long_run import Parts, Search, list_groups
-from tests.runners.nightly import SLOW_FILES
+from tests.runners.nightly import ENGINES, SLOW_FILES
 from tests.runners.steps import PYTHON, Group, Step
 from tests.support.docker_host import DockerHost
 
@@ -63,6 +63,7 @@ def plan(driver: str) -> Parts:
         "newcomers": (
             Group("first-steps", (run_pytest("on new machines", 70, f"{_PROVISIONER}/newcomers"),)),
             _plan_clusters("installations", 36, "test_from_the_wheel.py", "test_bundle.py", "test_arm64.py"),
+            Group("engines", (run_pytest("on cgroup v2", 40, ENGINES),)),
         ),
         "virtual-machines": tuple(
             Group(name, (run_pytest("a cluster", minutes, file),)) for name, (file, minutes) in SLOW_FILES.items()

@@ -9,7 +9,7 @@ import signal
 import socket
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -57,22 +57,19 @@ class VirtualMachine:
             "VM_KNOWN_HOSTS": str(self.known_hosts),
         }
 
-    def ssh(self, command: str, *, stdin: str = "", timeout_s: float = 180) -> str:
-        """Runs a shell command as root. Returns its output. The test fails if the command fails."""
+    def build_argv(self) -> list[str]:
+        """Returns ssh's command line without a command."""
         options = [
             f"-oUserKnownHostsFile={self.known_hosts}",
             "-oStrictHostKeyChecking=accept-new",
             "-oBatchMode=yes",
             "-oLogLevel=ERROR",
         ]
-        argv = [
-            "ssh",
-            *options,
-            f"-p{self.port}",
-            f"-i{self.key}",
-            f"{box.USER}@127.0.0.1",
-            f"sudo sh -c {shlex.quote(command)}",
-        ]
+        return ["ssh", *options, f"-p{self.port}", f"-i{self.key}", f"{box.USER}@127.0.0.1"]
+
+    def ssh(self, command: str, *, stdin: str = "", timeout_s: float = 180) -> str:
+        """Runs a shell command as root. Returns its output. The test fails if the command fails."""
+        argv = [*self.build_argv(), f"sudo sh -c {shlex.quote(command)}"]
         done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=timeout_s, check=False)
         if done.returncode != 0:
             pytest.fail(f"{command} ended with {done.returncode}:\n{done.stderr}{done.stdout}", pytrace=False)
@@ -80,8 +77,8 @@ class VirtualMachine:
 
 
 @contextmanager
-def running(made: Box, directory: Path) -> Iterator[VirtualMachine]:
-    """Runs a machine while the block runs, which starts when SSH responds."""
+def running(made: Box, directory: Path, memory_mb: int = 2048, options: Sequence[str] = ()) -> Iterator[VirtualMachine]:
+    """Runs a machine while the block runs, which starts when SSH responds. `options` are further ones of QEMU."""
     disk = directory / "disk.qcow2"
     subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", "-F", "qcow2", "-b", made.disk, disk], check=True)
     port = _free_port()
@@ -93,7 +90,7 @@ def running(made: Box, directory: Path) -> Iterator[VirtualMachine]:
             "-cpu",
             emulation.CPU,
             "-m",
-            "2048",
+            str(memory_mb),
             "-nodefaults",
             "-no-reboot",
         ),
@@ -101,6 +98,7 @@ def running(made: Box, directory: Path) -> Iterator[VirtualMachine]:
         *("-append", f"{box.get_kernel_options('qemu')} systemd.show_status=1"),
         *("-drive", f"file={disk},if=virtio,cache=unsafe", "-device", "virtio-rng-pci"),
         *("-netdev", f"user,id=net,hostfwd=tcp:127.0.0.1:{port}-:22", "-device", "virtio-net-pci,netdev=net"),
+        *options,
     ]
     up = threading.Event()
     with subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:

@@ -13,7 +13,8 @@ from pathlib import Path
 
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 
-POLL_S = 0.2
+POLL_S = 0.02
+"""The machines of a new lab take several locks one after the other."""
 UNFINISHED = ".new"
 
 

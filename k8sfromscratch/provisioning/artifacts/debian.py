@@ -7,16 +7,19 @@ included. `mirror` selects the mirror, and `http_proxy` applies.
 """
 
 import hashlib
-import http.client
 import lzma
+import ssl
 import sys
 import threading
 import time
 import urllib.request
-from collections.abc import Iterable, Sequence
+from collections.abc import Generator, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from email.utils import parsedate_to_datetime
+from functools import cache
 from pathlib import Path
+from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
 from k8sfromscratch.machine_tool.packages import DebianPackage
@@ -39,6 +42,9 @@ from k8sfromscratch.provisioning.long_steps import LongStep, track
 from k8sfromscratch.provisioning.parallel import raise_if_canceled
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
 from k8sfromscratch.provisioning.shell import attempt
+
+if TYPE_CHECKING:
+    import requests
 
 SUITE = "trixie"
 """The release of the node bundle and of our images."""
@@ -194,15 +200,15 @@ def _fetch(url: str, step: LongStep | None = None) -> bytes:
         raise_if_canceled()
         content = bytearray()
         try:
-            with urllib.request.urlopen(url, timeout=TIMEOUT_S) as response:
-                while chunk := response.read(min(CHUNK_BYTES, FILE_BYTES_MAX - len(content))):
+            with closing(_read_chunks(url)) as chunks:
+                for chunk in chunks:
                     raise_if_canceled()
                     content += chunk
                     step.done_bytes += len(chunk)
-                if getattr(response, "length", None):
-                    raise http.client.IncompleteRead(bytes(content), response.length)
+                    if len(content) > FILE_BYTES_MAX:
+                        break
             return bytes(content)
-        except (OSError, ValueError, http.client.HTTPException) as error:
+        except (OSError, ValueError) as error:
             step.done_bytes -= len(content)
             problem = error
     raise ProvisioningError(
@@ -210,3 +216,26 @@ def _fetch(url: str, step: LongStep | None = None) -> bytes:
         " bundle (`kfs cluster bundle`)",
         code=Code.DOWNLOAD_FAILED,
     ) from problem
+
+
+def _read_chunks(url: str) -> Generator[bytes, None, None]:
+    if url.startswith("file:"):
+        with urllib.request.urlopen(url) as file:
+            yield file.read()
+        return
+    with _open_session().get(url, stream=True, timeout=TIMEOUT_S) as response:
+        response.raise_for_status()
+        yield from response.iter_content(CHUNK_BYTES)
+
+
+@cache
+def _open_session() -> "requests.Session":
+    """All downloads share a few connections. Opening one takes longer than sending most packages."""
+    import requests  # loads slowly, and a filled cache does not need it
+
+    session = requests.Session()
+    trusted = ssl.get_default_verify_paths()
+    session.verify = trusted.cafile or trusted.capath or True  # requests would ignore the CAs of this host
+    for scheme in ("http://", "https://"):
+        session.mount(scheme, requests.adapters.HTTPAdapter(pool_maxsize=PARALLEL_DOWNLOADS, pool_block=True))
+    return session

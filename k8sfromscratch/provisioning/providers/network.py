@@ -26,6 +26,8 @@ from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.shell import attempt, is_installed, run
 
 IPTABLES = ("iptables", "ip6tables")
+FAST_ARP = {"retrans_time_ms": "100", "mcast_solicit": "30", "ucast_solicit": "30"}
+"""By default, this host would find a booting machine up to a second late. It still gives up after 3 s."""
 INOTIFY_MINIMA = {
     # Each machine's systemd, containerd and kubelet need some. The kernel's default, 128 per user, is for the whole
     # host.
@@ -103,6 +105,8 @@ def ensure(spec: ClusterSpec, state_directory: StateDirectory) -> None:
         if programs:
             network.iptables_chain = chain
     _ensure_bridge(spec)
+    for key, value in FAST_ARP.items():
+        _set_sysctl(f"net/ipv4/neigh/{bridge_name(spec)}/{key}", value)
     _set_sysctl("net/ipv4/ip_forward", "1")
     for key, minimum in INOTIFY_MINIMA.items():
         # These limits are not reset later, because other programs may rely on them by then.

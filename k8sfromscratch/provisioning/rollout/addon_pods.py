@@ -12,7 +12,7 @@ from k8sfromscratch.provisioning.plan import CLUSTER, Change
 from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods, describe
 
 WAIT_S = 120.0
-POLL_S = 1.0
+POLL_S = 0.4
 """Each reading starts a program on the master, and takes processor time from the pods that start."""
 MOVES_MAX = 2
 """For each Deployment. A replica that returns this often has no room on the other nodes."""

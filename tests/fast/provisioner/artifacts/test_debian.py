@@ -1,12 +1,15 @@
 """Debian's packages are downloaded from a mirror, checked and unpacked without apt, dpkg or root."""
 
 import hashlib
+import http.server
 import io
 import itertools
 import json
 import lzma
 import tarfile
+import threading
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pysequoia
@@ -180,6 +183,31 @@ def test_a_damaged_file_in_the_cache_is_downloaded_again(mirror: Mirror) -> None
     (file,) = debian.Archive("trixie", "arm64").download(["libc"])
     file.write_bytes(b"")
     assert debian.Archive("trixie", "arm64").extract(["libc"]).entries["usr/lib/libc.so"].content == b"fixed"
+
+
+def test_downloads_share_their_connections(mirror: Mirror, monkeypatch: pytest.MonkeyPatch) -> None:
+    ports = []
+
+    class Files(http.server.SimpleHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def log_message(self, *_: object) -> None:
+            ports.append(self.client_address[1])
+
+    monkeypatch.setattr(debian, "PARALLEL_DOWNLOADS", 1)
+    debian._open_session.cache_clear()
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), partial(Files, directory=str(mirror.directory))) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            monkeypatch.setenv("KFS_DEBIAN_MIRROR", f"http://127.0.0.1:{server.server_port}/debian")
+            assert "usr/bin/tool" in debian.Archive("trixie", "arm64").extract(["tool"]).entries
+            assert len(ports) >= 6 and len(set(ports)) == 1
+            with pytest.raises(ProvisioningError, match=naming(Code.DOWNLOAD_FAILED, "404")):
+                debian.Archive("bookworm", "arm64").extract(["tool"])
+        finally:
+            debian._open_session().close()
+            debian._open_session.cache_clear()
+            server.shutdown()
 
 
 def test_parallel_builds_unpack_a_package_once_and_keep_no_memory(
