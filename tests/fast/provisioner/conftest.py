@@ -10,7 +10,7 @@ from k8sfromscratch.provisioning.providers import loader
 
 @pytest.fixture(autouse=True)
 def _without_engines() -> Iterator[None]:
-    """A lab without a provider would otherwise use the Docker of a developer who is not root."""
+    """Keeps a lab without a provider away from the Docker of the developer."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(loader, "detect_provider", lambda environ: "")
         yield
