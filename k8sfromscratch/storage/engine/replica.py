@@ -9,6 +9,9 @@ Only one Ready is processed at a time, and input that arrives in the meantime be
 of `core.etcd.raft.node`: nothing is confirmed before it is synced, and nothing is applied that this member could lose. A
 new commit index alone needs no sync. It is written with the next frame.
 
+The exception is the commit of a change of members: it is synced before anybody learns of it. A removed member stops,
+and a member that forgot the removal in a crash could need its vote.
+
 A single member syncs a single entry directly in the event loop if its disk was fast the last time. Using the thread
 would double the time (70 µs of 200). Only requests that arrive in this time wait, and together they become one frame,
 which the thread writes.
@@ -126,8 +129,11 @@ class Replica:
             while self.node.has_ready() and not self._host.is_stalled:
                 ready = self.node.ready()
                 self._state = ready.hard_state or self._state
+                changes_members = any(entry.type for entry in ready.committed_entries)
+                if changes_members and not self._write_here(ready):
+                    return
                 self._send(ready.messages)
-                if ready.must_sync:
+                if ready.must_sync and not changes_members:
                     if not self._is_quick(ready):
                         self._write(ready)
                         return
@@ -167,6 +173,8 @@ class Replica:
 
     def _write_here(self, ready: Ready) -> bool:
         state, self._state = self._state, None
+        if state is None and not ready.entries:
+            return True
         try:
             self._append(ready.entries, state)
         except Exception as error:

@@ -320,6 +320,20 @@ def test_removed_member_stops_with_an_error(tmp_path: Path, who: str) -> None:
     run(scenario)
 
 
+def test_last_member_leads_after_a_crash_that_follows_a_removal(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with EngineGroup(tmp_path, 2) as group:
+            leader, gone = await group.leader(), await group.follower()
+            await leader.change_members(one_change(REMOVE, gone.node.id), None)
+            await group.stop(leader.node.id, cleanly=False)
+            await group.stop(gone.node.id, cleanly=False)
+            again = await group.start(leader.node.id)
+            assert list(again.members) == [leader.node.id]
+            await put(again, b"a", b"1")
+
+    run(scenario)
+
+
 async def lagging(group: EngineGroup) -> Engine:
     """Returns a follower that needs a snapshot, because the entries that it lacks are compacted."""
     await group.leader()
