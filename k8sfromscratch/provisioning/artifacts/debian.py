@@ -15,7 +15,7 @@ import time
 import urllib.request
 from collections.abc import Generator, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from email.utils import parsedate_to_datetime
 from functools import cache
 from pathlib import Path
@@ -125,7 +125,8 @@ class Archive:
             raise ProvisioningError(
                 f"{url} has no packages for the architecture {self.architecture}", code=Code.MIRROR_OUTDATED
             )
-        text = lzma.decompress(_fetch_checked(f"{url}/{name}", digests[name]).read_bytes()).decode()
+        file = _fetch_index(f"{url}/{name}", digests[name], by_hash=release.get("Acquire-By-Hash") == "yes")
+        text = lzma.decompress(file.read_bytes()).decode()
         return text.replace("\nFilename: ", f"\nFilename: {mirror}/")
 
 
@@ -172,6 +173,14 @@ def _unpack_once(name: str, file: Path) -> Tree:
         tree = _unpacked.get(file) or unpack(name, file.read_bytes())
         _unpacked[file] = tree
         return tree
+
+
+def _fetch_index(url: str, sha256: str, *, by_hash: bool) -> Path:
+    """Prefers the copy that is named after its hash, as apt does. Under the usual name, a proxy may have another day's."""
+    if by_hash:
+        with suppress(ProvisioningError):  # some mirrors omit these copies
+            return _fetch_checked(f"{url.rpartition('/')[0]}/by-hash/SHA256/{sha256}", sha256)
+    return _fetch_checked(url, sha256)
 
 
 def _fetch_checked(url: str, sha256: str, step: LongStep | None = None) -> Path:

@@ -185,6 +185,17 @@ def test_a_damaged_file_in_the_cache_is_downloaded_again(mirror: Mirror) -> None
     assert debian.Archive("trixie", "arm64").extract(["libc"]).entries["usr/lib/libc.so"].content == b"fixed"
 
 
+@pytest.mark.parametrize("has_copies", [True, False])
+def test_the_list_of_packages_is_found_by_its_hash(mirror: Mirror, has_copies: bool) -> None:
+    mirror.publish("-security", {"Package: libc\nVersion: 2": {"lib/libc.so": b"new"}}, "Acquire-By-Hash: yes\n")
+    usual = mirror.directory / "debian-security/dists/trixie-security/main/binary-arm64/Packages.xz"
+    if has_copies:
+        (usual.parent / "by-hash/SHA256").mkdir(parents=True)
+        usual.rename(usual.parent / "by-hash/SHA256" / hashlib.sha256(usual.read_bytes()).hexdigest())
+        usual.write_bytes(b"of another day")
+    assert debian.Archive("trixie", "arm64").extract(["libc"]).entries["usr/lib/libc.so"].content == b"new"
+
+
 def test_downloads_share_their_connections(mirror: Mirror, monkeypatch: pytest.MonkeyPatch) -> None:
     ports = []
 
