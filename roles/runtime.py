@@ -32,7 +32,13 @@ from k8sfromscratch.provisioning.operations.facts import read_fact
 from k8sfromscratch.provisioning.operations.files import Steps, files
 from k8sfromscratch.provisioning.operations.images import containerd_images, docker_images
 from k8sfromscratch.provisioning.operations.services import healthy, services
-from k8sfromscratch.provisioning.operations.units import Service, component, find_start_s, service
+from k8sfromscratch.provisioning.operations.units import (
+    WITH_WRITABLE_SYSCTLS,
+    Service,
+    component,
+    find_start_s,
+    service,
+)
 
 EARLIER_PLUGINS = "/usr/lib/cni"
 """Release 0.37.1 has linked to Debian's plugins here, and needs them again after a rollback."""
@@ -63,6 +69,7 @@ def _containerd(machine: Machine, place: Containerd, registries: Mapping[str, st
     is_bundled = settings.runtime == "containerd" and settings.containerd_program == "bundled"
     # Not through the link RUNTIME: a pod keeps these paths, also if an upgrade changes the link.
     programs = f"{machine.artifacts.environment.runtime.root}/bin"
+    uses_crun = is_bundled and _can_use_crun(machine)
     text = render(
         "containerd/config.toml.j2",
         beside=place if place != USUAL else None,
@@ -71,7 +78,7 @@ def _containerd(machine: Machine, place: Containerd, registries: Mapping[str, st
         registries=f"{directory}:{CERTIFICATES}" if registries else CERTIFICATES,
         cgroup_driver=settings.cgroup_driver,
         plugins=CNI_PLUGINS,
-        crun=f"{programs}/crun" if is_bundled and _can_use_crun(machine) else "",
+        crun=f"{programs}/crun" if uses_crun else "",
     )
     try:
         text = merge_config(text, machine.containerd_configs)
@@ -81,6 +88,7 @@ def _containerd(machine: Machine, place: Containerd, registries: Mapping[str, st
         "containerd",
         [File(place.config, text), *proxy],
         program=f"{programs}/containerd" if is_bundled else machine.facts.containerd,
+        launcher=WITH_WRITABLE_SYSCTLS if uses_crun and machine.facts.has_read_only_ipc_sysctls else "",
         config=place.config,
         path=f"{programs}:{SERVICE_PATH}" if is_bundled else SERVICE_PATH,
         ca_file=machine.ca_file,

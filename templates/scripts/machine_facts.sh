@@ -24,6 +24,7 @@ if ! systemd-detect-virt --quiet --container; then
     done
 fi
 [ -w /proc/sys/net/ipv4/ip_forward ] || echo "read_only_sysctls=yes"
+[ -w /proc/sys/kernel/shm_rmid_forced ] || echo "read_only_ipc_sysctls=yes"
 for f in /etc/sysctl.d/9[1-9]*.conf /usr/lib/sysctl.d/9[1-9]*.conf /etc/sysctl.d/[a-z]*.conf; do
     [ -f "$f" ] && sed 's/[[:space:]]//g' "$f" | awk -v f="$f" -F= '!/^[#;]/ && NF == 2 { print "sysctl=" f " " $1 " " $2 }'
 done

@@ -59,6 +59,8 @@ class MachineFacts:
     ca_file: str = ""
     """The file with all CAs that the machine trusts."""
     sysctls_writable: bool = True
+    has_read_only_ipc_sysctls: bool = False
+    """True in a container, which can usually change only the sysctls of its network."""
     sysctls: tuple[tuple[str, str, str], ...] = ()
     """(file, key, value) of settings that override ours at the next boot."""
     addresses: tuple[tuple[str, str], ...] = ()
@@ -135,6 +137,7 @@ def parse_facts(lines: Iterable[str]) -> MachineFacts:
         has_ca_directory=get_value("no_ca_directory") == "",
         ca_file=get_value("ca_file"),
         sysctls_writable=get_value("read_only_sysctls") == "",
+        has_read_only_ipc_sysctls=get_value("read_only_ipc_sysctls") == "yes",
         sysctls=tuple((file, *rest.partition(" ")[::2]) for file, rest in pairs("sysctl") if " " in rest),
         addresses=(*pairs("address"), *tables.addresses),
         routes=(*pairs("route"), *tables.routes),

@@ -30,6 +30,12 @@ multiplies it.
 """
 Part = tuple[Flags, Sequence[File]]
 """The flags of a component, and the files that it reads."""
+WITH_WRITABLE_SYSCTLS = (
+    "unshare --mount --propagation=unchanged sh -c 'mount -o remount,bind,rw /proc/sys; exec \"$$@\"' sh "
+)
+"""Before a unit's command, it lets only this program write to /proc/sys. Unlike with systemd's own options, the program
+and the machine still see each other's new mounts.
+"""
 
 
 @dataclass(frozen=True)
@@ -53,9 +59,10 @@ class Service:
 
     @property
     def command(self) -> tuple[str, ...]:
-        """The command line that systemd starts."""
+        """The command line of the unit's running process."""
         (line,) = re.findall(r"^ExecStart=(.*)", self.text.replace("\\\n", " "), re.MULTILINE)
-        return tuple(word.replace("%%", "%").replace("$$", "$") for word in shlex.split(line))
+        words = shlex.split(line.removeprefix(WITH_WRITABLE_SYSCTLS))
+        return tuple(word.replace("%%", "%").replace("$$", "$") for word in words)
 
     @property
     def is_component(self) -> bool:

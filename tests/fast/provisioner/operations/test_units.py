@@ -20,7 +20,7 @@ def test_no_component_can_starve_another(unit: str) -> None:
 
 @pytest.mark.parametrize("runtime", ["containerd", "docker"])
 def test_containers_inherit_a_finite_limit_for_open_files(runtime: str) -> None:
-    values = dict.fromkeys(("inputs", "proxy", "start_s", "program", "config", "path", "ca_file"), "")
+    values = dict.fromkeys(("inputs", "proxy", "start_s", "launcher", "program", "config", "path", "ca_file"), "")
     assert "\nLimitNOFILE=1048576\n" in render(f"systemd/{runtime}.service.j2", **values)
 
 

@@ -43,6 +43,17 @@ def test_privileged_pods_get_fuse_and_loop_devices(lab: Lab, namespace: Namespac
     assert namespace.kubectl("exec", "devices", "--", "sh", "-c", script) == "lost+found\n"
 
 
+def test_a_pod_sets_a_sysctl_only_for_itself(lab: Lab, namespace: Namespace) -> None:
+    file, node = "/proc/sys/kernel/shm_rmid_forced", lab.workers[0]
+    pod = idle("tuned", node=node)
+    pod["spec"]["securityContext"] = {"sysctls": [{"name": "kernel.shm_rmid_forced", "value": "1"}]}
+    namespace.apply(pod)
+    namespace.kubectl("wait", "pod/tuned", "--for=condition=Ready", "--timeout=60s", timeout_s=70)
+    assert namespace.kubectl("exec", "tuned", "--", "cat", file) == "1\n"
+    assert lab.ssh(node, f"cat {file}").strip() == "0"
+    lab.ssh(node, f"! systemd-detect-virt --quiet --container || [ ! -w {file} ]")
+
+
 def test_pods_have_a_name_for_this_host(lab: Lab, namespace: Namespace) -> None:
     namespace.apply(idle("caller"))
     namespace.kubectl("wait", "pod/caller", "--for=condition=Ready", "--timeout=60s", timeout_s=70)
