@@ -54,9 +54,13 @@ JOIN = 'count=$1; shift; while [ "$count" -gt 0 ]; do echo $$ >"$1"; shift; coun
 # Mounts the root in a separate mount namespace ($1: options, $2: mount point), then executes the remaining arguments.
 # If the file $3 exists, it becomes the machine's resolv.conf.
 # Without the variable, the mount of Debian 13 rejects our layers: findings/mount_long_overlay_layers.sh.
+# systemd-nspawn derives MAC addresses from the host's ID, which is empty in a host that is itself a container.
 MOUNT = """
 LIBMOUNT_FORCE_MOUNT2=always mount -t overlay -o "$1" overlay "$2" || exit 1
 if [ -e "$3" ]; then install -T -m 644 "$3" "$2/etc/resolv.conf" && rm "$3" || exit 1; fi
+if [ ! -s /etc/machine-id ] && ! mount --bind "$2/etc/machine-id" /etc/machine-id; then
+    echo "this host has no ID: run systemd-machine-id-setup"; exit 1
+fi
 shift 3; exec "$@"
 """
 SHIPPED_INSIDE = "/var/cache/k8sfromscratch"

@@ -23,7 +23,9 @@ def test_readme_leads_to_running_pods(machine: Machine) -> None:
 
 
 def test_root_needs_no_sources_of_debian(needs: Callable[..., None], tmp_path: Path) -> None:
-    """The lab's packages are installed already, because the tests reach no mirror of Ubuntu."""
+    """The lab's packages are installed already, because the tests reach no mirror of Ubuntu. As in the image of a
+    container, /etc/machine-id is then empty.
+    """
     needs("mmdebstrap", "unshare", root=True)
     packages = "python3-venv,make,e2fsprogs,systemd-container,iproute2,nftables,openssh-client"
     with create_machine(tmp_path / "machine", "trixie", packages) as machine, machine.clone_for_lab() as reader:
