@@ -193,6 +193,7 @@ def _plan_comparisons() -> tuple[Group, ...]:
         Group("etcd", (histories,), {"KFS_HISTORIES": "10000", **_MANY_CASES}),
         Group("kubelet", kubelet),
         Group("controllers", (run_module("2,000 scenarios", 40, "tests.runners.oracle", "generate"),)),
+        Group("extensions", (run_pytest("1,000 certificates", 8, f"{_CLUSTER}/extensions_beside_upstream"),)),
         Group("kubectl", (kubectl,), {"KFS_KUBECTL": "1.34,1.35,1.36,1.37"}),
         Group("clients", (run_module("Helm and the Python clients", 2, "tests.runners.client_releases"),)),
     )

@@ -9,6 +9,8 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
+import yaml
+
 from tests.support.oracle.differences import Judge
 from tests.support.recorded import corpus, mutations
 from tests.support.recorded.corpus import Scenario
@@ -45,6 +47,15 @@ The tests also create {count} objects in which one field is absent, empty, malfo
 compare the status, and the reason and field of each cause. `tests/support/recorded/data/mutation_deviations.yaml` names each object that differs.
 
 | reason | objects |
+|---|---|
+"""
+_EXTENSIONS = """
+## Webhooks, extension apiservers and OIDC issuers
+
+Both apiservers also call admission webhooks with 1,000 generated certificates and CA bundles, and the other extensions
+with a sample of them. Webhooks and issuers give 250 unusual responses. The verdicts differ only in these cases:
+
+| we | case |
 |---|---|
 """
 _CONTROLLERS = """
@@ -132,6 +143,8 @@ def page(scenarios: Sequence[Scenario], deviations: Deviations) -> str:
     text += _MUTATIONS.format(count=len(mutations.list_mutations()))
     invalid = Deviations.load(mutations.DEVIATIONS).rows
     text += "".join(f"| {_sentence(row.why)} | {len(row.where)} |\n" for row in invalid)
+    extensions = yaml.safe_load((RECORDED / "extension_deviations.yaml").read_text())
+    text += _EXTENSIONS + "".join(f"| {row['we']} | {row['why']} |\n" for row in extensions)
     reasons = (row.why.partition(": ") for row in Judge.load().deviations)
     return text + _CONTROLLERS + "".join(f"| {kind} | {_sentence(why)} |\n" for kind, _, why in reasons) + _OTHERS
 

@@ -12,15 +12,18 @@ Connections are reused, and their number is limited.
 
 import asyncio
 import base64
+import json
 import os
 import posixpath
 import ssl
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
 import orjson
 
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.regexes import replace_surrogates
 from k8sfromscratch.api.urls import urlsplit
 from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
 from k8sfromscratch.component_base.tls.contexts import TlsError
@@ -164,7 +167,7 @@ def _clean(path: str) -> str:
 
 async def _read_body(response: "aiohttp.ClientResponse") -> Any:
     """Returns the decoded body. Raises CallFailed, aiohttp.ClientError."""
-    if not 200 <= response.status < 300:
+    if not HTTPStatus.OK <= response.status <= HTTPStatus.PARTIAL_CONTENT:
         raise CallFailed(f"the server returned {response.status} {response.reason or ''}".rstrip())
     body = bytearray()
     async for chunk in response.content.iter_any():
@@ -173,7 +176,16 @@ async def _read_body(response: "aiohttp.ClientResponse") -> Any:
             raise CallFailed(f"the response is larger than {RESPONSE_BYTES_MAX} bytes")
     try:
         return orjson.loads(bytes(body))
-    except orjson.JSONDecodeError as error:
+    except orjson.JSONDecodeError:
+        return _decode_tolerantly(bytes(body))
+
+
+def _decode_tolerantly(body: bytes) -> Any:
+    """Accepts a byte order mark, and replaces invalid characters. Raises CallFailed."""
+    try:
+        text = json.dumps(json.loads(body.decode("utf-8-sig", "replace")), ensure_ascii=False)
+        return orjson.loads(replace_surrogates(text))
+    except (ValueError, RecursionError) as error:
         raise CallFailed(f"the response is not JSON: {error}") from error
 
 

@@ -99,9 +99,8 @@ class _Issuer:
 
     def _find_user(self, claims: Mapping[str, Any]) -> UserInfo:
         audiences = claims.get("aud")
-        if not set([audiences] if isinstance(audiences, str) else audiences or ()) & set(
-            self._configuration.issuer.audiences
-        ):
+        named = audiences if isinstance(audiences, list) else [audiences]
+        if not any(audience in named for audience in self._configuration.issuer.audiences):
             raise InvalidToken(f"oidc: expected audience in {self._configuration.issuer.audiences} got {audiences}")
         try:
             return user_of(claims, self._configuration)
@@ -113,7 +112,7 @@ class _Issuer:
         try:
             if float(claims.get("exp", 0)) <= now_s:
                 raise InvalidToken("oidc: token is expired")
-            if float(claims.get("nbf", 0)) > now_s + _NOT_BEFORE_LEEWAY_S:
+            if float(claims.get("nbf") or 0) > now_s + _NOT_BEFORE_LEEWAY_S:
                 raise InvalidToken("oidc: token is not valid yet")
         except (TypeError, ValueError) as error:
             raise InvalidToken("oidc: exp and nbf must be numbers") from error
@@ -237,7 +236,7 @@ async def _get_json(session: aiohttp.ClientSession, bundle: CaBundle, url: str) 
 
 def _parse_key(published: Mapping[str, Any]) -> jwt.PyJWK | None:
     """Parses a key of a JWKS. Returns None if it is not for signatures or has an unsupported type."""
-    if published.get("use", "sig") != "sig":
+    if published.get("use") not in (None, "", "sig"):
         return None
     try:
         return jwt.PyJWK.from_dict(dict(published))

@@ -92,9 +92,11 @@ def _restore_metadata(original: Object, converted: Any, wanted: str, index: int)
             raise BadConversion(f"{prefix} returned invalid object: must have the same {what}: {before} != {after}")
     metadata = {key: value for key, value in original_metadata.items() if key not in _CHANGEABLE}
     for key in _CHANGEABLE:
-        if sent.get(key) is not None:
-            if error := _find_text_error(key, sent[key], original_metadata.get(key)):
-                raise BadConversion(f"{prefix} returned invalid metadata: {error}")
+        if sent.get(key) is None:
+            continue
+        if error := _find_text_error(key, sent[key], original_metadata.get(key)):
+            raise BadConversion(f"{prefix} returned invalid metadata: {error}")
+        if sent[key]:
             metadata[key] = sent[key]
     return {**converted, "metadata": metadata}
 

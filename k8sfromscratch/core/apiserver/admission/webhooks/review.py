@@ -124,33 +124,47 @@ def read_verdict(body: Any, version: str, uid: str, name: str, *, mutating: bool
     if not isinstance(allowed, bool | None):
         raise InvalidResponse("response.allowed is not a boolean")
     warnings = response.get("warnings") or []
-    if not isinstance(warnings, list) or not all(isinstance(text, str) for text in warnings):
+    if not isinstance(warnings, list) or not all(isinstance(text, str | None) for text in warnings):
         raise InvalidResponse("response.warnings is not a list of strings")
-    warning_texts = tuple(warnings)
-    patch = _decode_patch(response, version, mutating)
+    warning_texts = tuple(filter(None, warnings))
+    patch = _read_patch(response, version, mutating)
     if not allowed:
         return Verdict(_build_denial(response.get("status"), name), (), warning_texts)
-    return Verdict(None, patch, warning_texts)
+    return Verdict(None, _parse_patch(patch), warning_texts)
 
 
-def _decode_patch(response: Object, version: str, mutating: bool) -> tuple[Object, ...]:
+def _read_patch(response: Object, version: str, mutating: bool) -> bytes:
     text, kind = response.get("patch"), response.get("patchType")
     if not mutating:
         if version == "v1" and (text or kind is not None):
             raise InvalidResponse(f"validating webhook may not return response.{'patch' if text else 'patchType'}")
-        return ()
+        return b""
     if not text:
         if kind is not None and version == "v1":
             raise InvalidResponse("webhook returned response.patchType but not response.patch")
-        return ()
+        return b""
     if kind is None and version == "v1":
         raise InvalidResponse("webhook returned response.patch but not response.patchType")
     if kind not in (None, "JSONPatch"):
         raise InvalidResponse(f'unsupported patch type "{_truncate(kind)}"')
-    if not isinstance(text, str):
-        raise InvalidResponse("response.patch is not a base64 string")
     try:
-        operations = orjson.loads(base64.b64decode(text, validate=True))
+        return _decode_bytes(text)
+    except (ValueError, TypeError) as error:
+        raise InvalidResponse(f"response.patch is not base64-encoded JSON: {error}") from error
+
+
+def _decode_bytes(value: Any) -> bytes:
+    """Go reads bytes from base64 in any number of lines, and from a list of numbers. Raises ValueError, TypeError."""
+    if isinstance(value, list):
+        return bytes(value)
+    if not isinstance(value, str):
+        raise TypeError("it is not a string")
+    return base64.b64decode(value.replace("\r", "").replace("\n", ""), validate=True)
+
+
+def _parse_patch(patch: bytes) -> tuple[Object, ...]:
+    try:
+        operations = orjson.loads(patch or b"null")
     except ValueError as error:
         raise InvalidResponse(f"response.patch is not base64-encoded JSON: {error}") from error
     if operations is None:  # Go encodes a list without elements as null

@@ -17,8 +17,8 @@ from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
-from k8sfromscratch.component_base.tls.contexts import TlsFiles
-from k8sfromscratch.component_base.tls.same_subject import find_problem
+from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles
+from k8sfromscratch.component_base.tls.direct_issuer import find_problem
 from tests.support.effort import choose
 from tests.support.fakes.same_subject import AUTHORITY, Pair, build_names, issue
 
@@ -27,6 +27,8 @@ NAMES = build_names([HOST, "*.pods.example"])
 OTHER_SUBJECT = x509.Name.from_rfc4514_string("CN=other")
 FOR_CLIENTS = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.CLIENT_AUTH])
 ONLY_SIGNATURES = x509.KeyUsage(True, *[False] * 8)
+ONLY_COMMITMENT = x509.KeyUsage(False, True, *[False] * 7)
+ANY_PURPOSE = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE])
 UNKNOWN = x509.UnrecognizedExtension(x509.ObjectIdentifier("1.2.3.4"), b"\x05\x00")
 KEYS = {"ec": pki.make_key, "rsa": lambda: pki.make_key("rsa"), "ed25519": ed25519.Ed25519PrivateKey.generate}
 
@@ -137,12 +139,39 @@ def test_an_unfit_ca_is_rejected(create_authority: Callable[[], Pair], message: 
     assert problem is not None and problem.startswith(f"the certificate of the CA {message}")
 
 
-def test_only_a_change_of_the_kind_of_certificate_costs_a_handshake(connect: Connect) -> None:
+def test_only_the_first_disputed_certificate_costs_a_handshake(connect: Connect) -> None:
     authority = issue(None, AUTHORITY)
     bundle = trust(authority)
     usual = issue(authority, NAMES, subject=OTHER_SUBJECT)
     same = issue(authority, NAMES)
-    assert [connect(bundle, pair) for pair in (usual, same, same, usual, usual)] == [1, 2, 1, 2, 1]
+    assert [connect(bundle, pair) for pair in (usual, same, same, usual, usual)] == [1, 2, 1, 1, 1]
+
+
+@pytest.mark.parametrize("usage", [ANY_PURPOSE, ONLY_COMMITMENT])
+def test_usages_that_only_openssl_rejects_are_valid(connect: Connect, usage: x509.ExtensionType) -> None:
+    authority, alone = issue(None, AUTHORITY), issue(None, NAMES, usage)
+    connect(trust(authority), issue(authority, NAMES, usage, subject=OTHER_SUBJECT))
+    connect(trust(alone), alone)
+
+
+def test_the_second_ca_with_one_subject_is_trusted(connect: Connect) -> None:
+    authority = issue(None, AUTHORITY)
+    connect(trust(issue(None, AUTHORITY), authority), issue(authority, NAMES, subject=OTHER_SUBJECT))
+
+
+def test_a_common_name_is_no_name_of_the_server(connect: Connect) -> None:
+    alone = issue(None)
+    with pytest.raises(ssl.SSLCertVerificationError, match="not valid for"):
+        connect(trust(alone), alone)
+
+
+def test_unreadable_parts_of_a_bundle_are_skipped(connect: Connect) -> None:
+    authority = issue(None, AUTHORITY)
+    pem = pki.certificate_pem(authority.certificate)
+    unreadable = "# Főtanúsítvány\n".encode() + pem[:93] + b"-----END CERTIFICATE-----\n"
+    connect(CaBundle(unreadable + pem + pem[:93]), issue(authority, NAMES))
+    with pytest.raises(TlsError, match="contains no certificate"):
+        CaBundle(unreadable)
 
 
 def test_the_client_sends_its_certificate(connect: Connect, tmp_path: Path) -> None:

@@ -41,7 +41,9 @@ def _alter(**changes: Any) -> Callable[[Request], Awaitable[Response]]:
     return answer
 
 
+LONG_PATCH = orjson.dumps([{"op": "add", "path": "/data/long", "value": "x" * 80}])
 BAD = [
+    ("mutating", _fixed(207, b"{}"), "returned 207"),
     ("mutating", _hang, "context deadline exceeded"),
     ("mutating", _fixed(500, b"oops"), "returned 500"),
     ("mutating", _fixed(302, b"", Location="https://127.0.0.1:1/elsewhere"), "returned 302"),
@@ -114,6 +116,30 @@ def test_the_patch_null_changes_nothing(setting: Any) -> None:
         s.hooks.raw = _alter(patch=base64.b64encode(b"null").decode(), patchType="JSONPatch")
         await s.configure("mutating", "m", s.webhook("idle"))
         assert (await s.create())["data"] == {"k": "v"}
+
+    setting(test)
+
+
+@pytest.mark.parametrize("patch", [base64.encodebytes(LONG_PATCH).decode(), list(LONG_PATCH)], ids=["lines", "numbers"])
+def test_a_patch_has_each_encoding_that_go_reads(setting: Any, patch: Any) -> None:
+    async def test(s: Setting) -> None:
+        s.hooks.raw = _alter(patch=patch, patchType="JSONPatch", warnings=[None])
+        await s.configure("mutating", "m", s.webhook("add"))
+        assert (await s.create())["data"] == {"k": "v", "long": "x" * 80}
+
+    setting(test)
+
+
+@pytest.mark.parametrize(("start", "text"), [(b"\xef\xbb\xbf", b"no"), (b"", b"caf\xe9"), (b"", b"\\ud83d")])
+def test_a_denial_counts_despite_its_encoding_and_its_patch(setting: Any, start: bytes, text: bytes) -> None:
+    async def deny(request: Request) -> Response:
+        answer = await _alter(allowed=False, status={"message": "TEXT"}, patch="e30=", patchType="JSONPatch")(request)
+        return Response(200, start + answer.body.replace(b"TEXT", text))
+
+    async def test(s: Setting) -> None:
+        s.hooks.raw = deny
+        await s.configure("mutating", "m", s.webhook("check", failurePolicy="Ignore"))
+        assert "denied the request" in (await s.create(status=400))["message"]
 
     setting(test)
 

@@ -132,10 +132,11 @@ def test_invalid_tokens_are_rejected(tmp_path: Path) -> None:
         )
         unsigned = jwt.encode({"iss": issuer.url, "aud": "kubernetes", "sub": "ann", "exp": future}, None, "none")
         tokens = [issuer.token(aud="other"), issuer.token(exp=past), issuer.token(exp=None), issuer.token(nbf=future)]
+        tokens += [issuer.token(aud=audience) for audience in (1, {"kubernetes": 1}, [["kubernetes"]])]
         for token in (*tokens, issuer.token(iss="https://other.example.com"), forged, unsigned):
             with pytest.raises(Unauthorized):
                 await user(authenticator, token)
-        assert (await user(authenticator, issuer.token())).name.endswith("#ann")
+        assert (await user(authenticator, issuer.token(nbf=None))).name.endswith("#ann")
 
     run(story, tmp_path)
 

@@ -1,7 +1,7 @@
-"""Verifies a server's certificate that has the same subject as its CA (RFC 5280 §6.1). `ca_bundle` explains the need.
+"""Verifies a server's certificate if the bundle contains it or its issuer. `ca_bundle` explains the need.
 
-The chain has only two certificates: the CA must be in the bundle. The verifier of `cryptography` is no alternative,
-because it rejects Ed25519 keys, which OpenSSL and Go accept.
+The verifier of `cryptography` is no alternative, because it rejects Ed25519 keys, which OpenSSL and Go accept.
+Source: RFC 5280 §6.1.
 """
 
 from datetime import datetime
@@ -16,7 +16,13 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 E = TypeVar("E", bound=x509.ExtensionType)
 
-_CHECKED_EXTENSIONS = (x509.BasicConstraints, x509.KeyUsage, x509.ExtendedKeyUsage, x509.SubjectAlternativeName)
+_CHECKED_EXTENSIONS = (
+    x509.BasicConstraints,
+    x509.CertificatePolicies,  # any policy is acceptable
+    x509.ExtendedKeyUsage,
+    x509.KeyUsage,
+    x509.SubjectAlternativeName,
+)
 _SERVER_USAGES = frozenset({ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE})
 _RSA_BITS_MIN = 2048
 _CURVE_BITS_MIN = 224
@@ -39,20 +45,24 @@ def find_problem(der: bytes, bundle: bytes, host: str, now: datetime) -> str | N
 
 
 def _find_problem(server: x509.Certificate, bundle: list[x509.Certificate], host: str, now: datetime) -> str | None:
-    if server.subject != server.issuer:
-        return "the certificate does not have the subject of its CA"
+    if server not in bundle and (problem := _find_trust_problem(server, bundle, now)):
+        return problem
+    if problem := _find_common_problem(server, now):
+        return f"the certificate {problem}"
+    if not _is_valid_for(server, host):
+        return f"the certificate is not valid for {host!r}"
+    return None
+
+
+def _find_trust_problem(server: x509.Certificate, bundle: list[x509.Certificate], now: datetime) -> str | None:
     issuers = [authority for authority in bundle if _is_signed_by(server, authority)]
     if not issuers:
         return "self-signed certificate, or signed by an unknown authority: no CA of the bundle has signed it"
     issuer_problems = [_find_issuer_problem(issuer, now) for issuer in issuers]
     if all(issuer_problems):
         return f"the certificate of the CA {issuer_problems[0]}"
-    if problem := _find_common_problem(server, now):
-        return f"the certificate {problem}"
     if isinstance(server.signature_hash_algorithm, hashes.SHA1 | hashes.MD5):
         return "the certificate has a signature with a weak hash"
-    if not _is_valid_for(server, host):
-        return f"the certificate is not valid for {host!r}"
     return None
 
 
@@ -71,7 +81,7 @@ def _find_issuer_problem(issuer: x509.Certificate, now: datetime) -> str | None:
     if not is_authority or (usage is not None and not usage.key_cert_sign):
         return "may not sign certificates"
     if _find_extension(issuer, x509.NameConstraints) is not None:
-        return "has name constraints: give the server's certificate another subject than the CA's"
+        return "has name constraints: give the server's certificate its own subject, and key identifiers"
     return _find_common_problem(issuer, now)
 
 
