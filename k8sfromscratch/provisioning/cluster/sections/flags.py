@@ -70,17 +70,19 @@ COMPONENTS = {
     "kubelet_flags": Component(
         "kubelet",
         "KubeletFlags",
-        _reserve("hostname_override cluster_dns", cluster_domain="cluster_domain"),
+        _reserve("hostname_override cluster_dns healthz_port", cluster_domain="cluster_domain"),
         ("anonymous_auth", "authorization_mode", "read_only_port"),
     ),
     "kube_proxy_flags": Component("proxy", "ProxyFlags", _reserve("hostname_override", cluster_cidr="pod_cidr")),
     "flannel_flags": Component(
         "flannel",
         "FlannelFlags",
-        _reserve("node_name public_ip public_ipv6 cni_conf_file", cluster_cidr="pod_cidr", backend="backend"),
+        _reserve(
+            "node_name public_ip public_ipv6 cni_conf_file healthz_port", cluster_cidr="pod_cidr", backend="backend"
+        ),
     ),
     "cri_dockerd_flags": Component("cri_dockerd", "DockerFlags"),
-    "balancer_flags": Component("balancer", "BalancerFlags", _reserve("port backends")),
+    "balancer_flags": Component("balancer", "BalancerFlags", _reserve("port backends healthz_port")),
     "log_collector_flags": Component("log_collector", "LogCollectorFlags"),
 }
 """By the name of the setting."""

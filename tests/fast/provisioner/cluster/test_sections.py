@@ -21,6 +21,7 @@ CHART = {"chart": "oci://registry.example.org/shop", "release": "shop", "version
     [
         ({"etcd_flags": "--snapshots=1"}, "etcd_flags: unknown flag: --snapshots"),
         ({"etcd_flags": "--data-dir /srv"}, "--data-dir cannot be set"),
+        ({"kubelet_flags": "--healthz-port=10300"}, "--healthz-port cannot be set"),
         ({"apiserver_flags": "--event-ttl=soon"}, "invalid value for --event-ttl"),
         ({"apiserver_flags": "--profiling=perhaps"}, "neither true nor false"),
         ({"control_plane": "single", "nodes": {"m": {"apiserver_flags": "--workers=2"}}}, "control_plane: separate"),
