@@ -32,6 +32,10 @@ VARIABLES = {
     "client-cert": "SSL_CLIENT_CERT",
 }
 """The variable of uv for a setting of pip. Other users of the host could read a URL's password in a command line."""
+FAILED = (
+    "The Python packages were not installed. Check this host's network, pip's index and proxy (`pip config list`), and"
+    " the free space (`df -h`). Then run the command again to continue."
+)
 TRUE = ("1", "true", "yes", "on", "y", "t")
 
 
@@ -76,6 +80,11 @@ def is_present(link: str) -> bool:
     return bool(parts.scheme) or os.path.exists(link)
 
 
+def run_pip(command: Sequence[str | Path]) -> str:
+    """Keeps pip's messages for a failure, because after Ctrl-C they are a traceback. Raises CalledProcessError."""
+    return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+
+
 def install_pip() -> None:
     """Installs the wheel of ensurepip. ensurepip itself needs seconds to compile modules that we never use."""
     folders = (sysconfig.get_config_var("WHEEL_PKG_DIR"), Path(ensurepip.__file__).with_name("_bundled"))
@@ -88,29 +97,46 @@ def install_pip() -> None:
         "--no-compile",
         "--ignore-installed",
     )
-    subprocess.check_call([sys.executable, wheel / "pip", "install", *options, wheel])
+    run_pip([sys.executable, wheel / "pip", "install", *options, wheel])
 
 
-def install_uv() -> int:
+def install_uv() -> None:
     if not Path(sysconfig.get_path("scripts"), "pip").exists():  # pip writes this file last
         install_pip()
     (pin,) = re.findall(r"^uv==.*\n(?: +--hash=.*\n)+", LOCK.read_text(), re.MULTILINE)
     with tempfile.NamedTemporaryFile("w", suffix=".txt") as file:
         file.write(pin)
         file.flush()
-        return subprocess.call([*PIP, "install", "--quiet", "--no-deps", "--require-hashes", "-r", file.name])
+        run_pip([*PIP, "install", "--quiet", "--no-deps", "--require-hashes", "-r", file.name])
 
 
-def install(arguments: Sequence[str]) -> int:
-    settings = parse_settings(subprocess.check_output([*PIP, "config", "list"], text=True))
-    command = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--python", sys.executable, *arguments]
+def install(arguments: Sequence[str]) -> None:
+    settings = parse_settings(run_pip([*PIP, "config", "list"]))
+    uv = Path(sysconfig.get_path("scripts"), "uv")
+    command = [str(uv), "pip", "install", "--quiet", "--python", sys.executable, *arguments]
     if settings.get("no-index", "").lower() in TRUE:
         command.append("--no-index")
     # pip works without a home directory, but uv would fail to create its cache.
     if not ({"UV_CACHE_DIR", "XDG_CACHE_HOME"} & os.environ.keys() or os.access(os.path.expanduser("~"), os.W_OK)):
         command.append("--no-cache")
-    return subprocess.call(command, env=build_variables(settings, os.environ))
+    subprocess.check_call(command, env=build_variables(settings, os.environ))
+
+
+def main(arguments: Sequence[str]) -> str | None:
+    """Returns the message of a failure."""
+    try:
+        if arguments == ["--uv"]:
+            install_uv()
+        else:
+            install(arguments)
+    except KeyboardInterrupt:
+        return "Interrupted. Run the command again to continue."
+    except subprocess.CalledProcessError as error:
+        return f"{error.stderr or ''}{FAILED}"
+    except OSError as error:
+        return f"{error}\n{FAILED}"
+    return None
 
 
 if __name__ == "__main__":
-    sys.exit(install_uv() if sys.argv[1:] == ["--uv"] else install(sys.argv[1:]))
+    sys.exit(main(sys.argv[1:]))

@@ -123,8 +123,12 @@ def _start(argv: Sequence[str | Path], *, stdin: int, stdout: int) -> Iterator[s
 
 
 def _build_failure(argv: Sequence[str | Path], status: int, output: str) -> CommandFailed:
-    remedies = "".join(f"\nWhat to do: {remedy}" for sign, remedy in REMEDIES.items() if sign in output)
-    return CommandFailed(f"{shlex.join(map(str, argv))} ended with {status}: {output}{remedies}")
+    """If the cause is known, the message has only its line."""
+    for sign, remedy in REMEDIES.items():
+        if lines := [line for line in output.splitlines() if sign in line]:
+            output = f"{lines[-1]}\nWhat to do: {remedy}"
+            break
+    return CommandFailed(f"{shlex.join(map(str, argv))} ended with {status}: {output}")
 
 
 def _build_missing_tool_error(program: str) -> MissingTool:

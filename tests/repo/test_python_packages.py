@@ -6,11 +6,13 @@ import subprocess
 import sys
 import tomllib
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from packaging.requirements import Requirement
 
 from k8sfromscratch.provisioning.paths import ROOT
+from tools import install_packages
 from tools.install_packages import build_variables, parse_settings
 
 FILE = tomllib.loads((ROOT / "pyproject.toml").read_text())
@@ -83,3 +85,13 @@ def test_uv_gets_the_settings_of_pip(tmp_path: Path) -> None:
 def test_the_users_index_for_uv_wins(variable: str) -> None:
     variables = build_variables({"index-url": "https://pip.example"}, {variable: "https://uv.example"})
     assert "https://pip.example" not in variables.values()
+
+
+def test_a_failed_installation_says_what_to_check() -> None:
+    message = install_packages.main(["--offline", "--dry-run", "--no-cache", "--no-index", "no-such-package"])
+    assert message is not None and "Check this host's network" in message
+
+
+def test_an_interrupted_installation_has_no_traceback(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(subprocess, "run", Mock(side_effect=KeyboardInterrupt))
+    assert install_packages.main(["--uv"]) == "Interrupted. Run the command again to continue."

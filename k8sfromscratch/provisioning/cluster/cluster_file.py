@@ -22,7 +22,7 @@ import yaml
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.provisioning.cluster.settings import describe_problem
 from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME
-from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.errors import SpecError, describe_os_error
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.permissions import write_private
 from k8sfromscratch.provisioning.plan import hide_secrets
@@ -56,6 +56,8 @@ class ClusterFile:
         try:
             text = path.read_text(encoding="utf-8")
             values = yaml_limits.load(text)
+        except PermissionError as error:
+            raise SpecError(describe_os_error(error, path)) from error
         except OSError as error:
             raise SpecError(f"{path}: {error.strerror}") from error
         except yaml.MarkedYAMLError as error:

@@ -155,7 +155,10 @@ class LabCluster(ManagedCluster):
         surplus = spec.surplus(existing)
         is_running = all(existing.get(name) for name in self.machine_names)
         data = {**data, "deletes_machines": True} if surplus else data
+        ports = self.provider.plan_ports()
         outcome = pyinfra.run([DEPLOY], data, None if is_running else self._prepare)
+        if outcome.status == 0:
+            outcome.applied = replace(outcome.applied, changes=(*ports, *outcome.applied.changes))
         if outcome.status != 0 or pyinfra.has_limit:
             return outcome
         if not data.get("prune"):

@@ -25,6 +25,8 @@ from k8sfromscratch.provisioning.long_steps import Lines, LongStep
 from k8sfromscratch.provisioning.runner.events import THIS_HOST, Event, Timings
 
 REFRESHES_PER_S = 8
+_FIRST_PHASES = {"Machine": "waiting for the machine", "Look": "reading its state"}
+"""Words for the phases before the roles, which have no named steps."""
 
 
 @dataclass
@@ -171,7 +173,7 @@ class Progress:
             return self._activity or "pyinfra starts"
         name, row = min(busy, key=lambda entry: entry[1].place)
         others = f" (and {len(busy) - 1} more)" if len(busy) > 1 else ""
-        return f"{name}{others}: {row.describe()}"
+        return f"{name}{others}: {_FIRST_PHASES.get(row.describe(), row.describe())}"
 
     @property
     def is_complete(self) -> bool:

@@ -64,8 +64,20 @@ class Outcome:
         result = f"Deployed version {__version__} in {self.took_s:.1f} s ({self.applied.describe_count()})."
         advice = "Use it with" if shutil.which("kubectl") else f"Install kubectl ({GUIDES['kubectl']}), and run"
         state = f"The cluster {name} {describe_readiness(cni)}. {advice}:\n"
-        commands = f"    export KUBECONFIG={shlex.quote(str(kubeconfig))}\n    kubectl get nodes\n"
+        commands = "".join(f"    {command}\n" for command in _list_first_commands(name, kubeconfig))
         return "\n".join((result, *self.applied.summarize(), state, commands))
+
+
+def _list_first_commands(name: str, kubeconfig: Path) -> list[str]:
+    """After sudo, only root can read the kubeconfig, so the user needs a copy."""
+    file = shlex.quote(str(kubeconfig))
+    if os.environ.get("SUDO_UID", "0") == "0":
+        return [f"export KUBECONFIG={file}", "kubectl get nodes"]
+    return [
+        f"export KUBECONFIG=$HOME/{name}.kubeconfig",
+        f'(umask 077; sudo cat {file} >"$KUBECONFIG")',
+        "kubectl get nodes",
+    ]
 
 
 @dataclass(frozen=True)

@@ -19,3 +19,8 @@ def test_a_program_does_not_consume_the_input_of_the_user(setup: str) -> None:
     """`kfs image load -` runs ssh before it reads the archive."""
     script = f"{setup}\nfrom k8sfromscratch.provisioning.shell import run\nprint([run(['cat']), input()])"
     assert run([sys.executable, "-c", script], stdin="archive") == "['', 'archive']\n"
+
+
+def test_a_known_cause_replaces_the_other_output() -> None:
+    with pytest.raises(CommandFailed, match=r"ended with 1: No space left on device\nWhat to do: free some space"):
+        run(["sh", "-c", "cat >&2; exit 1"], stdin="Traceback\nNo space left on device\nmore\n")

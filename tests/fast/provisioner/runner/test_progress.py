@@ -6,6 +6,7 @@ import errno
 import io
 import json
 import os
+import subprocess
 from collections.abc import Callable
 from pathlib import Path
 from types import ModuleType
@@ -57,6 +58,7 @@ def test_the_last_lines_have_the_changes_the_version_and_the_state(
 ) -> None:
     outcome = Outcome(0, 2, applied=Plan(tuple(Change("m", "update", name) for name in "aab")))
     monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.delenv("SUDO_UID", raising=False)
     assert "is ready. Install kubectl (https://" in outcome.describe_success("a", "flannel", tmp_path)
     (tmp_path / "kubectl").touch(0o755)
     lines = outcome.describe_success("a", "flannel", Path("/my home/admin.kubeconfig")).splitlines()
@@ -67,6 +69,16 @@ def test_the_last_lines_have_the_changes_the_version_and_the_state(
         "    export KUBECONFIG='/my home/admin.kubeconfig'",
     ]
     assert "ready" not in outcome.describe_success("a", "none", Path("admin.kubeconfig"))
+
+
+def test_after_sudo_the_last_lines_give_the_user_a_kubeconfig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SUDO_UID", "1000")
+    original = tmp_path / "root's file"
+    original.write_text("secret")
+    commands = Outcome(0).describe_success("a", "flannel", original).partition(":\n\n")[2]
+    script = f'HOME="$0"; sudo() {{ "$@"; }}; kubectl() {{ cat "$KUBECONFIG"; }}\n{commands}'
+    assert subprocess.check_output(["sh", "-c", script, tmp_path], text=True) == "secret"
+    assert (tmp_path / "a.kubeconfig").stat().st_mode & 0o777 == 0o600
 
 
 def test_with_timings_each_phase_of_a_host_is_a_line(tmp_path: Path) -> None:

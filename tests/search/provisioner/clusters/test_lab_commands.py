@@ -21,7 +21,7 @@ def read_status(cluster: Cluster) -> list[str]:
 
 
 def test_the_life_of_a_lab(cluster: Cluster) -> None:
-    assert f"export KUBECONFIG={cluster.kubeconfig}" in cluster.kfs("apply").stdout
+    assert str(cluster.kubeconfig) in cluster.kfs("apply").stdout
     assert cluster.apply()["changes"] == []
     assert read_status(cluster) == ["running"]
     assert cluster.kfs("ssh", "master-1", "--", "hostname; exit 7", status=7).stdout == "master-1\n"

@@ -78,7 +78,7 @@ def change_ports(cluster: Cluster) -> None:
     assert [(change["action"], change["subject"]) for change in changes] == [
         ("create", f"port 18081:master-1:{NODE_PORT}/tcp")
     ]
-    cluster.apply()
+    assert "create port 18081" in cluster.kfs("apply").stdout
     wait_until(lambda: fetch(18081))
     cluster.write(ports=[f"18082:{NODE_PORT}"])
     with socket.create_server(("127.0.0.1", 18082)):
