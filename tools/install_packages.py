@@ -15,6 +15,7 @@ import subprocess
 import sys
 import sysconfig
 import tempfile
+import zlib
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -110,8 +111,17 @@ def install_uv() -> None:
         run_pip([*PIP, "install", "--quiet", "--no-deps", "--require-hashes", "-r", file.name])
 
 
+def read_settings() -> dict[str, str]:
+    try:
+        return parse_settings(run_pip([*PIP, "config", "list"]))
+    except subprocess.CalledProcessError:
+        install_pip()  # uv was interrupted while it replaced pip
+        return parse_settings(run_pip([*PIP, "config", "list"]))
+
+
 def install(arguments: Sequence[str]) -> None:
-    settings = parse_settings(run_pip([*PIP, "config", "list"]))
+    """uv takes a half-written package for installed, so a file marks each installation until it has ended."""
+    settings = read_settings()
     uv = Path(sysconfig.get_path("scripts"), "uv")
     command = [str(uv), "pip", "install", "--quiet", "--python", sys.executable, *arguments]
     if settings.get("no-index", "").lower() in TRUE:
@@ -119,7 +129,12 @@ def install(arguments: Sequence[str]) -> None:
     # pip works without a home directory, but uv would fail to create its cache.
     if not ({"UV_CACHE_DIR", "XDG_CACHE_HOME"} & os.environ.keys() or os.access(os.path.expanduser("~"), os.W_OK)):
         command.append("--no-cache")
+    unfinished = Path(sys.prefix, f"unfinished-{zlib.crc32(repr(arguments).encode()):x}")
+    if unfinished.exists():
+        command.append("--reinstall")
+    unfinished.touch()
     subprocess.check_call(command, env=build_variables(settings, os.environ))
+    unfinished.unlink(missing_ok=True)
 
 
 def main(arguments: Sequence[str]) -> str | None:

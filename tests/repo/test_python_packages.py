@@ -87,9 +87,23 @@ def test_the_users_index_for_uv_wins(variable: str) -> None:
     assert "https://pip.example" not in variables.values()
 
 
-def test_a_failed_installation_says_what_to_check() -> None:
-    message = install_packages.main(["--offline", "--dry-run", "--no-cache", "--no-index", "no-such-package"])
-    assert message is not None and "Check this host's network" in message
+def test_a_failed_installation_gives_advice_and_is_repeated_completely(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    uv = Mock(side_effect=[subprocess.CalledProcessError(1, "uv"), 0, 0])
+    monkeypatch.setattr(subprocess, "check_call", uv)
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+    messages = [install_packages.main(["a"]) for _ in range(3)]
+    assert messages == [install_packages.FAILED, None, None]
+    assert ["--reinstall" in call.args[0] for call in uv.call_args_list] == [False, True, False]
+
+
+def test_a_half_removed_pip_is_installed_again(tmp_path: Path) -> None:
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path], check=True)
+    (packages,) = tmp_path.glob("lib/*/site-packages")
+    (packages / "pip").mkdir()
+    program = "from tools.install_packages import read_settings; read_settings()"
+    subprocess.run([tmp_path / "bin/python", "-c", program], cwd=ROOT, check=True)
 
 
 def test_an_interrupted_installation_has_no_traceback(monkeypatch: pytest.MonkeyPatch) -> None:
