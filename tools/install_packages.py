@@ -9,12 +9,15 @@ index, proxy and certificates for pip. This program passes them on. It needs onl
 
 import ast
 import ensurepip
+import itertools
 import os
 import re
 import subprocess
 import sys
 import sysconfig
 import tempfile
+import threading
+import time
 import zlib
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -37,6 +40,8 @@ FAILED = (
     "The Python packages were not installed. Check this host's network, pip's index and proxy (`pip config list`), and"
     " the free space (`df -h`). Then run the command again to continue."
 )
+LINE_S = 15
+"""The longest time without a sign of progress."""
 TRUE = ("1", "true", "yes", "on", "y", "t")
 
 
@@ -137,6 +142,12 @@ def install(arguments: Sequence[str]) -> None:
     unfinished.unlink(missing_ok=True)
 
 
+def report_time() -> None:
+    for waited_s in itertools.count(LINE_S, LINE_S):
+        time.sleep(LINE_S)
+        print(f"Installing Python packages ({waited_s} s)", file=sys.stderr, flush=True)
+
+
 def main(arguments: Sequence[str]) -> str | None:
     """Returns the message of a failure."""
     try:
@@ -154,4 +165,5 @@ def main(arguments: Sequence[str]) -> str | None:
 
 
 if __name__ == "__main__":
+    threading.Thread(target=report_time, daemon=True).start()
     sys.exit(main(sys.argv[1:]))

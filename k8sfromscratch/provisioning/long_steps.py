@@ -11,8 +11,9 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from k8sfromscratch.provisioning.parallel import raise_if_canceled
 
@@ -75,14 +76,20 @@ def remove_display(display: Display) -> None:
 
 
 @contextmanager
-def track(text: str, total_bytes: int = 0) -> Iterator[LongStep]:
-    """Displays a step while the block runs. Raises `parallel.Canceled` instead of starting it."""
+def track(text: str, total_bytes: int = 0, *, folder: Path | None = None) -> Iterator[LongStep]:
+    """Displays a step while the block runs. Raises `parallel.Canceled` instead of starting it.
+
+    If another program downloads into `folder`, the size of its files is the progress.
+    """
     raise_if_canceled()
     step = LongStep(text, total_bytes)
     ended = threading.Event()
 
     def report() -> None:
         while not ended.wait(REPORT_S):
+            if folder is not None:
+                with suppress(OSError):  # the program moves its files
+                    step.done_bytes = sum(file.stat().st_size for file in folder.rglob("*") if file.is_file())
             _displays[-1](step)
 
     reporter = threading.Thread(target=report, daemon=True)

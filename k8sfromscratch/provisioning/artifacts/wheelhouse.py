@@ -7,8 +7,10 @@ package: a changed pin is new code for the machines, which a plan shows and a ro
 """
 
 import hashlib
+import os
 import re
 import sys
+import tempfile
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -122,8 +124,13 @@ class Wheelhouse:
         return {pin.name: files[pin.name] for pin in self.pins}
 
     def _download(self) -> None:
-        with track(f"Downloading {len(self.pins)} Python packages"), new_directory(self.directory) as fresh:
+        with (
+            new_directory(self.directory) as fresh,
+            tempfile.TemporaryDirectory(dir=fresh) as downloads,
+            track(f"Downloading {len(self.pins)} Python packages", folder=Path(downloads)),
+        ):
             listed = fresh / "requirements.txt"
             listed.write_text("".join(f"{pin}\n" for pin in self.pins))
             options = ("--quiet", "--disable-pip-version-check", "--no-deps", "--require-hashes", *self.pip_options)
-            run([sys.executable, "-m", "pip", "download", *options, f"--dest={fresh}", "-r", listed], timeout_s=900)
+            command = [sys.executable, "-m", "pip", "download", *options, f"--dest={fresh}", "-r", str(listed)]
+            run(command, timeout_s=900, env={**os.environ, "TMPDIR": downloads})

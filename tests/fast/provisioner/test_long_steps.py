@@ -69,3 +69,12 @@ def test_silence_ends_with_the_running_operation(tmp_path: Path, monkeypatch: py
             progress.handle(Event("begin", name, "Members", place=4, of=9))
             progress.handle(Event("start", name, "Members", "Departed machines"))
         screen.wait_for(" s: master-1 (and 1 more): Members | Departed machines, step 5 of 9\n")
+
+
+def test_the_files_of_another_program_are_the_progress(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    screen = Screen()
+    monkeypatch.setattr(long_steps, "_displays", [lambda step: screen.write(step.describe_bytes())])
+    (tmp_path / "a").mkdir()
+    (tmp_path / "a/file").write_bytes(bytes(2 * 10**6))
+    with track("Downloading", folder=tmp_path):
+        screen.wait_for("2 MB")
