@@ -34,6 +34,7 @@ def test_surplus_machines(
         names=lambda: dict.fromkeys(("master-1", "worker-1", *SURPLUS), True),
         check_changes=lambda: None,
         list_warnings=list,
+        plan_ports=list,
         state_directory=state_directory,
         variables={},
         has_state=lambda: True,
