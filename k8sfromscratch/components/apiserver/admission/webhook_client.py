@@ -23,7 +23,6 @@ import orjson
 
 from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.regexes import replace_surrogates
 from k8sfromscratch.api.urls import urlsplit
 from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
 from k8sfromscratch.component_base.tls.contexts import TlsError
@@ -184,7 +183,7 @@ def _decode_tolerantly(body: bytes) -> Any:
     """Accepts a byte order mark, and replaces invalid characters. Raises CallFailed."""
     try:
         text = json.dumps(json.loads(body.decode("utf-8-sig", "replace")), ensure_ascii=False)
-        return orjson.loads(replace_surrogates(text))
+        return orjson.loads(text.encode(errors="replace"))
     except (ValueError, RecursionError) as error:
         raise CallFailed(f"the response is not JSON: {error}") from error
 
