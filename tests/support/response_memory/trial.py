@@ -26,6 +26,8 @@ from tests.support.slow_clients.servers import run_apiserver
 
 STREAMING_MB = 20
 """What a response may cost while its client keeps up. The benchmark has the same goal for a list of 100 MB."""
+PROTOBUF_MB = 8
+"""The conversion frees large blocks, which the heap reuses in no fixed order: one list has taken 11 to 22 MB."""
 SHARE_MB = {"one": 84, "many": 84, "users": 118}
 """docs/security.md, "Bytes in flight": 48 MiB of buffers, and 64 MiB of bodies, of which one user gets less than half."""
 ABORT_MB = 600
@@ -65,6 +67,7 @@ def compute_limit_mb(case: Case) -> int:
     # A write has the old object, the new one and their managed fields.
     decoded_copies = 3 if case.verb in ("create", "update", "patch", "deletecollection") else 1
     working_mb = STREAMING_MB + decoded_copies * SHAPES[case.shape].decoded_mb
+    working_mb += PROTOBUF_MB if case.format == "protobuf" else 0
     return working_mb if case.is_single_fast_reader and not case.is_writing else working_mb + SHARE_MB[case.crowd]
 
 
