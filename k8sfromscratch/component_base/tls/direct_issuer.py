@@ -9,10 +9,12 @@ from ipaddress import ip_address
 from typing import TypeVar
 
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID
+
+from k8sfromscratch.core.lifecycle.renewal import is_issued_by
 
 E = TypeVar("E", bound=x509.ExtensionType)
 
@@ -55,7 +57,7 @@ def _find_problem(server: x509.Certificate, bundle: list[x509.Certificate], host
 
 
 def _find_trust_problem(server: x509.Certificate, bundle: list[x509.Certificate], now: datetime) -> str | None:
-    issuers = [authority for authority in bundle if _is_signed_by(server, authority)]
+    issuers = [authority for authority in bundle if is_issued_by(server, authority)]
     if not issuers:
         return "self-signed certificate, or signed by an unknown authority: no CA of the bundle has signed it"
     issuer_problems = [_find_issuer_problem(issuer, now) for issuer in issuers]
@@ -64,14 +66,6 @@ def _find_trust_problem(server: x509.Certificate, bundle: list[x509.Certificate]
     if isinstance(server.signature_hash_algorithm, hashes.SHA1 | hashes.MD5):
         return "the certificate has a signature with a weak hash"
     return None
-
-
-def _is_signed_by(server: x509.Certificate, authority: x509.Certificate) -> bool:
-    try:
-        server.verify_directly_issued_by(authority)
-    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
-        return False
-    return True
 
 
 def _find_issuer_problem(issuer: x509.Certificate, now: datetime) -> str | None:
