@@ -21,14 +21,14 @@ from k8sfromscratch.provisioning.providers import host_ports
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.libvirt.box import Box
 from k8sfromscratch.provisioning.shell import run
-from tests.runners.lab_steps import CI_LAB_TESTS, EMULATED
+from tests.runners.lab_steps import CI_LAB_TESTS
 from tests.search.provisioner.clusters.waiting import wait_until
 from tests.support.docker_host import DockerHost
 from tests.vm import qemu
 
-pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
+pytestmark = [pytest.mark.vm, pytest.mark.timeout(3 * 3600)]
 
-TIMEOUT_S = 3600
+TIMEOUT_S = 2 * 3600
 NUMBER = 76
 MACHINE_CIDR = f"10.{NUMBER}.0.0/24"
 TAP_HERE, TAP_THERE = f"10.253.{NUMBER}.1", f"10.253.{NUMBER}.2"
@@ -109,10 +109,10 @@ def using(engine: str, machine: qemu.VirtualMachine, directory: Path, workers: i
 
 
 def test_a_lab_in_docker_passes_the_labs_tests(machine: qemu.VirtualMachine, tmp_path: Path) -> None:
-    with using("docker", machine, tmp_path, workers=1) as run_module:
+    with using("docker", machine, tmp_path, workers=2) as run_module:
         run_module("k8sfromscratch.cli", "cluster", "apply", "--file=inventories/lab.yaml")
         machine.ssh("iptables --insert DOCKER-USER --in-interface eth1 --jump ACCEPT")
-        run_module("pytest", "--verbose", f"--timeout={TIMEOUT_S}", "-m", EMULATED, *CI_LAB_TESTS)
+        run_module("pytest", "--verbose", "--durations=10", f"--timeout={TIMEOUT_S}", *CI_LAB_TESTS)
 
 
 def test_a_lab_in_podman_passes_the_check(machine: qemu.VirtualMachine, tmp_path: Path) -> None:
