@@ -22,7 +22,7 @@ from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import resize_machines
 from k8sfromscratch.provisioning.rollout.rollout import confirm_rollout, report_health, roll_out
 from k8sfromscratch.provisioning.volumes.moves import move_volumes
-from k8sfromscratch.roles.addons import addons
+from k8sfromscratch.roles.addons import addons, dns_pods
 from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.backup import backup
 from k8sfromscratch.roles.base import base
@@ -60,7 +60,7 @@ def cluster() -> None:
     procedure(remove_replaced_nodes)
     if machine.is_master:
         if machine.is_new:  # the first nodes need the add-ons' permissions
-            addons()
+            addons(with_dns_pods=False)
         registry()
 
     # Each machine is a node.
@@ -72,11 +72,13 @@ def cluster() -> None:
     procedure(roll_out)
     if machine.is_master and not machine.is_new:
         addons()
-    renewal()
-    backup()
 
     # If the changed cluster is not healthy, all machines go back.
     node_ready()
+    if machine.is_master and machine.is_new:
+        dns_pods()
+    renewal()
+    backup()
     procedure(settle_addons)
     checks()
     procedure(confirm_rollout)

@@ -45,8 +45,11 @@ HOST_NAME = "host.kfs.internal"
 
 
 @role("Add-ons")
-def addons(machine: Machine) -> None:
-    """Applies the add-ons, and writes the administrator's kubeconfig. Call it on masters, after `control_plane`."""
+def addons(machine: Machine, *, with_dns_pods: bool = True) -> None:
+    """Applies the add-ons, and writes the administrator's kubeconfig. Call it on masters, after `control_plane`.
+
+    Without `with_dns_pods`, call the role `dns_pods` later.
+    """
     if _is_partial_upgrade(machine):
         machine.deployment.report.notes.append("the add-ons keep their version until a deployment reaches all machines")
         return
@@ -55,8 +58,20 @@ def addons(machine: Machine) -> None:
     files("Manifests", [machine.kubeconfig("admin"), machine.kubeconfig("super-admin"), *manifests])
     if machine is machine.deployment.leading_master:
         _report_waiting_taints(machine)
-        _applied("Objects", manifests)
+        objects = [manifest for text in texts.values() for manifest in read_manifests(text)]
+        _applied("Objects", [manifest for manifest in objects if with_dns_pods or not _runs_dns(manifest)])
         control_host_file("The administrator's kubeconfig", machine.pki.administrators_kubeconfig())
+
+
+@role("DNS")
+def dns_pods(machine: Machine) -> None:
+    """Starts the cluster's DNS. Call it on masters after `node_ready`, so that the replicas get different nodes."""
+    if machine is machine.deployment.leading_master:
+        _applied("Its Deployment", [*filter(_runs_dns, read_manifests(render_addons(machine)["dns"]))])
+
+
+def _runs_dns(manifest: Object) -> bool:
+    return (manifest["kind"], manifest["metadata"]["name"]) == ("Deployment", "coredns")
 
 
 def _report_waiting_taints(machine: Machine) -> None:
@@ -203,10 +218,9 @@ def _is_partial_upgrade(machine: Machine) -> bool:
 
 
 @machine_operation()
-def _applied(machine: Machine, manifests: Sequence[File]) -> Commands:
+def _applied(machine: Machine, objects: Sequence[Object]) -> Commands:
     """Creates, updates and deletes the objects that differ (`machine_tool.objects`)."""
     deployment = machine.deployment
-    objects = [manifest for file in manifests for manifest in read_manifests(file.content)]
     absent = [
         other.name
         for other in deployment.machines

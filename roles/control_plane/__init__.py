@@ -9,7 +9,7 @@ from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import select_checks
 from k8sfromscratch.provisioning.operations.decorators import role
 from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
-from k8sfromscratch.provisioning.operations.units import Service, combined_service, component
+from k8sfromscratch.provisioning.operations.units import combined_service, component
 from k8sfromscratch.roles.control_plane.flags import describe_apiserver, describe_manager, describe_scheduler
 
 
@@ -19,7 +19,7 @@ def control_plane(machine: Machine) -> None:
     if machine.settings.control_plane != "separate":
         _run_in_one_process(machine)
         return
-    _serve(machine, component(machine, APISERVER, "Kubernetes API server", *describe_apiserver(machine)))
+    services(APISERVER, component(machine, APISERVER, "Kubernetes API server", *describe_apiserver(machine)))
     manager = describe_manager(machine, CONTROLLER_MANAGER)
     scheduler = describe_scheduler(machine, SCHEDULER)
     services(
@@ -28,6 +28,7 @@ def control_plane(machine: Machine) -> None:
         component(machine, SCHEDULER, "Kubernetes scheduler", *scheduler),
         checks=select_checks(machine, CONTROLLER_MANAGER, SCHEDULER),
     )
+    _wait_for_apiserver(machine)
 
 
 def _run_in_one_process(machine: Machine) -> None:
@@ -40,10 +41,10 @@ def _run_in_one_process(machine: Machine) -> None:
     module = "k8sfromscratch.embedded.control_plane"
     combined = combined_service(machine, APISERVER, description, module, parts)
     removed_services("No separate services", f"{CONTROLLER_MANAGER}.service", f"{SCHEDULER}.service", with_rollout=True)
-    _serve(machine, combined)
+    services(APISERVER, combined)
+    _wait_for_apiserver(machine)
 
 
-def _serve(machine: Machine, apiserver: Service) -> None:
-    """Starts the apiserver's service. It and etcd load at the same time, so the deployment waits for them together."""
-    services(APISERVER, apiserver)
+def _wait_for_apiserver(machine: Machine) -> None:
+    """All services of a master load at the same time, so the deployment waits for them together."""
     healthy("etcd and kube-apiserver are healthy", *select_checks(machine, "etcd", APISERVER))

@@ -34,7 +34,8 @@ def find_compiler() -> Compiler | None:
     """Returns a Python of the nodes' version that runs on this host, or None."""
     if f"{sys.version_info.major}.{sys.version_info.minor}" == NODE_PYTHON:
         return [sys.executable]
-    if _has_version([f"python{NODE_PYTHON}"]):
+    # A version manager's script on PATH needs a quarter of a second to report that it lacks the version.
+    if not _get_unpacked_root().exists() and _has_version([f"python{NODE_PYTHON}"]):
         return [f"python{NODE_PYTHON}"]
     if platform.system() == "Linux" and platform.machine() in ARCHITECTURES:
         unpacked = unpack_python()
@@ -50,8 +51,12 @@ def _has_version(python: Compiler) -> bool:
         return False
 
 
+def _get_unpacked_root() -> Path:
+    return CACHE_DIR / "python" / f"{NODE_PYTHON}-{platform.machine()}"
+
+
 def unpack_python() -> Compiler:
-    root = CACHE_DIR / "python" / f"{NODE_PYTHON}-{platform.machine()}"
+    root = _get_unpacked_root()
     with cache_lock("python"):
         if not root.exists():
             archive = debian.open_archive(debian.SUITE, ARCHITECTURES[platform.machine()])

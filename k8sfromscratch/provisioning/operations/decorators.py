@@ -36,7 +36,7 @@ Commands = Iterator[PyinfraCommand | str]
 def role(title: str) -> Callable[[Callable[[Machine], None]], Callable[..., None]]:
     """Turns a function into a deploy that works with every inventory that has the groups `masters` and `workers`.
 
-    The deploy accepts pyinfra's global arguments, such as `_env`.
+    The deploy accepts the function's keyword arguments, and pyinfra's global ones, such as `_env`.
     """
 
     def decorate(function: Callable[[Machine], None]) -> Callable[..., None]:

@@ -101,6 +101,8 @@ class UnitState:
     """The command line of the running process."""
     drop_ins: tuple[tuple[str, bool], ...] = ()
     """Path of each drop-in that an administrator has added, and whether it replaces the command."""
+    is_known: bool = True
+    """Whether systemd has found a file for it."""
 
 
 class Units(FactBase[dict[str, UnitState]]):
@@ -118,9 +120,7 @@ class Units(FactBase[dict[str, UnitState]]):
             " (Id=*) for f in /etc/systemd/system/${line#*=}.d/*.conf /run/systemd/system/${line#*=}.d/*.conf; do"
             ' [ ! -f "$f" ] || echo "DropIn:$f=$(grep -c ^ExecStart= "$f")"; done ;;'
         )
-        show_command = (
-            f"systemctl show --property=Id,ActiveState,UnitFileState,NeedDaemonReload,MainPID {' '.join(items)}"
-        )
+        show_command = f"systemctl show --property=Id,LoadState,ActiveState,UnitFileState,NeedDaemonReload,MainPID {' '.join(items)}"
         return f'{show_command} | while IFS= read -r line; do echo "$line"; case $line in {inputs} esac; done; true'
 
     def process(self, output: list[str]) -> dict[str, UnitState]:
@@ -139,6 +139,7 @@ class Units(FactBase[dict[str, UnitState]]):
                 active=values.get("ActiveState") == "active",
                 enabled=values.get("UnitFileState") == "enabled",
                 needs_reload=values.get("NeedDaemonReload") == "yes",
+                is_known=values.get("LoadState") != "not-found",
                 inputs=values.get("KFS_INPUTS", ""),
                 command=tuple(base64.b64decode(values.get("Command", "")).decode(errors="replace").split("\0")[:-1]),
                 drop_ins=tuple(

@@ -15,13 +15,16 @@ from k8sfromscratch.machine_tool.layout import DROP_INS, UNITS
 from k8sfromscratch.provisioning.check.diagnosis import wait_or_explain
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.connections.remote import Check
-from k8sfromscratch.provisioning.files import FRESH, render
+from k8sfromscratch.provisioning.files import FRESH, File, render
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.facts import Files, FileState, Units, UnitState, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps, select_changed
 from k8sfromscratch.provisioning.operations.session import get_session
 from k8sfromscratch.provisioning.operations.units import Service, build_unit_file, hash_file
 from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET, STOPPED, needs_drain
+
+ENABLE = "systemctl --quiet --root=/ enable"
+"""Only creates links. With --no-reload, systemd 257 would report until the next reload that all units need one."""
 
 
 def _list_paths(wanted: Sequence[Service]) -> list[str]:
@@ -32,6 +35,11 @@ def _list_paths(wanted: Sequence[Service]) -> list[str]:
 def _list_drift(wanted: Service, found: UnitState) -> list[str]:
     """Returns the drop-ins that must go. Those of other programs, such as containerd, may add settings."""
     return [path for path, sets_command in found.drop_ins if wanted.is_component or sets_command]
+
+
+def _is_outdated(wanted: Service, states: Mapping[str, UnitState], fresh: Sequence[File]) -> bool:
+    found = states[wanted.unit]
+    return found.needs_reload or not found.enabled or wanted.unit_file in fresh
 
 
 def _explain_restart(machine: Machine, wanted: Service, written: FileState | None, found: UnitState) -> str:
@@ -85,11 +93,14 @@ def services(machine: Machine, *wanted: Service, checks: Sequence[Check] = ()) -
         machine.unchecked += [check for check in checks if check.unit in started]
     fresh = [service.unit_file for service in now if service.unit_file in changed_units]
     disabled = [service.unit for service in now if not states[service.unit].enabled]
-    needs_reload = fresh or drop_ins or disabled or any(states[service.unit].needs_reload for service in now)
+    has_units = any(file.path.startswith(UNITS) for file in written)
+    # systemd reads a unit that it does not know when the unit starts, which takes a tenth of the time for a reload.
+    known = [service for service in now if states[service.unit].is_known]
+    needs_reload = (fresh and has_units) or drop_ins or any(_is_outdated(each, states, fresh) for each in known)
     paths = shlex.join(drop_ins)
     commands = {
         f"mkdir -p {DROP_INS} && cp --parents {paths} {DROP_INS} && rm {paths}": drop_ins,
-        f"systemctl --quiet --no-reload enable {' '.join(disabled)}": disabled,
+        f"{ENABLE} {' '.join(disabled)}": disabled,
         "systemctl daemon-reload": needs_reload,
         f"systemctl restart {' '.join(started)}": started,
     }
@@ -165,7 +176,7 @@ def timer(machine: Machine, /, wanted: Service, **values: object) -> Commands:
     found = read_fact(machine, Units, [name])[name]
     if changed or found.needs_reload or not (found.active and found.enabled):
         machine.announce("restart" if found.active else "start", name)
-        enable = f"systemctl --quiet --no-reload enable {name}"
+        enable = f"{ENABLE} {name}"
         yield Steps(enable, "systemctl daemon-reload", f"systemctl restart {name}", files=[*written, *changed])
     elif written:
         yield Steps(files=written)

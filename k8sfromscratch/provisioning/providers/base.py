@@ -281,6 +281,9 @@ class Provider(ABC):
             self.state_directory, {machine.name: self.access(machine).known_name for machine in self.spec.machines}
         )
 
+    def _get_boot_marker(self, name: str) -> Path:
+        return self.state_directory.known_hosts.with_name(f"booting_{name}")
+
     def _wait_for_ssh(self, machine: MachineSpec, boot_timeout_s: float, *, is_started: bool) -> None:
         """Raises NotReady if the machine ends, or does not respond in time.
 
@@ -288,7 +291,7 @@ class Provider(ABC):
         """
         name = machine.name
         access = self.access(machine)
-        booting = self.state_directory.known_hosts.with_name(f"booting_{name}")
+        booting = self._get_boot_marker(name)
         if is_started:
             booting.touch(0o600)
         is_booting = booting.exists()
@@ -346,6 +349,9 @@ class Provider(ABC):
     @abstractmethod
     def _prepare(self) -> None:
         """Does the work of `prepare`, after its checks."""
+
+    def launch(self, machine: MachineSpec) -> None:  # noqa: B027
+        """May create and start a new machine, without waiting for it. `ensure` does the rest."""
 
     @abstractmethod
     def ensure(self, machine: MachineSpec) -> bool:

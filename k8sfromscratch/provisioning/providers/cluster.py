@@ -11,7 +11,12 @@ from typing import Any
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.state_directory import LAB_VARIABLE, MACHINES_VARIABLE, StateDirectory
+from k8sfromscratch.provisioning.cluster.state_directory import (
+    LAB_VARIABLE,
+    MACHINES_VARIABLE,
+    NEW_MACHINES,
+    StateDirectory,
+)
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.managed.cluster import DEPLOY, ManagedCluster
@@ -156,7 +161,9 @@ class LabCluster(ManagedCluster):
         is_running = all(existing.get(name) for name in self.machine_names)
         data = {**data, "deletes_machines": True} if surplus else data
         ports = self.provider.plan_ports()
-        outcome = pyinfra.run([DEPLOY], data, None if is_running else self._prepare)
+        new = [] if pyinfra.has_limit else [machine for machine in spec.machines if machine.name not in existing]
+        data = {**data, NEW_MACHINES: [machine.name for machine in new]}
+        outcome = pyinfra.run([DEPLOY], data, None if is_running else partial(self._prepare, new))
         if outcome.status == 0:
             outcome.applied = replace(outcome.applied, changes=(*ports, *outcome.applied.changes))
         if outcome.status != 0 or pyinfra.has_limit:
@@ -172,12 +179,17 @@ class LabCluster(ManagedCluster):
             self.provider.remove(name)
         return outcome
 
-    def _prepare(self) -> None:
-        """Builds what the machines need at their start. pyinfra's process would build one part after the other."""
+    def _prepare(self, new: Sequence[MachineSpec]) -> None:
+        """Builds what the machines need at their start, and lets the new ones boot while pyinfra loads.
+
+        pyinfra's process would build one part after the other.
+        """
         from k8sfromscratch.provisioning.artifacts import build  # loads slowly
 
         build_artifacts = partial(build.ensure, self.provider.get_architecture(), monitoring=self.spec.monitoring)
         run_in_parallel(self.provider.prepare_deployment, build_artifacts)
+        if new:
+            run_in_parallel(*(partial(self.provider.launch, machine) for machine in new))
 
     def destroy(self, *, skips_unreachable: bool = False) -> int:
         with self.state_directory.lock():

@@ -21,7 +21,7 @@ from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.connectors.util import CommandOutput
 
 from k8sfromscratch.provisioning.cluster.load import check_names
-from k8sfromscratch.provisioning.cluster.state_directory import IS_MANAGED, KEEPS_STOPPED, StateDirectory
+from k8sfromscratch.provisioning.cluster.state_directory import IS_MANAGED, KEEPS_STOPPED, NEW_MACHINES, StateDirectory
 from k8sfromscratch.provisioning.connections.keepalive import keep_alive
 from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
@@ -79,7 +79,9 @@ class LabConnector(SSHConnector):
     def connect(self) -> None:
         try:
             name = self.host.data.node_name
-            is_running = self._provider.is_running(name) if name in self._provider.list_existing() else None
+            was_missing = name in self.host.data.get(NEW_MACHINES, ())
+            is_new = was_missing or name not in self._provider.list_existing()
+            is_running = None if is_new else self._provider.is_running(name)
             if is_dry_run():
                 fixed_fields.check(self._provider.spec, self._provider.state_directory)
                 if not is_running:
@@ -88,10 +90,10 @@ class LabConnector(SSHConnector):
             elif self.host.data.get(KEEPS_STOPPED) and not is_running:
                 command = "apply" if is_running is None else "start"
                 raise NotReady(f"the machine does not run: `kfs cluster {command}` starts it")
-            elif self._provider.ensure(self._provider.spec.machine(name)):
+            elif self._provider.ensure(self._provider.spec.machine(name)) or was_missing:
                 self.host.data.machine_resize = self._provider.describe_resize(self._provider.spec.machine(name))
                 logger.info(f"{self.host.print_prefix}machine started")
-                setattr(self.host.data, CREATED, is_running is None)
+                setattr(self.host.data, CREATED, is_new)
         except (ProvisioningError, OSError) as error:
             # An OSError comes from this host, for example because its disk is full.
             raise ConnectError(str(error)) from error

@@ -10,7 +10,6 @@ import os
 import re
 import sys
 from collections import defaultdict
-from importlib import import_module
 from typing import Any
 
 from pyinfra import context, logger
@@ -24,7 +23,6 @@ from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
 from k8sfromscratch.provisioning.runner.events import (
     CONNECT_REMEDY,
     EVENTS_VARIABLE,
-    PRELOAD_VARIABLE,
     THIS_HOST,
     Event,
     EventWriter,
@@ -48,7 +46,7 @@ _COLORS = re.compile(r"\x1b\[[\d;]*m")
 
 
 def attach() -> None:
-    """Registers the handlers, and waits until `run` has prepared this host. Meanwhile, it loads the roles."""
+    """Registers the handlers, and waits until `run` has prepared this host."""
     logging.getLogger("paramiko").setLevel(logging.CRITICAL)
     descriptor = int(os.environ[EVENTS_VARIABLE])
     os.set_inheritable(descriptor, False)
@@ -57,9 +55,7 @@ def attach() -> None:
     add_display(event_writer.report)
     memory.tune(collects=False)
     atexit.register(gc.freeze)  # Python would search all objects for cycles at its end
-    sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)  # pyinfra would compile the roles in each run
-    if module := os.environ.get(PRELOAD_VARIABLE):
-        import_module(module)
+    sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)  # for the modules of the inventory
     if not sys.stdin.readline():
         raise SystemExit(1)
 

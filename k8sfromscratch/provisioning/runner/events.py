@@ -19,8 +19,6 @@ EventKind = Literal["begin", "start", "step", "wait", "done", "failed", "notice"
 THIS_HOST = "this host"
 EVENTS_VARIABLE = "KFS_EVENTS_FD"
 """Contains the file descriptor to which pyinfra writes the events."""
-PRELOAD_VARIABLE = "KFS_PRELOAD"
-"""Names a module that pyinfra imports while it waits for the preparation of this host."""
 
 
 @dataclass(frozen=True)

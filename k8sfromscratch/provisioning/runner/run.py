@@ -28,7 +28,7 @@ from k8sfromscratch.provisioning.kubectl import GUIDES
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
 from k8sfromscratch.provisioning.plan import Plan, describe_readiness
-from k8sfromscratch.provisioning.runner.events import EVENTS_VARIABLE, PRELOAD_VARIABLE, THIS_HOST, Event
+from k8sfromscratch.provisioning.runner.events import EVENTS_VARIABLE, THIS_HOST, Event
 from k8sfromscratch.provisioning.runner.progress import Progress
 
 FILES = Path(__file__).with_name("files")
@@ -184,8 +184,6 @@ class Pyinfra:
         """Runs pyinfra, and passes its events to `progress`. Returns its exit code."""
         read_fd, write_fd = os.pipe()
         variables = {EVENTS_VARIABLE: str(write_fd), "PYTHONUNBUFFERED": "1"}
-        if prepare is not None:
-            variables[PRELOAD_VARIABLE] = "k8sfromscratch.deploy"
         with (
             progress.log.open("ab") as log,
             os.fdopen(read_fd) as events,

@@ -132,10 +132,11 @@ class _Remote(MasterRemote):
     def apply_objects(self, manifests: Sequence[Any], absent: Sequence[str], *, is_dry: bool) -> list[str]:
         if self.simulated.failing == "the objects":
             raise StepFailed("the apiserver does not respond")
-        if self.simulated.objects == manifests:
+        changed = [manifest for manifest in manifests if manifest not in self.simulated.objects]
+        if not changed:
             return []
         if not is_dry:
-            self.simulated.objects = list(manifests)
+            self.simulated.objects += changed
             self.simulated.ran.append("apply the objects")
         return ["update the objects"]
 

@@ -110,7 +110,7 @@ _COMMANDS: dict[str, Effect] = {
     r"mkdir -p \S+|install -d -m 755 \S+|chown root: \S+|chmod 755 \S+|true": _ignore,
     # systemd
     r"systemctl daemon-reload": System.reload,
-    r"systemctl --quiet --no-reload enable (.+)": lambda system, names: system.enabled.update(names.split()),
+    r"systemctl --quiet --root=/ enable (.+)": lambda system, names: system.enabled.update(names.split()),
     r"systemctl restart (.+)": _restart,
     r"systemctl --quiet disable --now ([^&]+)": _disable,
     r"systemctl --quiet disable --now ([^&]+) && rm -f ([^&]+) && systemctl daemon-reload": _remove_units,

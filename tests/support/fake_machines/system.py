@@ -185,6 +185,7 @@ class System:
             inputs=unit.inputs if unit else "",
             command=unit.command if unit else (),
             drop_ins=self.drop_ins.get(name, ()),
+            is_known=name in self.loaded or SYSTEMD + name in self.files,
         )
 
 

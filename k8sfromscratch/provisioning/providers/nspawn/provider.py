@@ -124,12 +124,16 @@ class NspawnProvider(Provider):
         """Returns the root file system of the machines. Builds it if it does not exist."""
         return node_image.ensure(self.spec.debian, self.spec.runtime)
 
+    def launch(self, machine: MachineSpec) -> None:
+        self._define(machine)
+        self._get_boot_marker(machine.name).touch(0o600)
+        self._start(machine)
+
     def ensure(self, machine: MachineSpec) -> bool:
         self.prepare()
         started = not self.is_running(machine.name)
         if started:
-            self._define(machine)
-            self._start(machine)
+            self.launch(machine)
         weight = CONTROL_PLANE_WEIGHT if machine.role == "master" else 1
         cgroups.set_processor_weight(self.qualify(machine.name), weight)
         self._wait_for_ssh(machine, BOOT_TIMEOUT_S, is_started=started)

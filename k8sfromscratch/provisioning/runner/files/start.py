@@ -7,9 +7,13 @@ each operation, and `-m` adds two frames without a source.
 
 import gc
 import sys
-from importlib import metadata
+from importlib import import_module, metadata
 
 gc.set_threshold(100_000)  # the imports create many objects, and almost no garbage
 installed = metadata.entry_points()
 vars(metadata)["entry_points"] = installed.select
-sys.exit(next(iter(installed.select(group="console_scripts", name="pyinfra"))).load()())
+main = next(iter(installed.select(group="console_scripts", name="pyinfra"))).load()
+deploy = sys.argv[2]
+if deploy.startswith("k8sfromscratch."):
+    import_module(deploy.rpartition(".")[0])  # pyinfra stores no compiled modules, so it would compile ours in each run
+sys.exit(main())

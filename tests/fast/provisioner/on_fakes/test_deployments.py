@@ -49,7 +49,7 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
     start = ["Base | Remember the original state", "base", "pki", "etcd", "etcd | Members", "etcd | Room for writes"]
     start += ["control_plane", "api_address", "Members | Replaced nodes"]
     nodes = ["registry", "runtime", "node", "log_collector", "Rollout | Restart one machine at a time"]
-    end = ["renewal", "backup", "node_ready", "Checks | The add-ons' pods are available", "checks"]
+    end = ["renewal", "backup", "Checks | The add-ons' pods are available", "checks"]
     end += ["Rollout | The cluster is healthy", "Resize | One machine at a time"]
     end += ["Members | Volumes of machines that leave", "Members | Machines that leave", apply_manifests.title]
     end += [
@@ -59,11 +59,11 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
     ]
     empty.list_machines(*ONE)
     empty.apply()
-    assert empty.executor.done == [*start, "addons", *nodes, *end]
+    assert empty.executor.done == [*start, "addons", *nodes, "node_ready", "dns_pods", *end]
     assert "master-1 has_object" in empty.list_calls("has_object"), "it looks for the user's manifests"
     empty.release = NEXT_RELEASE
     empty.apply()
-    assert empty.executor.done == [*start, *nodes, "addons", *end]
+    assert empty.executor.done == [*start, *nodes, "addons", "node_ready", *end]
 
 
 def test_waiting_for_a_cluster_fails_with_a_stopped_kubelet_or_a_broken_addon(site: Site) -> None:

@@ -4,6 +4,7 @@ import copy
 import re
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +15,7 @@ from k8sfromscratch.machine_tool.layout import DROP_INS, LAYERS, NEXT_VENV, PKI,
 from k8sfromscratch.provisioning.cluster.health_checks import HAS_CRI
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
-from k8sfromscratch.roles.addons import addons
+from k8sfromscratch.roles.addons import addons, dns_pods
 from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.backup import backup
 from k8sfromscratch.roles.base import base
@@ -36,7 +37,7 @@ from tests.support.fake_machines.system import SYSTEMD
 
 Role = Callable[[], None]
 Change = Callable[[SimulatedHost], object]
-RELOAD, ENABLE = "systemctl daemon-reload", "systemctl --quiet --no-reload enable"
+RELOAD, ENABLE = "systemctl daemon-reload", "systemctl --quiet --root=/ enable"
 INOTIFY = "fs.inotify.max_user_instances"
 LOGS = "http://192.0.2.1:3100/loki/api/v1/push"
 
@@ -360,3 +361,22 @@ def test_a_damaged_authority_is_not_replaced(fresh: SimulatedHost) -> None:
     with pytest.raises(PyinfraError, match=naming(Code.KEYS_DAMAGED)):
         run_role(pki, fresh)
     assert (folder / "ca.crt").read_text() == "damaged"
+
+
+def test_a_new_service_starts_without_a_reload(fresh: SimulatedHost) -> None:
+    assert run_role(etcd, fresh)[-2:] == [f"{ENABLE} etcd.service", "systemctl restart etcd.service"]
+
+
+def test_the_new_kubelet_has_its_protected_memory_at_once(fresh: SimulatedHost) -> None:
+    assert RELOAD in run_role(node, fresh)
+
+
+def test_the_pods_of_dns_can_wait_for_the_nodes(fresh: SimulatedHost) -> None:
+    def list_deployments() -> list[str]:
+        return [each["metadata"]["name"] for each in fresh.objects if each["kind"] == "Deployment"]
+
+    run_role(partial(addons, with_dns_pods=False), fresh)
+    assert "coredns" not in list_deployments()
+    run_role(dns_pods, fresh)
+    assert "coredns" in list_deployments()
+    assert run_role(addons, fresh) == []
