@@ -5,9 +5,10 @@ A directory on this host has the format of containerd's /etc/containerd/certs.d:
     registries/docker.io/hosts.toml                  mirrors of Docker Hub
     registries/registry.example.com:5000/ca.crt      the CA of a private registry
 
-containerd reads these files unchanged. `convert_for_docker` converts them, because Docker has other files.
+containerd reads these files after `complete_hosts`. `convert_for_docker` converts them, because Docker has other files.
 """
 
+import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -47,7 +48,7 @@ def read_registries(directory: str) -> dict[str, str]:
             )
     if not found:
         raise ValueError(f"{root} contains no files such as docker.io/{HOSTS}")
-    return found
+    return {name: complete_hosts(text) if name.endswith(f"/{HOSTS}") else text for name, text in found.items()}
 
 
 def _check_hosts(path: Path, content: str, present: list[str]) -> None:
@@ -87,3 +88,11 @@ def convert_for_docker(files: Mapping[str, str]) -> DockerRegistries:
             for number, ca in enumerate(mirror.ca_files):
                 converted[f"{urlsplit(mirror.url).netloc}/ca{number}.crt"] = files[f"{registry}/{ca}"]
     return DockerRegistries(tuple(urls), converted)
+
+
+def complete_hosts(text: str) -> str:
+    """Returns a valid hosts.toml with a table `host`.
+
+    containerd 1.7 ignores a file without one, also its `server` and `ca`, and then asks the public registry.
+    """
+    return text if "host" in tomllib.loads(text) else f"{text}\n[host]\n"

@@ -1,6 +1,7 @@
 """Mirrors and certificates of registries: the same files for containerd, Docker and our own runtime."""
 
 import ssl
+import tomllib
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -123,3 +124,11 @@ def test_invalid_settings_are_rejected_before_a_machine_is_changed(
     if name.endswith("hosts.toml") and "no.crt" not in content:
         with pytest.raises(ImageError, match=message):
             find_servers("docker.io", directory)
+
+
+def test_a_file_without_mirrors_gets_the_table_that_containerd_requires(tmp_path: Path) -> None:
+    file = tmp_path / "example.org" / "hosts.toml"
+    file.parent.mkdir()
+    file.write_text('server = "http://192.0.2.1:5000"')
+    (text,) = read_registries(str(tmp_path)).values()
+    assert tomllib.loads(text) == {"server": "http://192.0.2.1:5000", "host": {}}
