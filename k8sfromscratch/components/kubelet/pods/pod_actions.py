@@ -15,6 +15,7 @@ from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.cancellation import run_to_end
 from k8sfromscratch.components.kubelet.devices.cdi import resolve_cdi
 from k8sfromscratch.components.kubelet.devices.plugin_client import PluginFailed
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed
@@ -189,7 +190,8 @@ class PodActions:
             raise self._failed(pod, action.name, "CreateContainerError", error) from error
         self._event(pod, action.name, "Normal", "Created", "Container created")
         try:
-            await context.runtime.start_container(container_id)
+            # containerd reports a canceled start as the container's failure, with the exit code 128.
+            await run_to_end(context.runtime.start_container(container_id))
         except RuntimeFailure as error:
             raise self._failed(pod, action.name, "RunContainerError", error) from error
         self._event(pod, action.name, "Normal", "Started", "Container started")

@@ -25,6 +25,7 @@ from k8sfromscratch.components.kubelet.server.authentication import AccessContro
 from k8sfromscratch.components.kubelet.server.node_logs import NodeLogs
 from k8sfromscratch.components.kubelet.server.request_options import log_options, number, streams
 from k8sfromscratch.components.kubelet.server.resource_metrics import render_probe_metrics
+from k8sfromscratch.components.kubelet.server.running_pods import list_running_pods
 from k8sfromscratch.components.kubelet.server.stats import Stats
 from k8sfromscratch.components.kubelet.server.streaming import tunnel
 from k8sfromscratch.core.kubelet.lifecycle.container_status import waiting_reason
@@ -40,6 +41,7 @@ RUN_TIMEOUT_S = 120.0
 TEXT = "text/plain; charset=utf-8"
 
 
+_POD_LIST: dict[str, Any] = {"kind": "PodList", "apiVersion": "v1", "metadata": {}}
 _GET, _STREAM, _PROXY = ("GET",), ("GET", "POST"), ("proxy",)
 
 
@@ -76,6 +78,7 @@ class KubeletApi:
             "/healthz/{check...}": Route(("GET", "HEAD"), ("healthz", "proxy"), self._healthz),
             "/configz": Route(_GET, ("configz", "proxy"), self._configz),
             "/pods": Route(_GET, ("pods", "proxy"), self._list_pods),
+            "/runningpods": Route(_GET, ("pods", "proxy"), self._list_running_pods),
             "/metrics/{source...}": Route(_GET, ("metrics",), self._metrics),
             "/stats/summary": Route(_GET, ("stats",), self._summary),
             "/logs/{path...}": Route(_GET, ("log",), self._serve_node_logs),
@@ -116,7 +119,11 @@ class KubeletApi:
         return json_response({"kubeletconfig": dict(self._configuration)})
 
     async def _list_pods(self, request: Request, names: Names) -> Response:
-        return json_response({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": self._pods.objects()})
+        return json_response(_POD_LIST | {"items": self._pods.objects()})
+
+    async def _list_running_pods(self, request: Request, names: Names) -> Response:
+        pods = list_running_pods(await self._runtime.list_sandboxes(), await self._runtime.list_containers())
+        return json_response(_POD_LIST | {"items": pods})
 
     async def _metrics(self, request: Request, names: Names) -> Response:
         match names["source"]:

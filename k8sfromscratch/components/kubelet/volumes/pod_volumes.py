@@ -25,6 +25,7 @@ from pathlib import Path
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.cancellation import run_to_end
 from k8sfromscratch.component_base.long_work import Pace, offload, run_sized, set_owner
 from k8sfromscratch.components.kubelet.log_files import delete_logs
 from k8sfromscratch.components.kubelet.measurements import Measurements
@@ -147,15 +148,8 @@ class Volumes:
                     exists = directory.status(_path(volume)) is not None
                 self._files.count(pod, volume, await offload(self._measure, pod, volume) if exists else 0)
             async with self._files.build(pod, volume, node_allocatable, host_ips, age_max_s) as built:
-                writing = asyncio.create_task(
-                    run_sized(built.size_bytes, self._write_files, pod, volume, built, points)
-                )
-                try:
-                    await asyncio.shield(writing)
-                except asyncio.CancelledError:
-                    # A thread cannot be canceled. It would create and mount the volume again while it is deleted.
-                    await asyncio.gather(writing, return_exceptions=True)
-                    raise
+                # A thread cannot be canceled. It would create and mount the volume again while it is deleted.
+                await run_to_end(run_sized(built.size_bytes, self._write_files, pod, volume, built, points))
 
     def _measure(self, pod: Object, volume: Object) -> int:
         """Returns the size of the files that the kubelet has written before its restart."""
