@@ -196,9 +196,9 @@ apps: $(FOR_TESTS) clients lab ## run real applications on the lab, and write do
 	@$(BIN)/python -m pytest tests/release/applications --verbose --timeout=1800 $(TEST_FLAGS); status=$$?; \
 		$(BIN)/python -m tests.release.applications.page && exit $$status
 
-conformance: $(FOR_TESTS) ## run upstream's conformance suite on the lab: make conformance E2E_TEST=path/of/e2e.test
-	@[ -x "$(E2E_TEST)" ] || { echo "Set E2E_TEST to the path of Kubernetes' e2e.test" >&2; exit 1; }
-	@$(BIN)/python -m tests.runners.conformance $(E2E_TEST) $(E2E_FLAGS)
+conformance: $(FOR_TESTS) ## run upstream's end-to-end tests on the lab, and write docs/conformance.md; needs SUITE=folder
+	@[ -d "$(SUITE)" ] || { echo "Set SUITE to a folder with upstream's programs: see docs/conformance.md" >&2; exit 1; }
+	@$(BIN)/python -m tests.runners.conformance "$(SUITE)" $(E2E_FLAGS)
 
 # Only the plots need matplotlib, so it stays outside of the environment that is measured.
 bench: $(FOR_TESTS) $(call parts,browser) clients ## measure what this commit has no results for, or ONLY="etcd dns", and write docs/benchmarks.md; needs root

@@ -74,11 +74,8 @@ def ensure_layer(file: Path, build: Callable[[], Tree]) -> Layer:
     return Layer(file, diff_id_file.read_text())
 
 
-def write_archive(archive: Path, reference: str, image_layers: Sequence[Layer], config: ImageConfig) -> None:
-    """Writes the archive of an image for Linux. The lowest layer comes first.
-
-    `reference` is the complete name (`docker.io/library/busybox:latest`).
-    """
+def list_blobs(image_layers: Sequence[Layer], config: ImageConfig) -> list[Blob]:
+    """Returns the manifest, the configuration and the layers of an image for Linux."""
     layers = [Blob(LAYER, layer.file.read_bytes()) for layer in image_layers]
     process = {
         "Entrypoint": list(config.entrypoint),
@@ -92,6 +89,15 @@ def write_archive(archive: Path, reference: str, image_layers: Sequence[Layer], 
     image = Blob(CONFIG, _json({**platform, "comment": config.comment, "config": process, "rootfs": rootfs}))
     parts = {"config": image.descriptor(), "layers": [layer.descriptor() for layer in layers]}
     manifest = Blob(MANIFEST, _json({"schemaVersion": 2, "mediaType": MANIFEST, **parts}))
+    return [manifest, image, *layers]
+
+
+def write_archive(archive: Path, reference: str, image_layers: Sequence[Layer], config: ImageConfig) -> None:
+    """Writes the archive of an image for Linux. The lowest layer comes first.
+
+    `reference` is the complete name (`docker.io/library/busybox:latest`).
+    """
+    manifest, image, *layers = list_blobs(image_layers, config)
     # containerd uses the first annotation as the image's name, other tools the second.
     names = {"io.containerd.image.name": reference, "org.opencontainers.image.ref.name": reference}
     index = {"schemaVersion": 2, "manifests": [manifest.descriptor(annotations=names)]}

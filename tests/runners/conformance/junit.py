@@ -28,7 +28,7 @@ def read_junit(file: Path) -> tuple[Case, ...]:
         said = bad[0].text if bad else skipped.get("message") if skipped is not None else ""
         cases.append(
             Case(
-                f"{element.get('classname')}.{element.get('name')}",
+                element.get("name", ""),
                 outcome,
                 float(element.get("time") or 0),
                 said or "",

@@ -1,143 +1,94 @@
-"""Generates docs/conformance.md from the results of one commit and from tests/runners/conformance/behaviors.yaml:
-
-python -m tests.runners.conformance.page .conformance/COMMIT
-"""
+"""Builds the sections of docs/conformance.md that have results."""
 
 import re
-import sys
-from collections.abc import Mapping, Sequence
-from pathlib import Path
-from typing import Any
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
-import yaml
-
-from k8sfromscratch import __version__
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.runners.conformance.suite import CONFORMANCE, Result, read_results
+from tests.runners.conformance.suite import CONFORMANCE, Reasons, Result, find_reason
 
-BEHAVIORS = ROOT / "tests/runners/conformance/behaviors.yaml"
 PAGE = ROOT / "docs" / "conformance.md"
-
-_HEAD = """# Conformance
-
-This page lists the specs of Kubernetes' conformance suite, and their results with this project. Its tables are generated.
-
-The suite is the program `e2e.test`. These results are from release 1.20.2, built from Debian's source package, with {total}
-specs. `make conformance` also accepts the program of another release:
-
-<!-- not run: takes hours, and needs a program that takes 15 minutes to build -->
-```sh
-sudo make lab
-sudo make conformance E2E_TEST=../kubernetes/_output/bin/e2e.test
-.venv/bin/python -m tests.runners.conformance.page .conformance/$(git rev-parse --short HEAD)
-```
-
-Each spec runs in its own process, with a time limit. Failures run once more, alone. If the lab's machines reach no
-registry, copy the images of the specs to them with `kfs image load`. In `E2E_FLAGS`, pass a kubectl of the suite's release
-(`--kubectl=PATH`) and the apiserver's URL (`--host=URL`).
-
-Untested: no test runs these commands as written.
-
-## Results
-
-These are the results of version {version}, on a lab with one master and two workers. The specs' images were
-rebuilt from the same source and from Debian's packages. The runner creates the token Secrets that suites before 1.24 expect.
-
-| specs | number | passed | of these, after a failure | failed | skipped |
-|---|---|---|---|---|---|
-{sums}
-The further specs are not part of the conformance suite, but apply to a lab. `tests/runners/conformance/more_specs.txt` lists them.
-"""
-_NOT_PASSED = """
-## Specs that do not pass
-
-| spec | result | reason |
-|---|---|---|
-"""
-_PASSED = """
-## Specs that pass
-
-| spec | passed runs |
-|---|---|
-"""
-_REMOVED = """
-## Specs that no longer apply
-
-The list of Kubernetes 1.37 does not contain these specs of 1.20.
-
-| spec | reason |
-|---|---|
-"""
-_ADDED = """
-## Specs that are newer than 1.20
-
-These specs are in the conformance list of Kubernetes 1.37, but not in that of 1.20. We have not run the suite of 1.37.
-Each row names a related test in `tests/`. Some check only a part of the behavior, or use another kind of object.
-
-| spec | related test |
-|---|---|
-"""
+REQUIRED = "Conformance specs"
+FURTHER = "Further specs"
+_MESSAGE_LENGTH_MAX = 110
 
 
-def short_name(spec: str) -> str:
-    """Returns the name of a spec without its tags, escaped for a table: `Pods should run`."""
-    return _escape(" ".join(re.sub(r"\[[^\]]*\]", " ", spec).split()))
+@dataclass(frozen=True)
+class Run:
+    commit: str
+    release: str
+    """That of the suite."""
+    specs: Sequence[str]
+    """All specs of the suite."""
+    results: Sequence[Result]
+    """Oldest first."""
+    left_out: Reasons
+    failing: Reasons
 
 
-def page(version: str, specs: Sequence[str], results: Sequence[Result], behaviors: Mapping[str, Any]) -> str:
-    """Returns the page. Raises ValueError if a spec has not run, or has neither passed nor a reason."""
-    outcomes: dict[str, list[str]] = {spec: [] for spec in sorted(specs, key=short_name)}
-    for result in results:
-        if result.name in outcomes:
-            outcomes[result.name].append(result.outcome)
-    if missing := [spec for spec, own in outcomes.items() if not own]:
-        raise ValueError(f"{len(missing)} specs have not run, such as: {missing[0]}")
-    reasons = {_escape(name): _escape(why) for why, names in behaviors["not_passed"].items() for name in names}
-    others = [(short_name(spec), own[-1]) for spec, own in outcomes.items() if own[-1] != "passed"]
-    if unexplained := [name for name, _ in others if name not in reasons]:
-        raise ValueError(f"add a reason to `not_passed` in {BEHAVIORS.name} for: {'; '.join(unexplained)}")
-    required = [own for spec, own in outcomes.items() if CONFORMANCE in spec]
-    further = [own for spec, own in outcomes.items() if CONFORMANCE not in spec]
-    text = _HEAD.format(
-        total=len(required), version=version, sums=_count("conformance", required) + _count("further", further)
-    )
-    text += _NOT_PASSED + "".join(f"| {name} | {outcome} | {reasons[name]} |\n" for name, outcome in others)
-    text += _PASSED + "".join(
-        f"| {short_name(spec)} | {own.count('passed')} of {len(own)} |\n"
-        for spec, own in outcomes.items()
-        if own[-1] == "passed"
-    )
-    text += _REMOVED + "".join(f"| {_escape(name)} | {_escape(why)} |\n" for name, why in behaviors["removed"].items())
-    pairs = sorted((_escape(name), test) for test, names in behaviors["added"].items() for name in names)
-    text += _ADDED + "".join(f"| {name} | `{test.removeprefix('tests/')}` |\n" for name, test in pairs)
+def update_page(text: str, run: Run) -> str:
+    """Replaces each section of the page for whose specs the run has all results."""
+    required = [name for name in run.specs if CONFORMANCE in name]
+    further = [name for name in run.specs if CONFORMANCE not in name]
+    excluded = {name: why for name in further if (why := find_reason(name, run.left_out))}
+    attempts = defaultdict[str, list[Result]](list)
+    for result in run.results:
+        attempts[result.name].append(result)
+    for title, names in ((REQUIRED, required), (FURTHER, further)):
+        if all(name in attempts or name in excluded for name in names):
+            own = {name: attempts[name] for name in names if name not in excluded}
+            section = _build_section(run, own, {name: excluded[name] for name in names if name in excluded})
+            before, _, rest = text.partition(f"## {title}\n")
+            text = f"{before}## {title}\n\n{section}" + "".join(rest.partition("\n## ")[1:])
     return text
+
+
+def _build_section(run: Run, attempts: Mapping[str, Sequence[Result]], excluded: Mapping[str, str]) -> str:
+    last = [results[-1] for results in attempts.values()]
+    passed = [result.name for result in last if result.outcome == "passed"]
+    skipped = Counter(_shorten(result.reason) for result in last if result.outcome == "skipped")
+    failed = [
+        (_name_briefly(result.name), find_reason(result.name, run.failing) or _shorten(result.reason or result.outcome))
+        for result in last
+        if result.outcome not in ("passed", "skipped")
+    ]
+    repeated = [(_name_briefly(name), len(attempts[name])) for name in passed if len(attempts[name]) > 1]
+    parts = (
+        f"At commit {run.commit}, **{len(passed)} of {len(last) - skipped.total()} specs** of the suite {run.release} pass.\n",
+        _build_table(("group", "passed", "failed", "skipped", "left out"), _count_groups(last, excluded)),
+        _build_table(("failed spec", "reason"), failed),
+        _build_table(("spec that passed only when it was repeated", "runs"), repeated),
+        _build_table(("message with which specs skip themselves", "specs"), skipped.most_common()),
+        _build_table(("reason for leaving specs out", "specs"), Counter(excluded.values()).most_common()),
+    )
+    return "\n".join(filter(None, parts))
+
+
+def _count_groups(results: Iterable[Result], excluded: Iterable[str]) -> list[tuple[object, ...]]:
+    counts = defaultdict[str, Counter[str]](Counter)
+    for name, outcome in (*((each.name, each.outcome) for each in results), *((name, "left out") for name in excluded)):
+        group = re.search(r"\[sig-([\w-]+)\]", name)
+        counts[group[1] if group else "storage"][outcome] += 1  # those for external drivers have no group
+    return [
+        (group, each["passed"], each["failed"] + each["broken"], each["skipped"], each["left out"])
+        for group, each in sorted(counts.items())
+    ]
+
+
+def _build_table(titles: Sequence[str], rows: Sequence[Sequence[object]]) -> str:
+    lines = (titles, ["---"] * len(titles), *rows) if rows else ()
+    return "".join(f"| {' | '.join(_escape(str(cell)) for cell in line)} |\n" for line in lines)
+
+
+def _name_briefly(spec: str) -> str:
+    """Returns the name of a spec without its tags: `Pods should run`."""
+    return " ".join(re.sub(r"\[[^\]]*\]", " ", spec).split())
+
+
+def _shorten(message: str) -> str:
+    return re.sub(r"^(skipped - |\[FAILED\] )| -+ skipping$", "", message)[:_MESSAGE_LENGTH_MAX]
 
 
 def _escape(text: str) -> str:
     return re.sub(r"([|*<>\[\]_`])", r"\\\1", text)
-
-
-def _count(label: str, outcomes: Sequence[Sequence[str]]) -> str:
-    """Returns a row of the summary. `outcomes` has the outcomes of each spec, oldest first."""
-    passed = [own for own in outcomes if own[-1] == "passed"]
-    repeated, skipped = sum(len(set(own)) > 1 for own in passed), sum(own[-1] == "skipped" for own in outcomes)
-    failed = len(outcomes) - len(passed) - skipped
-    return f"| {label} | {len(outcomes)} | {len(passed)} | {repeated} | {failed} | {skipped} |\n"
-
-
-def main(argv: Sequence[str]) -> None:
-    if len(argv) != 1:
-        sys.exit(__doc__)
-    folder = Path(argv[0]).resolve()
-    if "+" in folder.name:
-        sys.exit(f"{folder} has the results of uncommitted changes: commit them, and run the specs again")
-    try:
-        results = read_results((folder / "results.jsonl").read_text().splitlines())
-        names = (folder / "specs.txt").read_text().splitlines()
-        PAGE.write_text(page(__version__, names, results, yaml.safe_load(BEHAVIORS.read_text())))
-    except (OSError, ValueError) as error:
-        sys.exit(str(error))
-
-
-if __name__ == "__main__":
-    main(sys.argv[1:])

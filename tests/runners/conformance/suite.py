@@ -1,29 +1,23 @@
-"""Reads what `e2e.test` reports: its flags, the names of its specs, and the result of a spec.
+"""Selects the specs of `e2e.test`, and reads their results.
 
-The reports are JUnit files, which all releases of the suite write. A file lists all specs of the program. Those that
-did not run are marked as skipped.
+The reports are JUnit files. A file lists all specs of the program. Those that did not run are marked as skipped.
 """
 
 import json
 import re
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 
 from tests.runners.conformance.junit import Case
 
 CONFORMANCE = "[Conformance]"
+DONE = ("passed", "skipped")
+_SPEC = "[It] "
 _ALONE = ("[Serial]", "[Disruptive]")
 _REASON_LENGTH_MAX = 600
 
-TOKEN_SECRETS_FLAG = "e2e-verify-service-account"
-"""Only releases before 1.24 have this flag. They expect a Secret with a token for each ServiceAccount."""
-
-_OPTIONAL_FLAGS = {
-    TOKEN_SECRETS_FLAG: "false",
-    "disable-log-dump": "true",
-    "dump-logs-on-failure": "false",
-}
-"""Flags that only some releases know, with their values."""
+Reasons = Mapping[str, Sequence[str]]
+"""Regular expressions for names of specs, by a reason that applies to these specs."""
 
 
 @dataclass(frozen=True)
@@ -32,7 +26,7 @@ class Result:
 
     name: str
     outcome: str
-    """`passed`, `failed`, `skipped` (by the spec itself), `timed out`, or `broken` if the program wrote no report."""
+    """`passed`, `failed`, `skipped` (by the spec itself), or `broken` if its process ended before the spec did."""
     seconds: float
     log: str
     """Name of the log file in the folder `logs`."""
@@ -48,14 +42,19 @@ def read_results(lines: Iterable[str]) -> list[Result]:
     return [Result(**json.loads(line)) for line in lines]
 
 
-def plain_name(case: Case) -> str:
-    """Returns the name of a spec from its test case. Newer releases add the type of the test: `[It] `."""
-    return case.name.partition(".")[2].removeprefix("[It] ")
+def index_specs(cases: Iterable[Case]) -> dict[str, Case]:
+    """Returns the cases that are specs, by their names. The others prepare or end the suite."""
+    return {case.name.removeprefix(_SPEC): case for case in cases if case.name.startswith(_SPEC)}
 
 
-def select_specs(cases: Iterable[Case], more: Container[str] = ()) -> list[str]:
-    """Returns the names of the conformance specs in the report of a dry run, and those of `more` that it contains."""
-    return sorted({name for name in map(plain_name, cases) if CONFORMANCE in name or name in more})
+def find_reason(name: str, reasons: Reasons) -> str:
+    """Returns the first reason that applies to a spec, or ""."""
+    return next((why for why, patterns in reasons.items() if any(re.search(each, name) for each in patterns)), "")
+
+
+def select_specs(names: Iterable[str], left_out: Reasons) -> list[str]:
+    """No reason leaves out a conformance spec."""
+    return [name for name in names if CONFORMANCE in name or not find_reason(name, left_out)]
 
 
 def is_serial(name: str) -> bool:
@@ -68,24 +67,15 @@ def focus(name: str) -> str:
     return re.sub(r"([\\.+*?()|\[\]{}^$])", r"\\\1", name) + "$"
 
 
-def optional_flags(usage: str) -> list[str]:
-    """Returns the optional flags that a program knows. `usage` is the output of `e2e.test --help`."""
-    known = set(re.findall(r"^ +--?([\w.-]+)", usage, re.M))
-    return [f"--{flag}={value}" for flag, value in _OPTIONAL_FLAGS.items() if flag in known]
-
-
-def judge(name: str, cases: Sequence[Case], is_late: bool) -> tuple[str, str]:
-    """Returns the outcome and the reason of a run. `cases` is empty if the program wrote no report."""
-    if is_late:
-        return "timed out", ""
-    case = next((case for case in cases if plain_name(case) == name), None)
-    # A spec that the program did not select is marked as skipped, too, but has taken no time.
+def judge(name: str, case: Case | None, log: str) -> Result:
+    """`case` is None if the program wrote no report."""
+    # A spec that the program did not begin is marked as skipped, too, but has taken no time.
     if case is None or (case.outcome == "skipped" and not case.seconds):
-        return "broken", ""
-    return case.outcome, " ".join(case.text.split())[:_REASON_LENGTH_MAX]
+        return Result(name, "broken", 0, log)
+    return Result(name, case.outcome, round(case.seconds, 1), log, " ".join(case.text.split())[:_REASON_LENGTH_MAX])
 
 
 def still_missing(names: Iterable[str], results: Iterable[Result]) -> list[str]:
     """Returns the specs that have not passed, and have not skipped themselves."""
-    done = {result.name for result in results if result.outcome in ("passed", "skipped")}
+    done = {result.name for result in results if result.outcome in DONE}
     return [name for name in names if name not in done]

@@ -1,52 +1,49 @@
-"""The page about conformance names existing tests, and counts the results of each spec."""
+"""The page about conformance counts the results of each spec, and changes only the sections that are complete."""
 
-import ast
-from collections import Counter
-from pathlib import Path
-
-import pytest
 import yaml
 
-from tests.runners.conformance.page import BEHAVIORS, page
-from tests.runners.conformance.suite import Result
+from tests.runners.conformance.page import PAGE, Run, update_page
+from tests.runners.conformance.run import FAILING, LEFT_OUT
+from tests.runners.conformance.suite import Result, find_reason
 
-ROOT = Path(__file__).resolve().parents[4]
-
-
-def test_each_behavior_is_listed_once_with_an_existing_test() -> None:
-    behaviors = yaml.safe_load(BEHAVIORS.read_text())
-    names = [name for group in behaviors["added"].values() for name in group]
-    assert [name for name, count in Counter(names).items() if count > 1] == []
-    for test in behaviors["added"]:
-        file, _, function = test.partition("::")
-        statements = ast.parse((ROOT / file).read_text()).body
-        assert function in {getattr(statement, "name", "") for statement in statements}, test
+SPECS = [
+    "[sig-a] Pods should run [Conformance]",
+    "[sig-a] Pods should *not* stop",
+    "[sig-b] Bytes",
+    "[sig-b] Clouds",
+    "[sig-b] Zones",
+]
 
 
-SPECS = ["[sig-a] Pods should run [Conformance]", "[sig-a] Pods should *not* stop", "[sig-a] Bytes [Conformance]"]
-LISTS = {"not_passed": {"other bytes": ["Bytes"]}, "removed": {"Old": "replaced"}, "added": {"tests/a.py::b": ["New"]}}
-
-
-def build_results(*outcomes: str) -> list[Result]:
+def update(*outcomes: str) -> str:
     """Each text contains the outcomes of one spec."""
-    return [
-        Result(spec, each, 1.0, "a.log") for spec, text in zip(SPECS, outcomes, strict=True) for each in text.split()
+    results = [
+        Result(spec, outcome, 1.0, "a.log", "skipped - needs zones")
+        for spec, text in zip(SPECS, outcomes, strict=True)
+        for outcome in text.split()
     ]
+    reasons = {"There is no cloud.": ["Clouds", "Pods should run"]}, {"Other bytes.": ["Bytes"]}
+    return update_page(PAGE.read_text(), Run("abc1234", "v1.36.3", SPECS, results, *reasons))
 
 
-def test_the_page_counts_the_results_of_a_version() -> None:
-    text = page("0.37.1", SPECS, build_results("failed passed", "passed", "failed failed"), LISTS)
-    assert "results of version 0.37.1" in text
-    assert "| conformance | 2 | 1 | 1 | 1 | 0 |\n| further | 1 | 1 | 0 | 0 | 0 |" in text
-    assert "| Pods should run | 1 of 2 |" in text
-    assert r"| Pods should \*not\* stop | 1 of 1 |" in text
-    assert "| Bytes | failed | other bytes |" in text
-    assert "| New | `a.py::b` |" in text
+def test_the_page_counts_the_results_of_each_group() -> None:
+    text = update("failed passed", "broken", "failed failed", "", "skipped")
+    assert "At commit abc1234, **1 of 1 specs** of the suite v1.36.3 pass." in text
+    assert "| Pods should run | 2 |" in text
+    assert "| a | 0 | 1 | 0 | 0 |\n| b | 0 | 1 | 1 | 1 |" in text
+    assert r"| Pods should \*not\* stop |" in text
+    assert "| Bytes | Other bytes. |" in text
+    assert "| needs zones | 1 |" in text
+    assert "| There is no cloud. | 1 |" in text
+    assert text.endswith(PAGE.read_text().partition("## Run the suite")[2])
 
 
-@pytest.mark.parametrize(
-    ("first", "message"), [("", "1 specs have not run"), ("passed failed", "for: Pods should run")]
-)
-def test_each_spec_needs_a_result_and_each_failure_a_reason(first: str, message: str) -> None:
-    with pytest.raises(ValueError, match=message):
-        page("0.37.1", SPECS, build_results(first, "passed", "failed"), LISTS)
+def test_a_section_stays_until_each_of_its_specs_has_run() -> None:
+    text = update("passed", "passed", "", "", "passed")
+    assert text.count("abc1234") == 1
+    assert text.partition("## Further specs")[2] == PAGE.read_text().partition("## Further specs")[2]
+
+
+def test_no_reason_applies_to_an_ordinary_spec() -> None:
+    for file in (FAILING, LEFT_OUT):
+        assert not find_reason("[sig-node] Pods should run [NodeConformance]", yaml.safe_load(file.read_text()))

@@ -1,31 +1,28 @@
-"""The runner of the conformance suite: it reads the suite's reports, limits the time of each spec and repeats failures.
+"""The runner of upstream's suite selects specs, reads their reports, and serves their images."""
 
-A small program takes the place of `e2e.test`, which takes 15 minutes to build. It writes reports as Ginkgo does.
-"""
-
-import contextlib
-import os
-from http.client import HTTPConnection
+import json
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.error import HTTPError
+from urllib.request import urlopen
 
+import pytest
+
+from k8sfromscratch.provisioning.artifacts import oci
+from k8sfromscratch.provisioning.artifacts.tree import Tree
 from tests.runners.conformance import suite
+from tests.runners.conformance.images import Image
 from tests.runners.conformance.junit import Case, read_junit
-from tests.runners.conformance.run import MORE_SPECS, Program
-from tests.runners.conformance.web_proxy import serve_web_proxy
-
-E2E_TEST = os.environ.get("KFS_E2E_TEST", "")
-"""Path of a real `e2e.test`. The test that needs it exists only if it is set."""
+from tests.runners.conformance.mirror import serve_images
+from tests.runners.conformance.run import main
 
 
-def test_a_spec_that_was_not_selected_has_no_result() -> None:
+def test_a_spec_that_has_not_begun_has_no_result() -> None:
     name = "[sig-a] Pods should run [Conformance]"
-    cases = [Case(f"Kubernetes e2e suite.[It] {name}", "skipped", 0.0)]
-    assert suite.judge(name, cases, is_late=False)[0] == "broken"
-    assert suite.judge(name, [], is_late=False)[0] == "broken"
+    assert suite.judge(name, Case(f"[It] {name}", "skipped", 0.0), "a.log").outcome == "broken"
+    assert suite.judge(name, None, "a.log").outcome == "broken"
 
 
-def test_the_report_of_ginkgo_2_has_the_same_names(tmp_path: Path) -> None:
+def test_the_steps_around_the_specs_are_no_specs(tmp_path: Path) -> None:
     file = tmp_path / "junit_01.xml"
     file.write_text(
         '<testsuites><testsuite name="Kubernetes e2e suite">'
@@ -33,21 +30,11 @@ def test_the_report_of_ginkgo_2_has_the_same_names(tmp_path: Path) -> None:
         '<testcase name="[It] [sig-a] Pods should run [Conformance]" classname="Kubernetes e2e suite" time="0"/>'
         "</testsuite></testsuites>"
     )
-    assert suite.select_specs(read_junit(file)) == ["[sig-a] Pods should run [Conformance]"]
+    assert list(suite.index_specs(read_junit(file))) == ["[sig-a] Pods should run [Conformance]"]
 
 
-def test_further_specs_are_selected_if_the_program_has_them() -> None:
-    cases = [Case(f"suite.{name}", "passed", 0.0) for name in ("a [Conformance]", "b", "c")]
-    assert suite.select_specs(cases, ["b", "d"]) == ["a [Conformance]", "b"]
-
-
-def test_a_public_page_is_answered_on_loopback() -> None:
-    with (
-        serve_web_proxy() as variables,
-        contextlib.closing(HTTPConnection(urlsplit(variables["HTTP_PROXY"]).netloc, timeout=60)) as connection,
-    ):
-        connection.request("GET", "http://example.org/")
-        assert connection.getresponse().status == 200
+def test_no_reason_leaves_out_a_conformance_spec() -> None:
+    assert suite.select_specs(["a [Conformance]", "a", "b"], {"why": ["^a"]}) == ["a [Conformance]", "b"]
 
 
 def test_specs_that_disturb_others_are_serial() -> None:
@@ -56,9 +43,24 @@ def test_specs_that_disturb_others_are_serial() -> None:
     assert not suite.is_serial("[sig-node] Pods should run [Conformance]")
 
 
-if E2E_TEST:
+def test_the_mirror_has_each_tag_of_its_images_and_no_other_image(tmp_path: Path) -> None:
+    layer = oci.ensure_layer(tmp_path / "empty.tar.gz", Tree)
+    with serve_images({"nginx": Image((layer,), oci.ImageConfig())}, "127.0.0.1") as url:
 
-    def test_the_suite_of_1_20_lists_its_specs() -> None:
-        specs = Program.find(Path(E2E_TEST), Path("kubeconfig"), "kubectl", ()).specs()
-        assert sum(suite.CONFORMANCE in name for name in specs) > 300
-        assert set(MORE_SPECS.read_text().splitlines()) <= set(specs)
+        def read(path: str) -> bytes:
+            with urlopen(f"{url}/v2/tests/{path}", timeout=60) as response:
+                return bytes(response.read())
+
+        old, new = (json.loads(read(f"nginx/manifests/{tag}")) for tag in ("1.15", "1.27"))
+        assert old["config"] != new["config"]
+        assert read(f"nginx/blobs/{new['layers'][0]['digest']}") == layer.file.read_bytes()
+        with pytest.raises(HTTPError, match="404") as raised:
+            read("alpine/manifests/3.1")
+        raised.value.close()
+
+
+def test_missing_programs_are_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "e2e.test").touch(0o755)
+    with pytest.raises(SystemExit):
+        main([str(tmp_path)])
+    assert "lacks these programs of upstream: kubectl, agnhost" in capsys.readouterr().err

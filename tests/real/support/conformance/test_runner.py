@@ -10,7 +10,9 @@ from pathlib import Path
 import pytest
 
 from tests.runners.conformance import suite
-from tests.runners.conformance.run import Program, Runner, main, read_version
+from tests.runners.conformance.batches import Runner
+from tests.runners.conformance.program import Program
+from tests.runners.conformance.run import read_results
 from tests.runners.conformance.suite import Result
 
 SUITE = r"""
@@ -25,53 +27,42 @@ SPECS = {
     "[sig-a] Pods should need more nodes [Conformance]": "skip",
     "[sig-a] Pods should be left out": "pass",
 }
-flags = dict(word.lstrip("-").partition("=")[::2] for word in sys.argv[1:])
-if "help" in flags:
-    sys.exit("Usage:\n  -disable-log-dump\n    \tIf set to true\n  -ginkgo.focus string")
-assert "e2e-verify-service-account" not in flags and "disable-log-dump" in flags
+words = [word.lstrip("-").partition("=")[::2] for word in sys.argv[1:]]
+flags, patterns = dict(words), [value for name, value in words if name == "ginkgo.focus"]
 report = tree.Element("testsuite", name="Kubernetes e2e suite")
-failed = False
 for name, action in SPECS.items():
-    selected = re.search(flags.get("ginkgo.focus", ""), "Kubernetes e2e suite " + name)
-    case = tree.SubElement(report, "testcase", name=name, classname="Kubernetes e2e suite", time="1" if selected else "0")
-    if not selected or action == "skip" and "ginkgo.dryRun" not in flags:
+    selected = any(re.search(pattern, "Kubernetes e2e suite " + name) for pattern in patterns)
+    case = tree.SubElement(report, "testcase", name="[It] " + name, time="1" if selected else "0")
+    if not selected or action == "skip":
         tree.SubElement(case, "skipped")
         continue
-    if "ginkgo.dryRun" in flags:
-        continue
-    print("running", name, flush=True)
-    mark = pathlib.Path(flags["kubeconfig"]).with_name("mark")
+    mark = pathlib.Path(sys.argv[0]).with_name("mark")
     if action == "hang":
         signal.signal(signal.SIGINT, lambda *_: (print("namespace removed", flush=True), os._exit(1)))
         signal.pause()
     if action == "fail" or action == "once" and not mark.exists():
-        failed = True
         tree.SubElement(case, "failure", type="Failure").text = "expected\n   2 pods"
     if action == "once":
         mark.touch()
 tree.ElementTree(report).write(pathlib.Path(flags["report-dir"]) / "junit_01.xml")
-sys.exit(failed)
 """
 
 
 @pytest.fixture
-def program(tmp_path: Path) -> Path:
+def program(tmp_path: Path) -> Program:
     file = tmp_path / "e2e.test"
     file.write_text(f"#!{sys.executable}\n{SUITE}")
     file.chmod(0o755)
-    return file
+    return Program(file, ())
 
 
 def names(results: list[Result], outcome: str) -> list[str]:
     return sorted(result.name for result in results if result.outcome == outcome)
 
 
-def test_each_spec_runs_alone_and_failures_run_once_more(program: Path, tmp_path: Path) -> None:
-    found = Program.find(program, tmp_path / "kubeconfig", "kubectl", ())
-    specs = found.specs()
-    assert len(specs) == 6
-    ending = [name for name in specs if "hang" not in name]
-    results = asyncio.run(Runner(found, tmp_path, limit_s=300.0).run_all(ending, 2))
+def test_failures_run_once_more_and_remain_for_the_next_run(program: Program, tmp_path: Path) -> None:
+    ending = [name for name in suite.select_specs(program.list_specs(), {"why": ["left out"]}) if "hang" not in name]
+    results = asyncio.run(Runner(program, tmp_path, limit_s=300.0).run_all(ending, 2))
     assert names(results, "passed") == [
         "[sig-a] Pods (one, two) should run [Conformance]",
         "[sig-a] Pods (one, two) should run [Conformance] twice",
@@ -80,23 +71,13 @@ def test_each_spec_runs_alone_and_failures_run_once_more(program: Path, tmp_path
     assert names(results, "skipped") == ["[sig-a] Pods should need more nodes [Conformance]"]
     [failed] = [result for result in results if result.outcome == "failed"]
     assert failed.reason == "expected 2 pods"
-    recorded = suite.read_results((tmp_path / "results.jsonl").read_text().splitlines())
+    recorded = read_results(tmp_path)
     assert len(recorded) == 7, "two specs have run twice"
+    assert suite.still_missing(ending, recorded) == [failed.name]
 
 
-def test_a_spec_that_exceeds_its_time_limit_removes_its_objects(program: Path, tmp_path: Path) -> None:
-    found = Program.find(program, tmp_path / "kubeconfig", "kubectl", ())
+def test_a_spec_that_exceeds_its_time_limit_removes_its_objects(program: Program, tmp_path: Path) -> None:
     name = "[sig-a] Pods should hang [Conformance]"
-    late = asyncio.run(Runner(found, tmp_path, limit_s=10.0).run_spec(name))
-    assert late.outcome == "timed out"
+    (late,) = asyncio.run(Runner(program, tmp_path, limit_s=10.0).run_batch([name]))
+    assert late.outcome == "broken"
     assert "namespace removed" in (tmp_path / "logs" / late.log).read_text()
-
-
-def test_a_second_run_continues_with_the_missing_specs(program: Path, tmp_path: Path) -> None:
-    arguments = [str(program), "--kubeconfig", str(tmp_path / "kubeconfig"), "--directory", str(tmp_path / "results")]
-    assert main([*arguments, "--only", "should run"]) == 0
-    log = tmp_path / "results" / read_version() / "results.jsonl"
-    assert len(log.read_text().splitlines()) == 2
-    assert main([*arguments, "--only", "should (run|fail once)"]) == 0
-    assert len(log.read_text().splitlines()) == 4  # one spec has failed and then passed
-    assert main([*arguments, "--only", "always fail"]) == 1

@@ -1,0 +1,141 @@
+"""Builds stand-ins for the images of the specs, from upstream's programs and Debian's packages."""
+
+import json
+import tempfile
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from k8sfromscratch.provisioning.artifacts import images, oci
+from k8sfromscratch.provisioning.artifacts.debian import SUITE, open_archive
+from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Entry, Tree, make_file, make_link
+from k8sfromscratch.provisioning.shell import run
+
+PROGRAMS = ("agnhost", "nnp", "regression-issue-74839", "sample-apiserver")
+PACKAGES = (
+    *("base-files", "bash", "bind9-dnsutils", "conntrack", "coreutils", "curl", "e2fsprogs", "etcd-server", "grep"),
+    *("hostname", "iproute2", "iptables", "libc-bin", "mount", "netbase", "netcat-openbsd", "nginx", "procps", "sed"),
+    "util-linux",
+)
+PATH = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
+LINKS = {
+    "usr/bin/sh": "bash",
+    "usr/bin/nc": "nc.openbsd",
+    "usr/sbin/iptables": "iptables-nft",
+    "usr/local/bin/etcd": "/usr/bin/etcd",
+    "var/run": "/run",
+}
+TEXTS = {
+    "etc/passwd": "root:x:0:0::/root:/bin/sh\nuser-defined-in-image:x:1000:1000::/:/bin/sh\nnobody:x:65534:65534::/:\n",
+    "etc/group": (
+        "root:x:0:\nuser-defined-in-image:x:1000:\ngroup-defined-in-image:x:50000:user-defined-in-image\n"
+        "nogroup:x:65534:\n"
+    ),
+    "etc/nginx/nginx.conf": "daemon off; events {} http { server { listen 80; root /usr/share/nginx/html; } }\n",
+    "usr/share/nginx/html/index.html": "<h1>Welcome to nginx!</h1>\n",
+}
+
+
+@dataclass(frozen=True)
+class Image:
+    layers: tuple[oci.Layer, ...]
+    config: oci.ImageConfig
+
+
+def build_images(programs: Path, directory: Path) -> dict[str, Image]:
+    """Returns the images by the last part of their names. Stores the layers in `directory`, and reuses those that exist."""
+
+    def add_layer(name: str, build: Callable[[], Tree]) -> oci.Layer:
+        return oci.ensure_layer(directory / f"{name}.tar.gz", build)
+
+    def add_program(path: str, mode: int = 0o755) -> oci.Layer:
+        name = Path(path).name
+        return add_layer(name, lambda: _build_tree({path: make_file((programs / name).read_bytes(), mode)}))
+
+    base = add_layer("base", _build_base)
+    busybox = add_layer("busybox", _build_busybox)
+    pause = Image((add_layer("pause", lambda: _build_own("pause")),), oci.ImageConfig(["/pause"], user="65535:65535"))
+    agnhost = (base, add_program("agnhost"), add_layer("agnhost-files", lambda: _build_agnhost_files(pause)))
+    shell = oci.ImageConfig(cmd=["sh"], env=PATH)
+    found = {
+        "pause": pause,
+        "busybox": Image((busybox,), shell),
+        "nonroot": Image((base,), replace(shell, user="1234")),
+        "nonewprivs": Image((base, add_program("usr/local/bin/nnp", 0o4755)), replace(shell, cmd=["nnp"])),
+        "nginx": Image((base,), replace(shell, cmd=["nginx"])),
+        "agnhost": Image(agnhost, oci.ImageConfig(["/agnhost"], ["pause"], PATH)),
+    }
+    for name in ("distroless-iptables", "etcd", "glibc-dns-testing", "hostpathplugin", "ipc-utils"):
+        found[name] = Image((base,), shell)
+    for name in ("regression-issue-74839", "sample-apiserver"):
+        found[name] = Image((base, add_program(name)), oci.ImageConfig([f"/{name}"], env=PATH))
+    for name in ("kitten", "nautilus"):
+        pages = oci.ensure_layer(directory / f"{name}.tar.gz", _bind_pages(name))
+        found[name] = Image((*agnhost, pages), oci.ImageConfig(["/agnhost"], ["test-webserver"], PATH))
+    return found
+
+
+def _build_tree(entries: Mapping[str, Entry]) -> Tree:
+    tree = Tree()
+    for path, entry in entries.items():
+        tree.add(path, entry)
+    return tree
+
+
+def _build_own(name: str) -> Tree:
+    """Returns the files of one of the project's images."""
+    tree, _ = images.build_base(images.load_recipe(images.RECIPES / f"{name}.yaml"), open_archive(SUITE, "amd64"))
+    return tree
+
+
+def _build_busybox() -> Tree:
+    """The shell of Debian's busybox drops variables with names such as `data-1`, which specs look for."""
+    tree = _build_own("busybox")
+    tree.add("bin/sh", open_archive(SUITE, "amd64").extract(["bash-static"]).entries["usr/bin/bash-static"])
+    return tree
+
+
+def _build_base() -> Tree:
+    """Busybox provides the small programs that no package has brought."""
+    tree = open_archive(SUITE, "amd64").extract(PACKAGES)
+    tree.drop(["usr/share/doc", "usr/share/locale", "usr/share/man", "var/run", "etc/nginx"])
+    for path, target in LINKS.items():
+        tree.add(path, make_link(target))
+    for path, text in TEXTS.items():
+        tree.add(path, make_file(text.encode()))
+    for path, entry in _build_own("busybox").select(["bin"]).entries.items():
+        tree.entries.setdefault(f"usr/{path}", entry)
+    return tree
+
+
+def _build_agnhost_files(pause: Image) -> Tree:
+    """`porter` reads the certificate, and `fake-registry-server` serves the image `pause:testing`."""
+    entries = {"agnhost-2": make_link("agnhost"), "uploads": DIRECTORY}
+    with tempfile.TemporaryDirectory() as folder:
+        key, certificate = Path(folder, "localhost.key"), Path(folder, "localhost.crt")
+        request = (
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "rsa:2048",
+            "-noenc",
+            "-subj",
+            "/CN=localhost",
+            "-days",
+            "3650",
+        )
+        run([*request, "-keyout", key, "-out", certificate])
+        entries |= {file.name: make_file(file.read_bytes()) for file in (key, certificate)}
+    manifest, *blobs = oci.list_blobs(pause.layers, pause.config)
+    entries["var/registry/pause/manifests/testing"] = make_file(manifest.digest.encode())
+    for kind, blob in (("manifests", manifest), *(("blobs", blob) for blob in blobs)):
+        digest = blob.digest.removeprefix("sha256:")
+        entries[f"var/registry/pause/{kind}/sha256/{digest[:2]}/{digest}/data"] = make_file(blob.content)
+    return _build_tree(entries)
+
+
+def _bind_pages(name: str) -> Callable[[], Tree]:
+    """The specs read only the picture's name. One also recognizes the image by the name of its system."""
+    texts = {"data.json": json.dumps({"image": f"{name}.jpg"}), "etc/os-release": 'NAME="Alpine Linux"\n'}
+    return lambda: _build_tree({path: make_file(text.encode()) for path, text in texts.items()})
