@@ -28,5 +28,7 @@
 "They run `mkfs.ext4` on a node, and the lab's machines do not have it.":
   - blockfswithformat
   - PersistentVolumes-expansion loopback
+"The kubelet does not format local block devices.":
+  - blockfswithoutformat
 "They need a node without a seccomp filter of its own, which only virtual machines are.":
   - seccomp (unconfined|default which is unconfined)

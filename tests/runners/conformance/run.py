@@ -77,6 +77,7 @@ def read_results(directory: Path) -> list[Result]:
 
 def run_on_lab(provider: Provider, runner: Runner, names: Sequence[str], chosen: argparse.Namespace) -> None:
     """SIGTERM ends the run as SIGINT does: the running specs remove their objects."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell lets its background jobs ignore it
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
     built = images.build_images(chosen.folder, runner.directory / "images")
     with (

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from k8sfromscratch.api.objects import spec_of, status_of
+from k8sfromscratch.api.objects import labels_of, spec_of, status_of
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.network.families import parse_network
 from k8sfromscratch.core.network.service_endpoints import (
@@ -89,7 +89,7 @@ def build_service_ports(
     address_type = f"IPv{version}"
     by_service: dict[str, list[Object]] = {}
     for item in slices:
-        if item.get("addressType") == address_type:
+        if item.get("addressType") == address_type and HEADLESS_LABEL not in labels_of(item):
             for key in find_service_keys(item):
                 by_service.setdefault(key, []).append(item)
     ports: dict[str, ServicePort] = {}
@@ -105,7 +105,7 @@ def _build_ports_of_service(
     meta, spec = service["metadata"], spec_of(service)
     labels = meta.get("labels") or {}
     cluster_ip = next(iter(_read_addresses(spec.get("clusterIPs") or [spec.get("clusterIP") or ""], version)), "")
-    if not cluster_ip or spec.get("type") == "ExternalName" or PROXY_NAME_LABEL in labels or HEADLESS_LABEL in labels:
+    if not cluster_ip or spec.get("type") == "ExternalName" or PROXY_NAME_LABEL in labels:
         return
     ingress = (status_of(service).get("loadBalancer") or {}).get("ingress") or ()
     balanced = (

@@ -164,3 +164,13 @@ def _balanced() -> dict:
 def test_equal_tables_need_no_transaction() -> None:
     for _, table in cases():
         assert update_transaction(table, deepcopy(table)) == ""
+
+
+def test_the_label_for_headless_services_hides_a_slice_but_not_a_service() -> None:
+    """As in kube-proxy 1.36."""
+    label = {"service.kubernetes.io/headless": ""}
+    labeled, hidden = service(), endpoint_slice(endpoint("10.244.0.2"))
+    labeled["metadata"]["labels"] = label
+    hidden["metadata"]["labels"] |= label
+    ports = build_service_ports([labeled], [endpoint_slice(endpoint("10.244.0.1")), hidden], "a")
+    assert ports["default/web:http"].serving == {"10.244.0.1"}
