@@ -11,7 +11,7 @@ from k8sfromscratch.provisioning.artifacts.debian import SUITE, open_archive
 from k8sfromscratch.provisioning.artifacts.tree import DIRECTORY, Entry, Tree, make_file, make_link
 from k8sfromscratch.provisioning.shell import run
 
-PROGRAMS = ("agnhost", "nnp", "regression-issue-74839", "sample-apiserver")
+PROGRAMS = ("agnhost", "coredns", "nnp", "regression-issue-74839", "sample-apiserver")
 PACKAGES = (
     *("base-files", "bash", "bind9-dnsutils", "conntrack", "coreutils", "curl", "e2fsprogs", "etcd-server", "grep"),
     *("hostname", "iproute2", "iptables", "libc-bin", "mount", "netbase", "netcat-openbsd", "nginx", "procps", "sed"),
@@ -55,7 +55,8 @@ def build_images(programs: Path, directory: Path) -> dict[str, Image]:
     base = add_layer("base", _build_base)
     busybox = add_layer("busybox", _build_busybox)
     pause = Image((add_layer("pause", lambda: _build_own("pause")),), oci.ImageConfig(["/pause"], user="65535:65535"))
-    agnhost = (base, add_program("agnhost"), add_layer("agnhost-files", lambda: _build_agnhost_files(pause)))
+    files = add_layer("agnhost-files", lambda: _build_agnhost_files(pause))
+    agnhost = (base, add_program("agnhost"), add_program("coredns"), files)
     shell = oci.ImageConfig(cmd=["sh"], env=PATH)
     found = {
         "pause": pause,

@@ -25,16 +25,17 @@ from k8sfromscratch.core.network.proxy.services import ServicePort
 PROTOCOLS: Mapping[str, tuple[str, ...]] = {"udp": ("-p", "udp"), "tcp": ("-p", "tcp", "--state", "SYN_SENT")}
 """Protocol → the options of `conntrack` that select the entries that may be removed."""
 
-_ENTRY = re.compile(r"^(\w+) .*? dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+)")
+_ENTRY = re.compile(r"^(\w+) .*? dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+) dst=\S+ sport=(\d+)")
 
 
 class Flow(NamedTuple):
-    """The destination to which clients send packets, and the address of the endpoint that receives them."""
+    """The destination to which clients send packets, and the endpoint that receives them."""
 
     protocol: str
     address: str
     port: int
     endpoint: str
+    endpoint_port: int
 
 
 def list_command(protocol: str, version: int = 4) -> list[str]:
@@ -44,14 +45,16 @@ def list_command(protocol: str, version: int = 4) -> list[str]:
 
 def delete_command(flow: Flow) -> list[str]:
     """Returns the command that removes the flow's entries, for all clients."""
-    destination = ["--orig-dst", flow.address, "--orig-port-dst", str(flow.port), "--reply-src", flow.endpoint]
-    return ["conntrack", "-D", "-f", f"ipv{get_version(flow.address)}", *PROTOCOLS[flow.protocol], *destination]
+    destination = ["--orig-dst", flow.address, "--orig-port-dst", str(flow.port)]
+    endpoint = ["--reply-src", flow.endpoint, "--reply-port-src", str(flow.endpoint_port)]
+    family = f"ipv{get_version(flow.address)}"
+    return ["conntrack", "-D", "-f", family, *PROTOCOLS[flow.protocol], *destination, *endpoint]
 
 
 def read_flows(listing: str) -> set[Flow]:
     """Parses the output of `list_command`."""
     found = (_ENTRY.match(line) for line in listing.splitlines())
-    return {Flow(entry[1], entry[2], int(entry[3]), entry[4]) for entry in found if entry}
+    return {Flow(entry[1], entry[2], int(entry[3]), entry[4], int(entry[5])) for entry in found if entry}
 
 
 def find_stale_flows(
@@ -65,7 +68,7 @@ def find_stale_flows(
     `removed` are ports of deleted Services, which have no endpoints. Traffic policies are ignored: if only the policy
     changes, an endpoint that serves keeps its flows. `node_ips` are the addresses on which node ports are open.
     """
-    serving: dict[tuple[str, str, int], frozenset[str]] = {}
+    serving: dict[tuple[str, str, int], frozenset[tuple[str, int]]] = {}
     for port in removed:
         serving |= dict.fromkeys(_destinations(port, node_ips), frozenset())
     for port in ports.values():
@@ -73,7 +76,7 @@ def find_stale_flows(
 
     def is_stale(flow: Flow) -> bool:
         endpoints = serving.get((flow.protocol, flow.address, flow.port))
-        return endpoints is not None and flow.endpoint not in endpoints
+        return endpoints is not None and (flow.endpoint, flow.endpoint_port) not in endpoints
 
     return sorted(filter(is_stale, flows))
 

@@ -70,8 +70,8 @@ class ServicePort:
     """True if any node has a usable endpoint. Without one, traffic is rejected. If the policy Local excludes all, it is
     dropped.
     """
-    serving: frozenset[str]
-    """Addresses of all endpoints that serve, on any node, including terminating ones. Existing flows to them are kept.
+    serving: frozenset[tuple[str, int]]
+    """Address and port of all endpoints that serve, on any node, including terminating ones. Their flows are kept.
     """
     has_ready: bool
     """True if any node has a ready endpoint."""
@@ -148,7 +148,7 @@ def _build_ports_of_service(
             external_endpoints=tuple(sorted(local_endpoints if external_local else usable)),
             external_local=external_local,
             has_endpoints=bool(usable),
-            serving=frozenset(e.ip for e, ready, serving, _ in found if ready or serving),
+            serving=frozenset((e.ip, e.port) for e, ready, serving, _ in found if ready or serving),
             has_ready=any(ready for _, ready, _, _ in found),
             ready_local=frozenset(e.ip for e, ready, _, _ in found if ready and e.local),
         )

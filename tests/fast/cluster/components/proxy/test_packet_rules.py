@@ -104,7 +104,7 @@ def test_a_change_costs_the_same_with_many_services(monkeypatch: pytest.MonkeyPa
 def test_flows_to_a_former_address_are_removed(
     monkeypatch: pytest.MonkeyPatch, is_deleted: bool, failures: int
 ) -> None:
-    flow, found, errors = Flow("tcp", "198.51.100.7", 80, "10.244.0.2"), [], []
+    flow, found, errors = Flow("tcp", "198.51.100.7", 80, "10.244.0.2", 8080), [], []
 
     async def write(*_: str) -> None:
         pass

@@ -70,7 +70,8 @@ def test_unusual_spellings_of_addresses_do_not_prevent_the_rules(node: None) -> 
         slices.set({**build_slice(f"web-{number}", number, []), "addressType": "IPv6", "endpoints": endpoints})
     assert not asyncio.run(rules.update([], ""))
     port = rules.ports["default/web-1"]
-    assert (port.external_ips, port.balancer_ips, port.serving) == (("2001:db8::1",), ("2001:db8::2",), {"fd00:244::2"})
+    assert (port.external_ips, port.balancer_ips) == (("2001:db8::1",), ("2001:db8::2",))
+    assert port.serving == {("fd00:244::2", 8080)}
     services.set(build_service(0), is_deleted=True)
     assert not asyncio.run(rules.update([], ""))
 
@@ -83,7 +84,7 @@ def test_endpoints_without_a_usable_port_are_ignored(node: None, number: int | N
     slices.set({**build_slice("other", 0, [2]), "ports": [{"port": number}]})
     rules = PacketRules("10.244.0.0/16", FLAGS, services, slices)
     asyncio.run(rules.update(NODE_IPS, ""))
-    assert rules.ports["default/web-0"].serving == {"10.244.0.1"}
+    assert rules.ports["default/web-0"].serving == {("10.244.0.1", 8080)}
 
 
 def list_cluster_ips() -> list[str]:

@@ -36,8 +36,8 @@ LOST = {"ready": False, "serving": False, "terminating": True}
 
 def test_the_output_of_conntrack_is_parsed_without_duplicates() -> None:
     assert read_flows(LISTING) == {
-        Flow("tcp", "10.96.0.50", 80, "10.244.1.9"),
-        Flow("udp", "10.96.0.10", 53, "10.244.1.2"),
+        Flow("tcp", "10.96.0.50", 80, "10.244.1.9", 8080),
+        Flow("udp", "10.96.0.10", 53, "10.244.1.2", 53),
     }
     assert read_flows("") == set()
 
@@ -48,7 +48,9 @@ def test_flows_to_endpoints_that_do_not_serve_are_stale(protocol: str) -> None:
         protocol, ("10.244.1.1", READY), ("10.244.1.2", ENDING), ("10.244.1.3", LOST), externalIPs=["198.51.100.7"]
     )
     ways = [("10.96.0.50", 80), ("198.51.100.7", 80), ("192.0.2.10", 30080)]
-    flows = {Flow(protocol.lower(), address, port, f"10.244.1.{n}") for address, port in ways for n in (1, 2, 3, 4)}
+    flows = {
+        Flow(protocol.lower(), address, port, f"10.244.1.{n}", 8080) for address, port in ways for n in (1, 2, 3, 4)
+    }
     assert find_stale_flows(flows, known, node_ips=["192.0.2.10"]) == sorted(
         flow for flow in flows if flow.endpoint in ("10.244.1.3", "10.244.1.4")
     )
@@ -58,27 +60,36 @@ def test_flows_to_other_destinations_are_kept() -> None:
     known = ports("TCP", ("10.244.1.1", READY))
     assert (
         find_stale_flows(
-            [Flow("tcp", "10.96.0.50", 81, "10.244.1.3"), Flow("udp", "10.96.0.50", 80, "10.244.1.3")], known
+            [Flow("tcp", "10.96.0.50", 81, "10.244.1.3", 8080), Flow("udp", "10.96.0.50", 80, "10.244.1.3", 8080)],
+            known,
         )
         == []
     )
-    assert find_stale_flows([Flow("tcp", "203.0.113.1", 80, "10.244.1.3")], known) == []
-    assert find_stale_flows([Flow("tcp", "203.0.113.1", 30080, "203.0.113.1")], known, node_ips=["192.0.2.10"]) == []
+    assert find_stale_flows([Flow("tcp", "203.0.113.1", 80, "10.244.1.3", 8080)], known) == []
+    assert (
+        find_stale_flows([Flow("tcp", "203.0.113.1", 30080, "203.0.113.1", 8080)], known, node_ips=["192.0.2.10"]) == []
+    )
 
 
 def test_a_changed_traffic_policy_keeps_all_flows() -> None:
     known = ports("UDP", ("10.244.1.1", READY), internalTrafficPolicy="Local")
     assert known["default/web"].cluster_endpoints == ()
-    assert find_stale_flows([Flow("udp", "10.96.0.50", 80, "10.244.1.1")], known) == []
+    assert find_stale_flows([Flow("udp", "10.96.0.50", 80, "10.244.1.1", 8080)], known) == []
 
 
 def test_flows_to_a_deleted_service_are_stale_unless_its_address_is_in_use() -> None:
     old = ports("UDP", ("10.244.1.1", READY))
-    flow = Flow("udp", "10.96.0.50", 80, "10.244.1.1")
+    flow = Flow("udp", "10.96.0.50", 80, "10.244.1.1", 8080)
     assert find_stale_flows([flow], {}, old.values()) == [flow]
     assert find_stale_flows([flow], {"default/new": old["default/web"]}, old.values()) == []
 
 
 def test_only_half_open_tcp_connections_are_removed() -> None:
-    assert "SYN_SENT" in delete_command(Flow("tcp", "10.96.0.50", 80, "10.244.1.9"))
-    assert "--state" not in delete_command(Flow("udp", "10.96.0.50", 80, "10.244.1.9"))
+    assert "SYN_SENT" in delete_command(Flow("tcp", "10.96.0.50", 80, "10.244.1.9", 8080))
+    assert "--state" not in delete_command(Flow("udp", "10.96.0.50", 80, "10.244.1.9", 8080))
+
+
+def test_a_flow_to_an_earlier_target_port_is_stale() -> None:
+    old, new = (Flow("udp", "10.96.0.50", 80, "10.244.1.1", port) for port in (9090, 8080))
+    assert find_stale_flows([old, new], ports("UDP", ("10.244.1.1", READY))) == [old]
+    assert delete_command(old)[-2:] == ["--reply-port-src", "9090"]
