@@ -1,9 +1,10 @@
 """Labs in Debian 13's Docker and Podman, on cgroup v2.
 
     this host, in its own network namespace ─┬─ SSH: the engine's socket and the published ports ─► a virtual machine
-                                             └─ tap device: the route to the lab's machines ──────► with the engine
+                                             └─ tap device: a port of the lab's bridge ───────────► with the engine
 
-Docker Desktop and `podman machine` have the same layout, without the route. Only the lab's tests use it.
+Docker Desktop and `podman machine` have the same layout, without the tap device. Only the lab's tests use it: they
+expect to run on the gateway of the machines, as on a Linux host with Docker.
 """
 
 import os
@@ -31,7 +32,11 @@ pytestmark = [pytest.mark.vm, pytest.mark.timeout(3 * 3600)]
 TIMEOUT_S = 2 * 3600
 NUMBER = 76
 MACHINE_CIDR = f"10.{NUMBER}.0.0/24"
-TAP_HERE, TAP_THERE = f"10.253.{NUMBER}.1", f"10.253.{NUMBER}.2"
+GATEWAY, ENGINE = f"10.{NUMBER}.0.1", f"10.{NUMBER}.0.2"
+HOST_GATEWAY = "172.17.0.1"
+"""The address under which containers know the host of Docker."""
+NAME_SERVER = "10.0.2.3"
+"""QEMU provides it."""
 FIRST_PORT = 19200
 PORTS = range(FIRST_PORT, FIRST_PORT + host_ports.BLOCK_SIZE)
 TUNNEL_ADDRESS = "127.0.0.2"
@@ -40,18 +45,29 @@ QEMU_OPTIONS = (
     *("-smp", "2"),
     *("-netdev", "tap,id=tap,ifname=tap,script=no,downscript=no", "-device", "virtio-net-pci,netdev=tap"),
 )
-CONNECT = f"""
-ip address add {TAP_HERE}/30 dev tap
+GIVE_GATEWAY = f"""
+set -e
+bridge=$(ip -brief address show to {GATEWAY} | cut -d ' ' -f 1)
+ip address delete {GATEWAY}/24 dev $bridge
+ip address add {ENGINE}/24 dev $bridge
+ip link set eth1 up master $bridge
+"""
+TAKE_GATEWAY = f"""
+ip address add {GATEWAY}/24 dev tap
+ip address add {HOST_GATEWAY}/32 dev tap
 ip link set tap up
-ip route add {MACHINE_CIDR} via {TAP_THERE}
+ip route add {NAME_SERVER} via {ENGINE}
+sysctl -q net.ipv4.ip_forward=1
+nft 'table ip gateway {{ chain out {{ type nat hook postrouting priority srcnat; oifname uplink masquerade; }}; }}'
+"""
+CONNECT = f"""
 nft 'table ip tunnel {{ chain out {{
     type nat hook output priority -100; ip daddr 127.0.0.1 tcp dport {PORTS[0]}-{PORTS[-1]} dnat to {TUNNEL_ADDRESS}
 }}; }}'
 """
 INSTALL = f"""
 set -e
-ip address add {TAP_THERE}/30 dev eth1
-echo nameserver 10.0.2.3 >/etc/resolv.conf
+echo nameserver {NAME_SERVER} >/etc/resolv.conf
 apt-get -qq -o Acquire::Languages=none update
 DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends -o Dpkg::Options::=--force-unsafe-io
 """.strip()
@@ -111,7 +127,8 @@ def using(engine: str, machine: qemu.VirtualMachine, directory: Path, workers: i
 def test_a_lab_in_docker_passes_the_labs_tests(machine: qemu.VirtualMachine, tmp_path: Path) -> None:
     with using("docker", machine, tmp_path, workers=2) as run_module:
         run_module("k8sfromscratch.cli", "cluster", "apply", "--file=inventories/lab.yaml")
-        machine.ssh("iptables --insert DOCKER-USER --in-interface eth1 --jump ACCEPT")
+        machine.ssh(GIVE_GATEWAY)
+        run(["sh", "-ec", TAKE_GATEWAY])
         run_module("pytest", "--verbose", "--durations=10", f"--timeout={TIMEOUT_S}", *CI_LAB_TESTS)
 
 
