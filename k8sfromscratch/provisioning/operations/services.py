@@ -96,7 +96,7 @@ def services(machine: Machine, *wanted: Service, checks: Sequence[Check] = ()) -
     has_units = any(file.path.startswith(UNITS) for file in written)
     # systemd reads a unit that it does not know when the unit starts, which takes a tenth of the time for a reload.
     known = [service for service in now if states[service.unit].is_known]
-    needs_reload = (fresh and has_units) or drop_ins or any(_is_outdated(each, states, fresh) for each in known)
+    needs_reload = (fresh and has_units) or drop_ins or any(_is_outdated(service, states, fresh) for service in known)
     paths = shlex.join(drop_ins)
     commands = {
         f"mkdir -p {DROP_INS} && cp --parents {paths} {DROP_INS} && rm {paths}": drop_ins,

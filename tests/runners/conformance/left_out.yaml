@@ -32,3 +32,5 @@
   - blockfswithoutformat
 "They need a node without a seccomp filter of its own, which only virtual machines are.":
   - seccomp (unconfined|default which is unconfined)
+"It needs a kernel with links of the type `dummy`.":
+  - PrivilegedPod .*should enable privileged commands
