@@ -132,3 +132,4 @@ def test_a_file_without_mirrors_gets_the_table_that_containerd_requires(tmp_path
     file.write_text('server = "http://192.0.2.1:5000"')
     (text,) = read_registries(str(tmp_path)).values()
     assert tomllib.loads(text) == {"server": "http://192.0.2.1:5000", "host": {}}
+    assert convert_for_docker({"docker.io/hosts.toml": text}).mirrors == ()

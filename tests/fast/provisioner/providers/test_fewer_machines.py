@@ -1,11 +1,13 @@
-"""A lab with fewer machines than before. They are deleted only after a deployment has removed them from the cluster."""
+"""A lab with other machines than before. They are deleted only after a deployment has removed them from the cluster."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
+from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.cluster.state_directory import NEW_MACHINES, StateDirectory
 from k8sfromscratch.provisioning.providers.cluster import LabCluster
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -43,3 +45,17 @@ def test_surplus_machines(
     pyinfra = SimpleNamespace(run=lambda *_: Outcome(status), has_limit=has_limit, console=SimpleNamespace(print=print))
     outcome = LabCluster(ClusterFile(state_directory.applied_file), provider)._deploy(pyinfra, {"prune": prune})
     assert (removed, outcome.removals) == (deleted, [f"machine {name}" for name in pending])
+
+
+@pytest.mark.parametrize(("has_limit", "launched"), [(False, ["worker-2"]), (True, [])])
+def test_new_machines_boot_while_pyinfra_loads(
+    state_directory: StateDirectory, monkeypatch: pytest.MonkeyPatch, has_limit: bool, launched: list[str]
+) -> None:
+    monkeypatch.setattr(build, "ensure", Mock())
+    provider = Mock(state_directory=state_directory, variables={}, list_warnings=list, plan_ports=list)
+    provider.spec, provider.names = ClusterSpec(), lambda: {"master-1": True, "worker-1": False}
+    pyinfra = Mock(has_limit=has_limit, run=Mock(return_value=Outcome(0)))
+    LabCluster(ClusterFile(state_directory.applied_file), provider)._deploy(pyinfra, {})
+    _, data, prepare = pyinfra.run.call_args.args
+    prepare()
+    assert [call.args[0].name for call in provider.launch.call_args_list] == data[NEW_MACHINES] == launched

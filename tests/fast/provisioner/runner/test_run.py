@@ -1,6 +1,7 @@
 """The real pyinfra program runs small deploys on this host, and its callbacks report what happens."""
 
 import io
+import os
 import textwrap
 from dataclasses import replace
 from pathlib import Path
@@ -91,3 +92,15 @@ def test_a_run_that_is_ended_leaves_no_folder_with_keys(tmp_path: Path) -> None:
         signal.raise_signal(signal.SIGKILL)
     """
     assert deploy(tmp_path, text)[0].status == 1 and not (tmp_path / "used").readlink().exists()
+
+
+def test_the_roles_are_compiled_only_once(tmp_path: Path) -> None:
+    """pyinfra forbids compiled modules before it imports a deploy."""
+    (tmp_path / "inventory.py").write_text('raise SystemExit("no hosts")')
+    variables = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+    variables["PYTHONPYCACHEPREFIX"] = str(tmp_path / "compiled")
+    pyinfra = Pyinfra(
+        tmp_path / "inventory.py", tmp_path, tmp_path / "logs", Console(file=io.StringIO()), (), variables
+    )
+    pyinfra.run(["k8sfromscratch.deploy.cluster"], {})
+    assert list(tmp_path.glob("compiled/**/roles/node.*.pyc"))
