@@ -67,6 +67,12 @@ def find_class_names(claim: Object) -> Iterable[tuple[str, str]]:
             yield request["name"], body["deviceClassName"]
 
 
+def has_selectors(claim: Object) -> bool:
+    """Returns whether a request has selectors in addition to those of its class."""
+    requests = claim["spec"]["devices"].get("requests") or ()
+    return any(body.get("selectors") for request in requests for _, body in _bodies(request))
+
+
 def has_preferences(claim: Object) -> bool:
     """Returns whether a request lists several options, so that nodes differ in how well they satisfy it."""
     return any(

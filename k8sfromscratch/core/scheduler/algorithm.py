@@ -120,7 +120,7 @@ POD_FILTERS: tuple[Filter, ...] = (
 """The other filters, except DynamicResources. `device_filters` checks devices only on nodes that pass all others."""
 
 COMPARED_MAX = 100
-"""Maximum number of nodes that are compared for claims with `firstAvailable`. Nodes with the first options are better."""
+"""Maximum number of nodes that are compared for claims with selectors or `firstAvailable`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,7 +273,7 @@ def _place_with_devices(
     """Returns the best feasible node that has the devices for the pod's claims, or None.
 
     Checks the nodes in the order of their scores, and stops at the first one. If the claims have preferences, it
-    compares several nodes.
+    compares several nodes. It also does so for their own selectors: one that fails on any node keeps the pod pending.
     """
     check = DeviceCheck(pod, cluster)
     rows = np.flatnonzero(feasible)
@@ -286,7 +286,7 @@ def _place_with_devices(
     for row in rows.tolist():
         if not check.explain(row):
             found.append(row)
-            if not check.has_preferences or len(found) == COMPARED_MAX:
+            if not (check.has_preferences or check.has_selectors) or len(found) == COMPARED_MAX:
                 break
         elif check.error:
             return refuse_all(cluster, device_filters.PLUGIN, check.error)

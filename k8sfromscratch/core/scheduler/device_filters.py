@@ -20,7 +20,7 @@ from k8sfromscratch.core.dra.allocator import AllocationError, NodeRefused, Pick
 from k8sfromscratch.core.dra.claims import has_allocation
 from k8sfromscratch.core.dra.extended import build_claim, build_mappings
 from k8sfromscratch.core.dra.inventory import Inventory
-from k8sfromscratch.core.dra.requests import find_class_names, has_preferences
+from k8sfromscratch.core.dra.requests import find_class_names, has_preferences, has_selectors
 from k8sfromscratch.core.dra.results import build_allocation
 from k8sfromscratch.core.scheduler import filters
 from k8sfromscratch.core.scheduler.cluster import ClusterState, Mask
@@ -115,6 +115,7 @@ class DeviceCheck:
         self._by_resources: dict[tuple[str, ...], tuple[list[Object], _Results]] = {}
         """Resources without a device plugin -> the claims that need devices, and their results."""
         self.has_preferences = any(has_preferences(claim) for claim in self._wanted)
+        self.has_selectors = any(has_selectors(claim) for claim in self._wanted)
         self.error = ""
         """Set by the first node for which a claim or a device class turned out to be invalid."""
 

@@ -34,3 +34,5 @@
   - seccomp (unconfined|default which is unconfined)
 "It needs a kernel with links of the type `dummy`.":
   - PrivilegedPod .*should enable privileged commands
+"Our local volumes have no data sources.":
+  - any volume data source

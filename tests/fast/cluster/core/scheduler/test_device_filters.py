@@ -139,3 +139,11 @@ def test_a_pod_waits_for_the_claim_from_its_template(cluster: ClusterState) -> N
     assert "(Pod is not owner)" in explain(cluster, created)
     claim["metadata"]["ownerReferences"] = [{"kind": "Pod", "name": "p", "uid": "p", "controller": True}]
     assert place(cluster, created) in ("b", "c")
+
+
+@pytest.mark.parametrize("node", ["b", "c"])
+def test_a_selector_that_fails_on_one_node_keeps_the_pod_pending(cluster: ClusterState, node: str) -> None:
+    add_slice(cluster, node, {"name": "gpu-0", "attributes": {"fast": {"bool": True}}})
+    selector = {"cel": {"expression": f'device.attributes["{DRIVER}"].fast'}}
+    add_claim(cluster, "fast", {"exactly": {"deviceClassName": "gpu", "selectors": [selector]}})
+    assert "CEL runtime error" in explain(cluster, build_pod("p", "fast"))
