@@ -36,3 +36,7 @@
   - PrivilegedPod .*should enable privileged commands
 "Our local volumes have no data sources.":
   - any volume data source
+"It needs a name server on the internet.":
+  - Forward PTR lookup
+"It needs a runtime handler with the name `test-handler` on the nodes.":
+  - RuntimeClass with scheduling with taints
