@@ -15,7 +15,7 @@ SLOW_FILES = {
 }
 """The file and the minutes of each group that is too long for every night. `make soak` runs them."""
 ENGINES = "tests/vm/test_vm_engines.py"
-"""`make soak` runs it with the other tests of a first cluster."""
+"""`make soak` runs it."""
 
 
 def plan(driver: str) -> Parts:

@@ -53,7 +53,7 @@ def _build_section(run: Run, attempts: Mapping[str, Sequence[Result]], excluded:
         for result in last
         if result.outcome not in ("passed", "skipped")
     ]
-    repeated = [(_name_briefly(name), len(attempts[name])) for name in passed if len(attempts[name]) > 1]
+    repeated = [(_name_briefly(name), len(attempts[name])) for name in passed if attempts[name][0].outcome != "passed"]
     parts = (
         f"At commit {run.commit}, **{len(passed)} of {len(last) - skipped.total()} specs** of the suite {run.release} pass.\n",
         _build_table(("group", "passed", "failed", "skipped", "left out"), _count_groups(last, excluded)),
@@ -87,6 +87,8 @@ def _name_briefly(spec: str) -> str:
 
 
 def _shorten(message: str) -> str:
+    if re.search(r"(?i)driver .*(does not|doesn't|only supports)", message):
+        return "The driver lacks the feature"
     return re.sub(r"^(skipped - |\[FAILED\] )| -+ skipping$", "", message)[:_MESSAGE_LENGTH_MAX]
 
 

@@ -1,5 +1,6 @@
 """Starts `e2e.test`."""
 
+import re
 import subprocess
 import tempfile
 from collections.abc import Sequence
@@ -44,11 +45,11 @@ class Program:
         return subprocess.run(command, capture_output=True, text=True, timeout=LISTING_S, check=True).stdout
 
     def read_release(self) -> str:
-        return self._run("--version").strip()
+        return self._run("--version").split()[-1]
 
     def list_registries(self) -> list[str]:
         """Returns the hosts from which the specs pull images."""
-        return sorted({image.partition("/")[0] for image in self._run("--list-images").split()})
+        return sorted({*re.findall(r"(?m)^([\w.-]+)/", self._run("--list-images"))})
 
     def list_specs(self) -> list[str]:
         """Returns the names of all specs. The program needs no cluster for this."""
