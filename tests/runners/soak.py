@@ -64,7 +64,7 @@ def plan(driver: str) -> Parts:
             Group("first-steps", (run_pytest("on new machines", 70, f"{_PROVISIONER}/newcomers"),)),
             _plan_clusters("installations", 36, "test_from_the_wheel.py", "test_bundle.py", "test_arm64.py"),
         ),
-        "engines": (Group("engines", (run_pytest("on cgroup v2", 105, ENGINES),)),),
+        "engines": (Group("docker-podman", (run_pytest("on cgroup v2", 105, ENGINES),)),),
         "virtual-machines": tuple(
             Group(name, (run_pytest("a cluster", minutes, file),)) for name, (file, minutes) in SLOW_FILES.items()
         ),
