@@ -48,7 +48,7 @@ def read_version() -> str:
 
     commit, changes = (
         git("rev-parse", "--short", "HEAD").decode().strip(),
-        git("diff", "HEAD", "--", ".", f":!{page.PAGE}"),
+        git("diff", "HEAD", "--", ".", f":!{page.PAGE.relative_to(ROOT)}"),
     )
     return f"{commit}+{hashlib.sha256(changes).hexdigest()[:8]}" if changes else commit
 
