@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.runners.conformance.suite import CONFORMANCE, Reasons, Result, find_reason
+from tests.runners.conformance.suite import CONFORMANCE, DONE, Reasons, Result, find_reason
 
 PAGE = ROOT / "docs" / "conformance.md"
 REQUIRED = "Conformance specs"
@@ -51,7 +51,7 @@ def _build_section(run: Run, attempts: Mapping[str, Sequence[Result]], excluded:
     failed = [
         (_name_briefly(result.name), find_reason(result.name, run.failing) or _shorten(result.reason or result.outcome))
         for result in last
-        if result.outcome not in ("passed", "skipped")
+        if result.outcome not in DONE
     ]
     repeated = [(_name_briefly(name), len(attempts[name])) for name in passed if attempts[name][0].outcome != "passed"]
     parts = (
