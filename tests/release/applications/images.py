@@ -48,7 +48,13 @@ def build_layers(reference: str) -> list[Path]:
     layers = [_build_layer(_install_base, _BASE, _USERS)]
     if "debian" in recipe:
         layers.append(_build_layer(_install_debian, recipe["debian"], _BASE, recipe.get("without", [])))
-    installers = {"pypi": _install_pypi, "conda": _install_conda, "npm": _install_npm, "links": _create_links}
+    installers = {
+        "pypi": _install_pypi,
+        "conda": _install_conda,
+        "npm": _install_npm,
+        "links": _create_links,
+        "writable": _create_writable_folders,
+    }
     return layers + [_build_layer(install, recipe[key]) for key, install in installers.items() if key in recipe]
 
 
@@ -166,3 +172,9 @@ def _create_links(root: Path, links: dict[str, str]) -> None:
     for name, target in links.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).symlink_to(target)
+
+
+def _create_writable_folders(root: Path, names: list[str]) -> None:
+    for name in names:
+        (root / name).mkdir()
+        (root / name).chmod(0o1777)

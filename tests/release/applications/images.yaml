@@ -60,6 +60,23 @@ spark:4.1.2:
 airflow:3.3.2:
   debian: [libstdc++6, tzdata]
   pypi: [apache-airflow==3.3.2, apache-airflow-providers-cncf-kubernetes==12.0.0]
+ansible:12.3.0:
+  pypi: [ansible==12.3.0, kubernetes==37.0.3, jsonpatch==1.33]
+kopf:1.45.2:
+  pypi: [kopf==1.45.2, certbuilder==0.14.2]
+  conda: [openssl=3.6.5]
+opa:1.17.0:
+  debian: [openssl]
+  conda: [opa=1.17.0]
+pepr:1.1.4:
+  conda: [nodejs=22.22.3, icu=78.3, libgcc=16.2.0, libstdcxx=16.2.0, libuv=1.52.1, libzlib=1.3.2, openssl=3.6.5]
+  npm: [pepr@1.1.4]
+  links:
+    app/node_modules/pepr: /usr/local/lib/node_modules/pepr
+    app/node_modules/.bin: pepr/node_modules/.bin
+  writable: [app]
+  directory: /app
+  entrypoint: [node]
 
 # For JupyterHub's chart.
 iptables:1.8.9:

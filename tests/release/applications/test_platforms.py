@@ -99,3 +99,10 @@ def test_spark(app: Application) -> None:
         app.run("driver", "touch", f"/tmp/{phase}")
         app.wait_until(lambda line: line in app.kubectl("logs", "driver"), f"{phase} [(0, 249500), (1, 250000)]")
     app.wait_for("pod/driver", "jsonpath={.status.phase}=Succeeded")
+
+
+@pytest.mark.application("ansible")
+def test_ansible(app: Application) -> None:
+    """Deploys, scales and rolls back, and copies 3 MiB to a pod and back (kubernetes.core, official Python client)."""
+    for phase in app.around_restart():
+        app.run("deployment/ansible", "ansible-playbook", "/playbook/site.yaml", f"--extra-vars=phase={phase}")
