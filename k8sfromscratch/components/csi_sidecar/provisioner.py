@@ -13,11 +13,12 @@ A volume whose claim is gone is then deleted like any other.
 """
 
 import logging
+from contextlib import suppress
 from typing import Any
 
 from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, NotFound
-from k8sfromscratch.api.objects import Object, annotations_of, key_of, spec_of, status_of
+from k8sfromscratch.api.objects import Object, annotations_of, key_of, labels_of, spec_of, status_of
 from k8sfromscratch.api.registry import (
     CSI_NODES,
     NODES,
@@ -32,6 +33,7 @@ from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CONTENTS, SNAPS
 from k8sfromscratch.core.volumes import csi_provisioning
 from k8sfromscratch.core.volumes.csi_provisioning import CreatedVolume, ParameterError, Topology
 from k8sfromscratch.core.volumes.provisioning import FINALIZER, must_create, must_delete, volume_name
+from k8sfromscratch.core.volumes.snapshots import MANAGED_BY
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 log = logging.getLogger(__name__)
@@ -94,12 +96,39 @@ class Provisioner:
             text = "Assuming an external populator will provision the volume"
             self._context.events.event(claim, "Normal", "Provisioning", text)
             return
+        if self._context.node_name:
+            await self._place(claim, storage_class)
+        else:
+            await self._create(claim, storage_class)
+
+    async def _place(self, claim: Object, storage_class: Object) -> None:
+        """Selects the node of a volume, or creates the volume if this node is selected. The scheduler follows a change."""
         node_name = self._context.node_name
         selected = annotations_of(claim).get(volume_fields.SELECTED_NODE)
-        if node_name and selected is None:
-            await self._write_node(claim, node_name)  # the first node that succeeds creates the volume
-        elif not node_name or selected == node_name:
+        source_node = await self._find_source_node(claim)
+        if source_node and source_node != selected:
+            await self._write_node(claim, source_node)
+        elif selected == node_name:
             await self._create(claim, storage_class)
+        elif selected is None and csi_provisioning.allows_node(storage_class, await self._read_node()):
+            await self._write_node(claim, node_name)  # the first node that succeeds creates the volume
+
+    async def _read_node(self) -> Object:
+        return await self._context.client.get(NODES, self._context.node_name)
+
+    async def _find_source_node(self, claim: Object) -> str | None:
+        """Returns the node with the claim's data source. `_find_source` reports a source that is missing or not ready."""
+        source, namespace = csi_provisioning.find_source(claim), claim["metadata"]["namespace"]
+        if source is None:
+            return None
+        (kind, name), client = source, self._context.client
+        with suppress(NotFound):
+            if kind == "PersistentVolumeClaim":
+                original = await client.get(PERSISTENT_VOLUME_CLAIMS, name, namespace)
+                return annotations_of(original).get(volume_fields.SELECTED_NODE)
+            if bound := status_of(await client.get(SNAPSHOTS, name, namespace)).get("boundVolumeSnapshotContentName"):
+                return labels_of(await client.get(CONTENTS, bound)).get(MANAGED_BY)
+        return None
 
     def _is_on_this_node(self, claim: Object) -> bool:
         """Returns whether this process creates the volume of a claim whose creation has started."""

@@ -8,7 +8,7 @@ import asyncio
 import logging
 
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, NotFound
-from k8sfromscratch.api.objects import Object, is_deleting, key_of, status_of
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, status_of
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
@@ -113,6 +113,7 @@ class Snapshotter:
             return
         if not snapshots.is_bound(content, snapshot):
             raise ParameterError(f"VolumeSnapshotContent {content['metadata']['name']} belongs to another snapshot")
+        await add_finalizer(self._context.client, SNAPSHOTS, snapshot, snapshots.SNAPSHOT_FINALIZER)
         status = snapshots.build_snapshot_status(content)
         before = status_of(snapshot)
         if status != before:
@@ -164,12 +165,15 @@ class Snapshotter:
 
     async def _sync_content(self, content: Object) -> None:
         status, name = status_of(content), content["metadata"]["name"]
-        if not await self._is_responsible(content):
-            return
+        if node_name := self._context.node_name:
+            content = await self._label_if_here(content)
+            if labels_of(content).get(snapshots.MANAGED_BY) != node_name:
+                return
         try:
             if is_deleting(content):
                 await self._delete(content)
             elif not status.get("readyToUse"):
+                await add_finalizer(self._context.client, CONTENTS, content, snapshots.CONTENT_FINALIZER)
                 status = await self._create(content)
                 await self._patch(CONTENTS, content, {"status": {**status, "error": None}})
                 if not status["readyToUse"]:
@@ -179,13 +183,25 @@ class Snapshotter:
             await self._patch(CONTENTS, content, {"status": {"readyToUse": False, "error": found}})
             raise
 
-    async def _is_responsible(self, content: Object) -> bool:
-        """Returns whether this process reaches the storage of a snapshot."""
-        if not self._context.node_name:
-            return True
-        handle = content["spec"]["source"].get("volumeHandle")
-        volume = self._context.find_volume(handle) if handle else None
-        return volume is not None and await self._context.is_responsible(volume)
+    async def _label_if_here(self, content: Object) -> Object:
+        """Notes this node in a content that has none. The volume, which shows the node, can end before its snapshot."""
+        if snapshots.MANAGED_BY in labels_of(content) or not await self._is_here(content):
+            return content
+        labels = {**labels_of(content), snapshots.MANAGED_BY: self._context.node_name}
+        return await self._context.client.update(
+            CONTENTS, {**content, "metadata": content["metadata"] | {"labels": labels}}
+        )
+
+    async def _is_here(self, content: Object) -> bool:
+        """Returns whether this node has the snapshot, or the volume from which it is made."""
+        context, source = self._context, content["spec"]["source"]
+        handle = source.get("snapshotHandle") or status_of(content).get("snapshotHandle")
+        if handle and context.features.can("LIST_SNAPSHOTS"):
+            secrets = await context.read_secret(snapshots.find_secret(content))
+            answer = await context.driver.call("Controller", "ListSnapshots", snapshot_id=handle, secrets=secrets)
+            return bool(answer.entries)
+        volume = context.find_volume(source.get("volumeHandle", ""))
+        return volume is not None and await context.is_responsible(volume)
 
     async def _create(self, content: Object) -> Object:
         """Returns the status of the content."""

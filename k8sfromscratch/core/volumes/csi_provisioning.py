@@ -188,6 +188,12 @@ def choose_topology(
     return Topology(requisite, [*first, *(segments for segments in requisite if segments not in first)])
 
 
+def allows_node(storage_class: Object, node: Object) -> bool:
+    """Returns whether the class's `allowedTopologies` contain a node."""
+    terms = storage_class.get("allowedTopologies")
+    return not terms or any(_match_term(term, [labels_of(node)]) for term in terms)
+
+
 def find_topologies(driver: str, nodes: Mapping[str, Object], csi_nodes: Iterable[Object]) -> dict[str, Segments]:
     """Returns the topology of each node on which the driver has registered one."""
     found: dict[str, Segments] = {}

@@ -21,6 +21,8 @@ SNAPSHOT_FINALIZER = f"{_PREFIX}volumesnapshot-bound-protection"
 CONTENT_FINALIZER = f"{_PREFIX}volumesnapshotcontent-bound-protection"
 DEFAULT_CLASS = f"{_PREFIX}is-default-class"
 SECRET = f"{_PREFIX}deletion-secret"
+MANAGED_BY = f"{_PREFIX}managed-by"
+"""The label of a content with the name of its node, if each node has its own snapshots."""
 
 
 def find_class(snapshot: Object, classes: Iterable[Object], driver: str) -> Object | None:

@@ -1,0 +1,101 @@
+"""A sidecar and the example of a driver for each of two nodes (`--node-deployment`)."""
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack
+from typing import Any
+
+import pytest
+
+from k8sfromscratch import Cluster
+from k8sfromscratch.api.volume_fields import SELECTED_NODE
+from k8sfromscratch.embedded.python_api import BlockingCluster
+from tests.fast.cluster.components.csi_sidecar.test_csi_sidecar import (
+    CLASS,
+    DRIVER,
+    EXAMPLE,
+    ZONE,
+    create_claim,
+    register_driver,
+)
+
+GROUP = "snapshot.storage.k8s.io"
+NODES = ("node-1", "node-2")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BlockingCluster]:
+    with Cluster(nodes=2) as running, ExitStack() as stack:
+        running.apply((EXAMPLE / "snapshots.yaml").read_text())
+        for node in NODES:
+            register_driver(running, running.wait_for(f"node/{node}", "Ready"))
+            only_here = [{"matchLabelExpressions": [{"key": ZONE, "values": [node]}]}]
+            running.apply(CLASS | {"metadata": {"name": node}, "parameters": {}, "allowedTopologies": only_here})
+            root = tmp_path_factory.mktemp(node)
+            driver = [str(EXAMPLE / "driver.py"), f"--endpoint={root}/csi", f"--node-id={node}", f"--root={root}/data"]
+            sidecar = ["-m", "k8sfromscratch.components.csi_sidecar", f"--csi-address={root}/csi"]
+            sidecar += [f"--kubeconfig={running.kubeconfig}", "--node-deployment", f"--node-name={node}"]
+            for arguments in (driver, sidecar):
+                stack.callback(stack.enter_context(subprocess.Popen([sys.executable, *arguments])).terminate)
+        running.apply(CLASS | {"parameters": {}})
+        for policy in ("Delete", "Retain"):
+            running.apply(build("VolumeSnapshotClass", policy.lower(), driver=DRIVER, deletionPolicy=policy))
+        yield running
+
+
+def build(kind: str, name: str, **fields: Any) -> dict[str, Any]:
+    return {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def create_snapshot(cluster: BlockingCluster, name: str, **spec: Any) -> str:
+    """Returns the name of the content when the snapshot is ready."""
+    cluster.apply(build("VolumeSnapshot", name, spec=spec))
+    ready = cluster.wait_for(f"volumesnapshots/{name}", lambda s: s.get("status", {}).get("readyToUse"), timeout_s=60)
+    return str(ready["status"]["boundVolumeSnapshotContentName"])
+
+
+def create_orphan(cluster: BlockingCluster, name: str, node: str, policy: str) -> str:
+    """Creates a snapshot, and deletes its volume. Returns the name of the content."""
+    volume = create_claim(cluster, name, storageClassName=node)["spec"]["volumeName"]
+    content = create_snapshot(cluster, name, volumeSnapshotClassName=policy, source={"persistentVolumeClaimName": name})
+    cluster.delete(f"pvc/{name}")
+    cluster.wait_for(f"pv/{volume}", "deleted", timeout_s=60)
+    return content
+
+
+def read_node(claim: dict[str, Any]) -> str:
+    return str(claim["metadata"]["annotations"][SELECTED_NODE])
+
+
+@pytest.mark.parametrize("node", NODES)
+def test_a_volume_and_its_copy_are_on_the_allowed_node(cluster: BlockingCluster, node: str) -> None:
+    assert read_node(create_claim(cluster, f"on-{node}", storageClassName=node)) == node
+    source = {"kind": "PersistentVolumeClaim", "name": f"on-{node}"}
+    assert read_node(create_claim(cluster, f"copy-{node}", dataSource=source)) == node
+
+
+@pytest.mark.parametrize("node", NODES)
+def test_a_snapshot_outlasts_its_volume(cluster: BlockingCluster, node: str) -> None:
+    name = f"orphan-{node}"
+    content = create_orphan(cluster, name, node, "delete")
+    source = {"apiGroup": GROUP, "kind": "VolumeSnapshot", "name": name}
+    assert read_node(create_claim(cluster, f"restored-{node}", dataSource=source)) == node
+    cluster.delete(f"volumesnapshots/{name}")
+    cluster.wait_for(f"volumesnapshotcontents/{content}", "deleted", timeout_s=60)
+
+
+def test_an_imported_snapshot_is_found_and_deleted(cluster: BlockingCluster) -> None:
+    retained = cluster.get(f"volumesnapshotcontents/{create_orphan(cluster, 'retained', 'node-2', 'retain')}")
+    spec = {
+        "driver": DRIVER,
+        "deletionPolicy": "Delete",
+        "source": {"snapshotHandle": retained["status"]["snapshotHandle"]},
+        "volumeSnapshotRef": {"namespace": "default", "name": "imported"},
+    }
+    cluster.apply(build("VolumeSnapshotContent", "imported", spec=spec))
+    create_snapshot(cluster, "imported", source={"volumeSnapshotContentName": "imported"})
+    source = {"apiGroup": GROUP, "kind": "VolumeSnapshot", "name": "imported"}
+    assert read_node(create_claim(cluster, "from-import", dataSource=source)) == "node-2"
+    cluster.delete("volumesnapshots/imported")
+    cluster.wait_for("volumesnapshotcontents/imported", "deleted", timeout_s=60)
