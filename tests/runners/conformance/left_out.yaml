@@ -9,7 +9,7 @@
 "They need a feature gate that is not stable yet.":
   - \[(Alpha|Beta)\]
 "They need a cluster that was prepared for a feature.":
-  - '\[Feature:'
+  - '\[Feature:(?!VolumeSnapshotDataSource)'
 "They stop or restart nodes and components over SSH, or upstream marks them as flaky.":
   - \[(Disruptive|Flaky)\]
 "They need SSH from the suite to the nodes.":
@@ -34,6 +34,8 @@
   - seccomp (unconfined|default which is unconfined)
 "It needs a kernel with links of the type `dummy`.":
   - PrivilegedPod .*should enable privileged commands
+"It needs a driver without block volumes. The example has them, but the lab's machines have no loop devices to test them.":
+  - files\.example\.com.* should fail in binding dynamic provisioned PV
 "Our local volumes have no data sources.":
   - any volume data source
 "It needs a name server on the internet.":

@@ -14,7 +14,7 @@ from tests.runners.conformance.junit import read_junit
 
 REPORT = "junit_01.xml"
 LISTING_S = 300.0
-STORAGE_DRIVER = Path(__file__).with_name("local_path.yaml")
+STORAGE_DRIVERS = [Path(__file__).with_name(name) for name in ("local_path.yaml", "csi_example.yaml")]
 
 
 @dataclass(frozen=True)
@@ -32,7 +32,7 @@ class Program:
             f"--kubeconfig={kubeconfig}",
             f"--host={server}",
             f"--kubectl-path={folder / 'kubectl'}",
-            f"--storage.testdriver={STORAGE_DRIVER}",
+            *(f"--storage.testdriver={file}" for file in STORAGE_DRIVERS),
             "--minStartupPods=0",
             "--disable-log-dump",
             "--ginkgo.no-color",

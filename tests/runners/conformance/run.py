@@ -14,6 +14,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Sequence
+from contextlib import nullcontext
 from pathlib import Path
 
 import yaml
@@ -24,10 +25,12 @@ from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
+from tests.real.provisioner.lab.conftest import Lab
 from tests.runners.conformance import images, mirror, page, suite
 from tests.runners.conformance.batches import RESULTS, Runner
 from tests.runners.conformance.program import Program
 from tests.runners.conformance.suite import Result
+from tests.search.provisioner.lab import csi_example
 
 DIRECTORY = ROOT / ".conformance"
 LEFT_OUT = Path(__file__).with_name("left_out.yaml")
@@ -80,7 +83,9 @@ def run_on_lab(provider: Provider, runner: Runner, names: Sequence[str], chosen:
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell lets its background jobs ignore it
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
     built = images.build_images(chosen.folder, runner.directory / "images")
+    needs_driver = any(csi_example.DRIVER in name for name in names)
     with (
+        csi_example.installed_driver(Lab(provider, chosen.folder / "kubectl")) if needs_driver else nullcontext(),
         mirror.serve_images(built, str(provider.spec.gateway)) as url,
         mirror.redirect_registries(provider, runner.program.list_registries(), url),
     ):
