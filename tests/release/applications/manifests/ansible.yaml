@@ -53,7 +53,11 @@ data:
           kind: Deployment
           name: "{{ phase }}"
           patch: [{op: replace, path: /spec/template/spec/containers/0/command, value: ["false"]}]
-      - kubernetes.core.k8s_rollback: {namespace: ansible, api_version: apps/v1, kind: Deployment, name: "{{ phase }}"}
+      - kubernetes.core.k8s_rollback:
+          namespace: ansible
+          api_version: apps/v1
+          kind: Deployment
+          name: "{{ phase }}"
         register: rollback
         failed_when: not rollback.changed
       - kubernetes.core.k8s: {definition: "{{ deployment }}", state: absent, wait: true, wait_sleep: 1}
@@ -62,9 +66,10 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: ansible}
 spec:
-  selector: {matchLabels: {app: ansible}}
+  # Not the key `app`: k8s_rollback selects revisions by the keys of labels, and would use this Deployment's.
+  selector: {matchLabels: {runs: ansible}}
   template:
-    metadata: {labels: {app: ansible}}
+    metadata: {labels: {runs: ansible}}
     spec:
       serviceAccountName: ansible
       containers:
