@@ -14,6 +14,7 @@ import contextlib
 import json
 import logging
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
@@ -21,7 +22,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from k8sfromscratch.api.nodes import pod_cidrs
 from k8sfromscratch.api.objects import Object, key_of, labels_of
 from k8sfromscratch.api.registry import NAMESPACES, NETWORK_POLICIES, NODES, PODS
-from k8sfromscratch.client import Informers
+from k8sfromscratch.client import Informer, Informers
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.long_work import offload
 from k8sfromscratch.core.network.overlay.entries import BRIDGE
@@ -81,12 +82,15 @@ class PolicyEnforcer:
     ) -> None:
         self._env, self._metrics, self._results = env, metrics, results
         self._node_name, self._resync_s = node_name, resync_s
-        self._pods, self._policies = informers.get(PODS, transform=reduce_pod), informers.get(NETWORK_POLICIES)
-        self._informers = (informers.get(NODES), informers.get(NAMESPACES), self._pods, self._policies)
+        self._open_pods = partial(informers.get, PODS, transform=reduce_pod)
+        self._pods: Informer | None = None
+        """The first policy starts it. Until then, no pod's change can concern the rules."""
+        self._policies = informers.get(NETWORK_POLICIES)
+        self._informers = (informers.get(NODES), informers.get(NAMESPACES), self._policies)
         self._changed = asyncio.Event()
         self._objects = PolicyObjects(node_name)
         for informer, handler in zip(
-            self._informers, (self._on_node, self._on_namespace, self._on_pod, self._on_policy), strict=True
+            self._informers, (self._on_node, self._on_namespace, self._on_policy), strict=True
         ):
             informer.add_handler(handler)
         self._ranges: tuple[str, ...] = ()
@@ -131,6 +135,9 @@ class PolicyEnforcer:
         """Writes the changes. Returns the reason if this is not possible yet."""
         if not self._ranges:
             return f"node {self._node_name} has no podCIDR yet"
+        if self._pods is not None and not self._pods.synced:
+            self.problem = "the pods have not been read yet"
+            await self._pods.wait_synced()
         if self._assigned is None:
             self._files = _read_results(self._results, self._files)
             self._assigned = {address: uid for each in self._files.values() for address, uid in each.items()}
@@ -199,6 +206,7 @@ class PolicyEnforcer:
         if new is None:
             put(None)
         else:
+            assert self._pods is not None
             self._pods.read_sized(read_pod, new, put)
 
     def _on_policy(self, old: Object | None, new: Object | None) -> None:
@@ -206,6 +214,9 @@ class PolicyEnforcer:
             self._objects.put_policy(key_of(new or old or {}), policy)
             self._changed.set()
 
+        if self._pods is None:
+            self._pods = self._open_pods()
+            self._pods.add_handler(self._on_pod)
         if new is None:
             put(None)
         else:
@@ -213,7 +224,8 @@ class PolicyEnforcer:
 
     def _on_results(self) -> None:
         self._assigned = None
-        self._changed.set()
+        if self._pods is not None:
+            self._changed.set()
 
 
 def _read_results(directory: Path, known: _Results) -> _Results:
