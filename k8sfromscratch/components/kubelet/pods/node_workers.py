@@ -274,7 +274,7 @@ class Pods:
                         uid,
                     )
                     self._start(_pod_from_identity(owners[uid]), uid, gone=True)
-            elif current.get(uid) != self._seen.get(uid):
+            elif current.get(uid) != self._seen.get(uid) and current.get(uid) != _summarize(worker.runtime):
                 worker.poke()
         self._seen = current
 
@@ -300,6 +300,12 @@ class Pods:
                     await asyncio.to_thread(remove_lost_links, links, Path(self._context.facts.log_root))
                 except OSError as error:
                     log.warning("cannot remove old links in %s: %s", links, error)
+
+
+def _summarize(runtime: PodRuntime) -> frozenset[tuple[str, object]]:
+    """Returns what a worker has observed, in the form of a list's result. A change that it knows needs no further pass."""
+    sandboxes = ((sandbox.id, sandbox.ready) for sandbox in runtime.sandboxes)
+    return frozenset((*sandboxes, *((container.id, container.state) for container in runtime.containers)))
 
 
 def _pod_from_identity(owner: PodIdentity) -> Object:

@@ -2,10 +2,14 @@
 
 It runs in a separate task next to the pod's worker, so that the worker can manage containers while the API is not
 available. Only the latest status is sent.
+
+A status that only shows the pod's preparation waits for the next one. A pod that starts quickly therefore causes one
+write instead of three.
 """
 
 import asyncio
 import logging
+from contextlib import suppress
 
 from k8sfromscratch.api.errors import ApiError, Conflict, NotFound
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, status_of
@@ -13,13 +17,17 @@ from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch, find_terminations
+from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch, find_terminations, is_provisional
 
 log = logging.getLogger(__name__)
 
 
 RETRY_S = 1.0
 RETRY_MAX_S = 30.0
+FIRST_STATUS_S = 1.0
+"""The longest wait of the first status. Until then, kubectl shows Pending instead of ContainerCreating."""
+PROGRESS_S = 5.0
+"""The longest wait of the status with the sandbox and its addresses."""
 
 
 class PodReporter:
@@ -58,6 +66,7 @@ class PodReporter:
         delay_s = RETRY_S
         while True:
             await self._wake.wait()
+            await self._wait_for_progress()
             self._wake.clear()
             try:
                 await self._send()
@@ -67,6 +76,14 @@ class PodReporter:
                 await asyncio.sleep(delay_s)
                 delay_s = backoff_s(delay_s, RETRY_MAX_S)
                 self._wake.set()
+
+    async def _wait_for_progress(self) -> None:
+        has_status = "startTime" in status_of(self._published or self._pod)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(PROGRESS_S if has_status else FIRST_STATUS_S):
+                while self._status is not None and is_provisional(self._status) and not is_deleting(self._pod):
+                    self._wake.clear()
+                    await self._wake.wait()
 
     async def _send(self) -> None:
         pod = self._published or self._pod

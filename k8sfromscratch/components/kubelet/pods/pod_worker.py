@@ -113,6 +113,8 @@ class PodWorker:
         self._is_starting = not gone and status_of(pod).get("phase", "Pending") == "Pending"
         """Whether the pod is new and has not run yet. `_since_s` is the time when the worker was created."""
         self._wake = asyncio.Event()
+        self._must_observe = True
+        """False if only a new status in the API has started the next pass. It then asks the runtime nothing."""
         self._must_end = asyncio.Event()
         if gone or must_end(pod):
             self._must_end.set()
@@ -132,6 +134,8 @@ class PodWorker:
 
     def update(self, pod: Object | None) -> None:
         """Sets the pod as the API returned it, or None if it was deleted."""
+        if pod is None or pod["spec"] != self._pod["spec"] or must_end(pod):
+            self._must_observe = True
         if pod is None:
             self._gone = True
         else:
@@ -170,10 +174,11 @@ class PodWorker:
         if self._ending is None:
             self._ending = ending
             self._must_end.set()
-            self._wake.set()
+            self.poke()
 
     def poke(self) -> None:
         """Starts the next pass. Must be called when the runtime's state or a probe's result has changed."""
+        self._must_observe = True
         self._wake.set()
 
     async def run(self) -> None:
@@ -213,7 +218,7 @@ class PodWorker:
             async with asyncio.timeout(pause_s):
                 await self._wake.wait()
         except TimeoutError:
-            return
+            self._must_observe = True
 
     async def _sync_or_wait(self, tasks: asyncio.TaskGroup) -> float:
         try:
@@ -221,6 +226,7 @@ class PodWorker:
         except (RuntimeFailure, ClaimFailed, OSError) as error:
             log.warning("pod %s: %s", key_of(self._pod), error)
             self._context.admission.skip(self._uid)
+            self._must_observe = True
             return STEP_RETRY_S
 
     async def _sync(self, tasks: asyncio.TaskGroup) -> float:
@@ -229,7 +235,9 @@ class PodWorker:
         Returns 0 if the state must be observed again at once.
         """
         now = self._context.env.clock.now()
-        self.runtime = await self._observer.observe(self._pod)
+        if self._must_observe:
+            self._must_observe = False
+            self.runtime = await self._observer.observe(self._pod)
         self._links.follow(self._pod, self.runtime.containers)
         self._stops.forget_ended(self.runtime)
         if self._must_end.is_set():
@@ -251,6 +259,7 @@ class PodWorker:
         self._record_notices(step)
         if not self._gone:
             await self._report(step, situation)
+        self._must_observe |= bool(step.actions)
         acted = await self._act(step, tasks, now)
         if step.ended and not acted:
             await self._clean_up()
@@ -395,7 +404,7 @@ class PodWorker:
                 await wait_for_network(self._context, self._pod)
                 await self._set_up_volumes(FRESH_S)
                 await self._actions.prepare_claims(self._pod)
-                await self._actions.create_sandbox(self._allocated(), attempt)
+                await self._create_sandbox(self._allocated(), attempt)
             case StartContainer():
                 await self._set_up_volumes(FRESH_S)
                 await self._start_container(action)
@@ -408,6 +417,10 @@ class PodWorker:
                 await self._actions.remove(container_id=container_id)
             case RemoveSandbox(sandbox_id):
                 await self._actions.remove(sandbox_id=sandbox_id)
+
+    async def _create_sandbox(self, pod: Object, attempt: int) -> None:
+        await self._actions.create_sandbox(pod, attempt)
+        self._limits, self._applied_to_pod = self._actions.group_limits(pod), pod["spec"].get("resources")
 
     async def _start_container(self, action: StartContainer) -> None:
         """Starts a container. A restart counts for the delay if the container was created, even if it did not start."""

@@ -27,6 +27,13 @@ def find_terminations(old: Object, new: Object) -> Iterator[tuple[str, int, str]
                 yield kind, ended["exitCode"], ended.get("reason", "")
 
 
+def is_provisional(status: Object) -> bool:
+    """Returns whether a status only shows that the pod is being prepared: no container has run, and none has a problem."""
+    containers = [each for field in _CONTAINER_TYPES for each in status.get(field) or ()]
+    reasons = {((each.get("state") or {}).get("waiting") or {}).get("reason") for each in containers}
+    return status.get("phase") == "Pending" and reasons <= {"ContainerCreating", "PodInitializing"}
+
+
 def build_status_patch(pod: Object, status: Object) -> Object | None:
     """Returns the strategic merge patch that updates the status in the API, or None if nothing has changed.
 
