@@ -8,6 +8,7 @@ therefore never uses a file that the user has removed. /etc/containerd/certs.d r
 """
 
 import hashlib
+import json
 import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -15,6 +16,7 @@ from dataclasses import replace
 from pyinfra.api import FactBase
 
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
+from k8sfromscratch.core.network.overlay.entries import build_cni_config
 from k8sfromscratch.machine_tool.layout import CNI_PLUGINS, PYTHON, REGISTRY_PORT, RUNTIME, SERVICE_PATH
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.cluster import http_proxy
@@ -150,7 +152,18 @@ def _provide_plugins(machine: Machine) -> Commands:
     if missing := read_fact(machine, MissingPlugins, system.PLUGINS):
         machine.announce("create", CNI_PLUGINS, "the reference plugins")
         folders = f"{RUNTIME}/usr/lib/cni {EARLIER_PLUGINS}"
-        scripts = [render("scripts/cni_plugin.sh.j2", name=name, folders=folders) for name in missing]
+        scripts = [render_plugin_script(name, folders) for name in missing]
         yield Steps(
             files=[File(f"{CNI_PLUGINS}/{name}", text, "755") for name, text in zip(missing, scripts, strict=True)]
         )
+
+
+def render_plugin_script(name: str, folders: str) -> str:
+    """`idle` contains the texts around the previous result in the input of a chained plugin that has nothing to do."""
+    network, idle = build_cni_config({}, mtu=0), None
+    for plugin in network["plugins"]:
+        if plugin["type"] == name and "capabilities" in plugin:
+            given = plugin | {"cniVersion": network["cniVersion"], "name": network["name"], "prevResult": "RESULT"}
+            before, after = json.dumps(given, sort_keys=True, separators=(",", ":")).split('"RESULT"')
+            idle = {"before": before, "after": after}
+    return render("scripts/cni_plugin.sh.j2", name=name, folders=folders, idle=idle)

@@ -166,7 +166,7 @@ remove_beside_volumes() {
 remove_data() {
     if [ -d "$CNI_PLUGINS" ]; then
         find "$CNI_PLUGINS/" -maxdepth 1 -lname '/usr/lib/cni/./*' -delete
-        find "$CNI_PLUGINS/" -maxdepth 1 -type f -size 1 -exec grep -q '^# Written by k8sfromscratch' {} \; -delete
+        find "$CNI_PLUGINS/" -maxdepth 1 -type f -size -5 -exec grep -q '^# Written by k8sfromscratch' {} \; -delete
     fi
     for entry in $DATA; do
         path=${entry#*:}

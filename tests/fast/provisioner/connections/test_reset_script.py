@@ -7,8 +7,8 @@ import pytest
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.system import NETWORK_MANAGER_FILES, RESET
+from k8sfromscratch.roles.runtime import render_plugin_script
 from tests.support.checks.error_codes import naming
 from tests.support.folder_machine.folder import Broken, Killed
 from tests.support.folder_machine.machine import FolderMachine
@@ -303,7 +303,7 @@ def test_the_containerd_of_the_machine_keeps_its_files_mounts_and_process(machin
     deploy(machine, "kfs-containerd", "kubelet")
     for path in ("/var/lib/containerd/k8sfromscratch/layer", *NETWORK_MANAGER_FILES):
         machine.write(path, "ours")
-    machine.write("/opt/cni/bin/bridge", render("scripts/cni_plugin.sh.j2", name="bridge", folders=""))
+    machine.write("/opt/cni/bin/bridge", render_plugin_script("portmap", ""))
     task = "/run/containerd/io.containerd.runtime.v2.task/k8s.io/other"
     for point in (task, "/run/k8sfromscratch-containerd/pod"):
         machine.system.mount(point)
