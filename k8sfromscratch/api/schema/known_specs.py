@@ -42,3 +42,8 @@ def encode_spec(obj: Any) -> bytes:
         return orjson.dumps(spec) if spec else b""
     except orjson.JSONEncodeError:
         return b""
+
+
+def has_same_spec(obj: Any, other: Any) -> bool:
+    """Compares the specs as JSON, in which `true` differs from 1. Returns False without a spec."""
+    return encode_spec(obj) == encode_spec(other) != b""

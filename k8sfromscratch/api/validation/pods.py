@@ -389,9 +389,9 @@ def _validate_changed_pod(new: Object, old: Object, subresource: str) -> list[Ca
 
 
 def _validate_spec_update(new: Object, old: Object) -> list[Cause]:
-    causes = validate_pod_spec(new, "spec")
     if new == old:
-        return causes
+        return []
+    causes = validate_pod_spec(new, "spec")
     for key in ("containers", "initContainers"):
         if len(new.get(key) or ()) != len(old.get(key) or ()):
             detail = "pod updates may not add or remove containers"

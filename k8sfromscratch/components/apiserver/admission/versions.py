@@ -20,8 +20,7 @@ class Versions:
 
     def list_equivalents(self, resource: Resource) -> Sequence[Resource]:
         """Returns the served versions of the same objects."""
-        cache = self._catalog.get(resource).cache
-        return [served.resource for served in self._catalog if served.cache is cache]
+        return self._catalog.list_versions(resource)
 
     async def find_requested_kind(self, request: AdmissionRequest) -> Object:
         """Returns the kind in the client's version."""

@@ -108,6 +108,8 @@ class Catalog:
         self.changes = 0
         """The number of changes to the served resources. If it is unchanged, documents about them are still valid."""
         self._served: dict[tuple[str, str, str], Served] = {}
+        self._versions: dict[ResourceCache, list[Resource]] = {}
+        self._versions_at = -1
         by_gvr = {(r.group, r.version, r.plural): r for r in resources}
         for resource in by_gvr.values():
             stable = (resource.group, resource.version.partition("beta")[0])
@@ -170,6 +172,14 @@ class Catalog:
         """Returns the served version of a resource. Raises NotFound."""
         key = resource.group, resource.version, resource.plural
         return self._served.get(key) or self.find(*key)  # admission calls this twenty times for each pod
+
+    def list_versions(self, resource: Resource) -> Sequence[Resource]:
+        """Returns the served versions of the same objects. Each write needs them for each webhook and policy."""
+        if self._versions_at != self.changes:
+            self._versions, self._versions_at = {}, self.changes
+            for served in self:
+                self._versions.setdefault(served.cache, []).append(served.resource)
+        return self._versions[self.get(resource).cache]
 
     def __iter__(self) -> Iterator[Served]:
         return iter(self._served.values())

@@ -11,6 +11,7 @@ from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS
 from k8sfromscratch.api.schema import decode as schema
+from k8sfromscratch.api.schema.known_specs import has_same_spec
 from k8sfromscratch.api.validation import validate_create, validate_update
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.call import Call
@@ -18,6 +19,7 @@ from k8sfromscratch.components.apiserver.store.conversion import convert_to_serv
 from k8sfromscratch.components.apiserver.verbs.ownership import get_schema
 from k8sfromscratch.components.apiserver.verbs.preconditions import check_namespace
 from k8sfromscratch.core.patch.applied_faults import check_applied_fields
+from k8sfromscratch.core.patch.values import copy_object
 
 SCALE = ("autoscaling/v1", "Scale")
 _REMOVED_IF_EMPTY = ("annotations", "finalizers", "labels", "managedFields", "ownerReferences")
@@ -108,13 +110,16 @@ class ObjectDecoder:
         self._warn(call, warnings_)
         return self._set_defaults(call, obj)
 
-    def complete_patched(self, call: Call, value: Any) -> Object:
-        """Checks the types of a patched object and sets its defaults.
+    def complete_patched(self, call: Call, value: Any, old: Object) -> Object:
+        """Checks the types of a patched object and sets its defaults. An unchanged spec needs no check.
 
         Raises Invalid if the patch has made it invalid.
         """
+        keeps_spec = call.served.custom is None and has_same_spec(value, old)
         with _convert_patch_errors():
-            obj, warnings_ = _check_types(call, value, call.field_validation)
+            obj, warnings_ = _check_types(call, {**value, "spec": {}} if keeps_spec else value, call.field_validation)
+        if keeps_spec:
+            obj["spec"] = copy_object(old["spec"])
         self._warn(call, warnings_)
         return self._set_defaults(call, obj)
 

@@ -240,7 +240,7 @@ class Writes:
         if kind == APPLY_PATCH:
             return await self._apply(call)
         patch = await call.run(build_patcher, call)
-        return await self.change(call, lambda old: self._decoder.complete_patched(call, patch(old)))
+        return await self.change(call, lambda old: self._decoder.complete_patched(call, patch(old), old))
 
     async def _apply(self, call: Call) -> Response:
         """Applies a server-side apply. Creates the object if it does not exist."""

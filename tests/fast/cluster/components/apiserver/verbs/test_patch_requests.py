@@ -1,9 +1,12 @@
 """Tests the three types of PATCH requests, and patches that are rejected."""
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 
+from k8sfromscratch.api.schema import decode
+from k8sfromscratch.api.validation import pods
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
@@ -138,6 +141,24 @@ def test_patches_with_an_old_resource_version_conflict(with_api: RunWithApi) -> 
             {"data": {"k": "2"}, "metadata": {"resourceVersion": version}},
             headers=MERGE,
             status=409,
+        )
+
+    with_api(main)
+
+
+def test_a_patch_checks_the_spec_only_if_it_changes(with_api: RunWithApi, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def main(api: Api) -> None:
+        path = "/api/v1/namespaces/default/pods"
+        spec = {"terminationGracePeriodSeconds": 1, "containers": [{"name": "c", "image": "i"}]}
+        created = await api.json("POST", path, {"metadata": {"name": "p"}, "spec": spec}, status=201)
+        check, validate = Mock(wraps=decode.check), Mock(wraps=pods.validate_pod_spec)
+        monkeypatch.setattr(decode, "check", check)
+        monkeypatch.setattr(pods, "validate_pod_spec", validate)
+        labeled = await api.json("PATCH", f"{path}/p", {"metadata": {"labels": {"a": "b"}}}, headers=MERGE, status=200)
+        assert (labeled["spec"], check.call_args.args[1]["spec"], validate.call_count) == (created["spec"], {}, 0)
+        # In Python, True is equal to 1.
+        await api.json(
+            "PATCH", f"{path}/p", {"spec": {"terminationGracePeriodSeconds": True}}, headers=MERGE, status=422
         )
 
     with_api(main)
