@@ -11,6 +11,9 @@ import logging
 import math
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
+from typing import Any
+
+from prometheus_client import Counter, Gauge
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.dns.forward import Forwarder, ForwardError, LimitExceeded
@@ -83,6 +86,7 @@ class Chain:
         self.forwarders = [Forwarder(settings, env, metrics) for settings in server.forwards]
         self._cache = ResponseCache(server.cache) if server.cache else None
         self._cache_labels = (label, ",".join(map(format_name, server.cache.zones)) if server.cache else "", "")
+        self._series: dict[tuple[Counter | Gauge, tuple[str, ...]], Any] = {}
         self._refreshes: set[asyncio.Task[None]] = set()
 
     def close(self) -> None:
@@ -108,14 +112,14 @@ class Chain:
         cache = self._cache
         if cache is None or not is_cached_zone(cache.settings, query.name):
             return await self._answer_from_plugins(query, client, aliases)
-        self._metrics.cache_requests.labels(*self._cache_labels).inc()
+        self._select(self._metrics.cache_requests).inc()
         found = cache.get(query, self._env.clock.monotonic())
         if found is None or (found.is_stale and cache.settings.verifies_stale):
-            self._metrics.cache_misses.labels(*self._cache_labels).inc()
+            self._select(self._metrics.cache_misses).inc()
             return await self._fill_cache(cache, query, client, aliases, found)
         if found.is_stale or found.needs_prefetch:
             counter = self._metrics.cache_stale if found.is_stale else self._metrics.cache_prefetches
-            counter.labels(*self._cache_labels).inc()
+            self._select(counter).inc()
             task = asyncio.create_task(self._refresh(cache, query, client, aliases), name="refresh of a cached answer")
             self._refreshes.add(task)
             task.add_done_callback(self._refreshes.discard)
@@ -124,8 +128,14 @@ class Chain:
 
     def count_hits(self, kind: str, count: int = 1) -> None:
         """Counts answers from the cache."""
-        server, *zone = self._cache_labels
-        self._metrics.cache_hits.labels(server, kind, *zone).inc(count)
+        self._select(self._metrics.cache_hits, kind).inc(count)
+
+    def _select(self, metric: Counter | Gauge, *kind: str) -> Any:
+        """Returns this cache's series of a metric, and keeps it, because `labels` is slow."""
+        if (metric, kind) not in self._series:
+            server, *zone = self._cache_labels
+            self._series[metric, kind] = metric.labels(server, *kind, *zone)
+        return self._series[metric, kind]
 
     async def _fill_cache(
         self, cache: ResponseCache, query: Query, client: Client, aliases: tuple[Name, ...], stale: CachedAnswer | None
@@ -138,17 +148,16 @@ class Chain:
                 raise
             reply = Reply(Answer(SERVFAIL))
         if stale is not None and reply.answer.rcode == SERVFAIL:
-            self._metrics.cache_stale.labels(*self._cache_labels).inc()
+            self._select(self._metrics.cache_stale).inc()
             return Reply(stale.answer, "cache")
         answer = cache.put(query, reply.answer, self._env.clock.monotonic())
-        server, *zone = self._cache_labels
         for kind, entries in cache.entries.items():
-            self._metrics.cache_entries.labels(server, kind, *zone).set(len(entries))
+            self._select(self._metrics.cache_entries, kind).set(len(entries))
             if cache.evictions[kind]:
-                self._metrics.cache_evictions.labels(server, kind, *zone).inc(cache.evictions[kind])
+                self._select(self._metrics.cache_evictions, kind).inc(cache.evictions[kind])
                 cache.evictions[kind] = 0
         # The cached answer can differ from the one that a change of the cluster's data would give.
-        return replace(reply, answer=answer, valid_s=0.0 if answer is not reply.answer else reply.valid_s)
+        return reply if answer is reply.answer else Reply(answer, reply.plugin)
 
     async def _refresh(self, cache: ResponseCache, query: Query, client: Client, aliases: tuple[Name, ...]) -> None:
         try:

@@ -89,21 +89,21 @@ class Forwarder:
                 raise ForwardError("no healthy proxies")
         ordered = order_upstreams(settings.policy, healthy or self._servers, self._turn, self._env.rng.shuffle)
         errors, last = list[str](), None
-        try:
-            async with asyncio.timeout(DEADLINE_S):
-                for server in ordered * PASSES:
-                    try:
-                        async with asyncio.timeout(settings.read_timeout_s):
-                            answer = await self._ask(server, query, tcp)
-                    except (OSError, ValueError, asyncio.IncompleteReadError) as error:  # includes TimeoutError
-                        errors.append(f"{server.upstream}: {error or 'i/o timeout'}")
-                        self._start_check(server)
-                        continue
-                    if answer.rcode not in settings.failover_codes:
-                        return answer
-                    last = answer
-        except TimeoutError:
-            errors.append("i/o timeout")
+        end_s = self._env.clock.monotonic() + DEADLINE_S
+        for server in ordered * PASSES:
+            left_s = end_s - self._env.clock.monotonic()
+            if left_s <= 0:
+                break
+            try:
+                async with asyncio.timeout(min(settings.read_timeout_s, left_s)):
+                    answer = await self._ask(server, query, tcp)
+            except (OSError, ValueError, asyncio.IncompleteReadError) as error:  # includes TimeoutError
+                errors.append(f"{server.upstream}: {str(error) or 'i/o timeout'}")
+                self._start_check(server)
+                continue
+            if answer.rcode not in settings.failover_codes:
+                return answer
+            last = answer
         if last is not None:
             return last
         raise ForwardError("; ".join(dict.fromkeys(errors)))

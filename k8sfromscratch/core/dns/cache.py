@@ -169,14 +169,10 @@ def _key(query: Query) -> object:
 
 def _with_ttl(answer: Answer, ttl_s: int) -> Answer:
     def change(records: Sequence[ResourceRecord]) -> list[ResourceRecord]:
-        return [replace(record, ttl_s=ttl_s) for record in records]
+        return [ResourceRecord(record.name, record.type, ttl_s, record.data, record.klass) for record in records]
 
-    return replace(
-        answer,
-        records=change(answer.records),
-        authority=change(answer.authority),
-        additional=change(answer.additional),
-    )
+    sections = change(answer.records), change(answer.authority), change(answer.additional)
+    return Answer(answer.rcode, *sections, answer.authoritative, answer.truncated, answer.authentic)
 
 
 def is_cached_zone(settings: CacheSettings, name: Name) -> bool:

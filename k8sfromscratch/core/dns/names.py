@@ -37,7 +37,11 @@ def is_below(name: Name, zone: Name) -> bool:
 
 def find_zone(name: Name, zones: Iterable[Name]) -> Name | None:
     """Returns the longest zone that contains the name, or None."""
-    return max((zone for zone in zones if is_below(name, zone)), key=len, default=None)
+    found = None
+    for zone in zones:
+        if is_below(name, zone) and (found is None or len(zone) > len(found)):
+            found = zone
+    return found
 
 
 def parse_zones(text: str) -> list[Name]:
