@@ -68,6 +68,10 @@ class Cluster:
         with urllib.request.urlopen(asked, context=context, timeout=10) as answer:
             return answer.read()
 
+    def is_running(self) -> bool:
+        """Does not reap an ended apiserver, so that its processor time stays readable."""
+        return os.waitid(os.P_PID, self.apiserver.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is None
+
     def cpu_s(self) -> tuple[float, float]:
         """Returns the processor time of the apiserver and of its etcd since their start."""
         return cpu_s(self.apiserver.pid), cpu_s(self.etcd.pid)

@@ -3,8 +3,8 @@ medians are compared.
 
     python benchmarks/bench_apiserver.py [--rounds 3] [--pods 5000] [--short] [--our-etcd] [--only-memory]
 
-Upstream's apiserver comes from $KFS_UPSTREAM_APISERVER or PATH (benchmarks/build_upstream.sh builds it), and its etcd
-from PATH. Both apiservers use upstream's etcd, unless ours gets `--our-etcd`. wrk sends the GETs and `http_load` all other
+Upstream's apiserver comes from $KFS_UPSTREAM_APISERVER or PATH, and its etcd from PATH. If a phase fails for it, the
+row has only our figure. Both apiservers use upstream's etcd, unless ours gets `--our-etcd`. wrk sends the GETs and `http_load` all other
 requests. A second table contains the apiserver's processor time for each request, because other programs on the machine
 influence it least. Exits with 1 if a goal is missed.
 
@@ -21,11 +21,14 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from apiserver_peers import CLIENT_TOKEN, Cluster, Peer, running, upstream_apiserver
+from loads.http_load import WATCHERS
 from measuring import Figures, children_cpu_s, medians_of
 from reporting.table import Row, fill, format_table, report
 
@@ -40,13 +43,13 @@ CONNECTIONS = 32
 
 ROWS = (
     Row("get_per_s", "GET of a pod, 32 connections", "/s", ratio=2.5),
-    Row("list_ms", "LIST of all pods", "ms", ratio=1 / 6),
+    Row("list_p50_ms", "LIST of all pods", "ms", ratio=1 / 6),
     Row("create_per_s", "create pods, 32 connections", "/s", ratio=2.0),
     Row("patch_per_s", "patch pods, 32 connections", "/s", ratio=2.5),
     Row("watch_per_s", "events to 200 watchers", "/s", ratio=1.5),
     Row("watch_p99_ms", "lag of events, 99th percentile", "ms", ratio=1.0),
-    Row("serial_create_ms", "one create after the other", "ms", ratio=0.6),
-    Row("serial_get_ms", "one GET after the other", "ms", ratio=0.6),
+    Row("serial_create_p50_ms", "one create after the other", "ms", ratio=0.6),
+    Row("serial_get_p50_ms", "one GET after the other", "ms", ratio=0.6),
     Row("rss_mb", "memory after the run", "MB", ratio=1 / 3),
 )
 COSTS = ("create", "patch", "get", "list", "watch", "serial_create", "serial_get")
@@ -76,36 +79,40 @@ class Size:
     events: int
 
 
-def measure(cluster: Cluster, size: Size) -> Figures:
+class PhaseFailed(Exception):
+    """The load has ended with an error, for example because the apiserver has ended its watches."""
+
+
+def measure(cluster: Cluster, size: Size, *, may_fail: bool = False) -> Figures:
+    """With `may_fail`, a failed phase is reported and has no figures. Otherwise, raises PhaseFailed."""
+    load = partial(generate_load, cluster, pods=size.pods)
+    phases: dict[str, Callable[[], Figures]] = {
+        "create": partial(load, "create", size.pods),
+        "serial_create": partial(load, "serial-create", size.serial),
+        "serial_get": partial(load, "serial-get", size.serial),
+        "patch": partial(load, "patch", size.patches),
+        "list": partial(load, "list", size.lists),
+        "get": partial(_wrk, cluster, size),
+        "watch": partial(load, "watch", size.events),
+    }
     figures: Figures = {}
-
-    def note(name: str, before: tuple[float, float], requests: float, generator_cpu_us: float) -> None:
-        spent = [(after - first) / requests * 1e6 for after, first in zip(cluster.cpu_s(), before, strict=True)]
-        figures.update(
-            {f"{name}_cpu_us": spent[0], f"{name}_etcd_cpu_us": spent[1], f"{name}_generator_cpu_us": generator_cpu_us}
-        )
-
-    def phase(name: str, count: int, requests: int) -> dict[str, float]:
+    for name, run_phase in phases.items():
         before = cluster.cpu_s()
-        found = generate_load(cluster, name, count, size.pods)
-        note(name.replace("-", "_"), before, requests, found["generator_cpu_us"])
-        return found
-
-    figures["create_per_s"] = phase("create", size.pods, size.pods)["per_s"]
-    figures["serial_create_ms"] = phase("serial-create", size.serial, size.serial)["p50_ms"]
-    figures["serial_get_ms"] = phase("serial-get", size.serial, size.serial)["p50_ms"]
-    figures["patch_per_s"] = phase("patch", size.patches, size.patches)["per_s"]
-    figures["list_ms"] = phase("list", size.lists, size.lists)["p50_ms"]
-    before = cluster.cpu_s()
-    figures["get_per_s"], requests, generator_cpu_us = _wrk(cluster, size)
-    note("get", before, requests, generator_cpu_us)
-    watched = phase("watch", size.events, size.events * 200)
-    figures["watch_per_s"], figures["watch_p99_ms"] = watched["per_s"], watched["p99_ms"]
-    figures["rss_mb"] = cluster.rss_mb()
-    return figures
+        try:
+            found = run_phase()
+        except PhaseFailed as error:
+            if not may_fail:
+                raise
+            print(f"Left out, because the peer has failed: {error}", file=sys.stderr)
+            continue
+        own_s, etcd_s = (after - first for after, first in zip(cluster.cpu_s(), before, strict=True))
+        found |= {"cpu_us": own_s / found["count"] * 1e6, "etcd_cpu_us": etcd_s / found["count"] * 1e6}
+        figures |= {f"{name}_{figure}": value for figure, value in found.items()}
+    return figures | ({"rss_mb": cluster.rss_mb()} if cluster.is_running() else {})
 
 
-def generate_load(cluster: Cluster, phase: str, count: int, pods: int) -> dict[str, float]:
+def generate_load(cluster: Cluster, phase: str, count: int, pods: int) -> Figures:
+    """The result's `count` is the number of requests or events. Raises PhaseFailed."""
     argv = [
         sys.executable,
         str(HERE / "loads/http_load.py"),
@@ -116,24 +123,25 @@ def generate_load(cluster: Cluster, phase: str, count: int, pods: int) -> dict[s
     ]
     run = subprocess.run([*argv, f"--count={count}", f"--pods={pods}"], capture_output=True, text=True)
     if run.returncode:
-        raise SystemExit(f"{phase}: {run.stderr}\n{(cluster.folder / 'log').read_text()[-4000:]}")
-    found: dict[str, float] = json.loads(run.stdout)
-    return found
+        reason = run.stderr.strip().rpartition("\n")[2]
+        raise PhaseFailed(f"{phase}: {reason}\n{(cluster.folder / 'log').read_text()[-1000:]}")
+    found: Figures = json.loads(run.stdout)
+    return found | {"count": count * WATCHERS if phase == "watch" else count}
 
 
-def _wrk(cluster: Cluster, size: Size) -> tuple[float, int, float]:
-    """Returns requests per second, the number of requests, and wrk's processor time for each in µs."""
+def _wrk(cluster: Cluster, size: Size) -> Figures:
+    """Returns the figures of `generate_load` for GETs. Raises PhaseFailed."""
     script = ["-s", str(HERE / "get_pods.lua"), f"https://127.0.0.1:{cluster.port}", "--", str(size.pods), CLIENT_TOKEN]
     before_s = children_cpu_s()
     shown = subprocess.run(
-        ["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{size.seconds}s", *script], capture_output=True, text=True, check=True
+        ["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{size.seconds}s", *script], capture_output=True, text=True
     ).stdout
     spent_s = children_cpu_s() - before_s
-    if "Non-2xx" in shown or "Socket errors" in shown:
-        raise SystemExit(shown)
     per_s, requests = re.search(r"Requests/sec:\s+([\d.]+)", shown), re.search(r"(\d+) requests in", shown)
-    assert per_s and requests
-    return float(per_s[1]), int(requests[1]), spent_s / int(requests[1]) * 1e6
+    if not (per_s and requests and int(requests[1])) or "Non-2xx" in shown or "Socket errors" in shown:
+        raise PhaseFailed(f"get: {shown}")
+    count = int(requests[1])
+    return {"per_s": float(per_s[1]), "count": count, "generator_cpu_us": spent_s / count * 1e6}
 
 
 def measure_list_memory(list_bytes: int, checkout: Path | None) -> Figures:
@@ -193,9 +201,7 @@ def main() -> None:
             return
     peers = known if given.only is None else [Peer[given.only.upper()]]
     if Peer.UPSTREAM in peers and upstream_apiserver() is None:
-        print(
-            "Upstream's kube-apiserver is not installed (benchmarks/build_upstream.sh builds it): measuring only ours"
-        )
+        print("Upstream's kube-apiserver is not in PATH: measuring only ours")
         peers.remove(Peer.UPSTREAM)
     size = Size(given.pods // 5, 200, 500, 5, 2, 100) if given.short else Size(given.pods, 500, 3000, 9, 5, 400)
     rounds = 1 if given.short else given.rounds
@@ -208,7 +214,7 @@ def main() -> None:
                 tempfile.TemporaryDirectory(prefix="kfs-bench-") as folder,
                 running(peer, Path(folder), our_etcd=our_etcd) as cluster,
             ):
-                runs[peer].append(measure(cluster, size))
+                runs[peer].append(measure(cluster, size, may_fail=peer is Peer.UPSTREAM))
     medians = {peer: medians_of(each) for peer, each in runs.items()}
     print(
         json.dumps(
@@ -229,4 +235,7 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except PhaseFailed as failure:
+        raise SystemExit(f"Our apiserver has failed in the phase {failure}") from None

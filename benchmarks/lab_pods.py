@@ -5,7 +5,7 @@ import os
 import sys
 import tempfile
 from collections.abc import AsyncIterator, Callable, Coroutine
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -52,7 +52,8 @@ async def clean(client: Client) -> None:
     """Deletes all pods and claims, and waits until they are gone."""
     for resource in (PODS, PERSISTENT_VOLUME_CLAIMS):
         for found in (await client.list(resource, NAMESPACE))["items"]:
-            await client.delete(resource, found["metadata"]["name"], NAMESPACE)
+            with suppress(NotFound):  # its owner was deleted
+                await client.delete(resource, found["metadata"]["name"], NAMESPACE)
         while (await client.list(resource, NAMESPACE))["items"]:
             await asyncio.sleep(0.1)
 

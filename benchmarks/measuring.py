@@ -18,7 +18,9 @@ Figures = dict[str, float]
 
 
 def medians_of(runs: Sequence[Figures]) -> Figures:
-    return {name: statistics.median(run[name] for run in runs) for name in runs[0]}
+    """A figure's median is that of the runs that have it."""
+    names = dict.fromkeys(name for run in runs for name in run)
+    return {name: statistics.median(run[name] for run in runs if name in run) for name in names}
 
 
 def server_python() -> list[str]:

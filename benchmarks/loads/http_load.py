@@ -27,6 +27,7 @@ NAMESPACE = "bench"
 PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"
 CONFIG_MAPS = f"/api/v1/namespaces/{NAMESPACE}/configmaps"
 CONNECTIONS = 32
+TEMPLATES = 1000
 WATCHERS, PATCHING = 200, 16
 TIMED_EVERY = 20
 """Every 20th watcher measures the delay of its events, because measuring costs more than counting."""
@@ -36,9 +37,10 @@ _STAMP = re.compile(rb'"stamp":"([\d.]+)"')
 
 
 def pod(index: int) -> dict[str, Any]:
+    """Returns a pod of one of TEMPLATES templates. Neighbors have different ones."""
     container = {
         "name": "c",
-        "image": "registry.example/app:v1",
+        "image": f"registry.example/app-{index % TEMPLATES}:v1",
         "ports": [{"containerPort": 80}],
         "env": [{"name": "A", "value": "1"}, {"name": "B", "value": "2"}],
         "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"memory": "128Mi"}},

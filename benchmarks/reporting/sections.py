@@ -27,10 +27,11 @@ SECTIONS = {
         f"{CONTROL_PLANE} kubelet kube-proxy",
         "with upstream's five programs, and three add-ons that always run",
     ),
+    "pod_start": Section("The start of pods", "one master, two workers; median of 3 rounds", "--rounds=3"),
     "etcd": Section("etcd", "each write is synced; median of 3 rounds", "--rounds=3", "etcd"),
     "apiserver": Section(
         "The apiserver",
-        "5,000 pods in upstream's etcd; median of 3 rounds",
+        "5,000 pods of 1,000 templates in upstream's etcd; median of 3 rounds",
         "--pods=5000 --rounds=3",
         "etcd kube-apiserver",
     ),

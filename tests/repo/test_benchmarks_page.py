@@ -5,6 +5,7 @@ import importlib
 import subprocess
 from pathlib import Path
 from types import ModuleType
+from unittest.mock import Mock
 
 import pytest
 
@@ -62,3 +63,24 @@ def test_results_last_until_the_product_changes(
     assert run.update(tmp_path, "kubelet")
     with pytest.raises(SystemExit, match="different commits"):
         page.write(tmp_path)
+
+
+def test_a_peer_that_fails_loses_only_the_figures_of_its_phase(
+    page: ModuleType, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    bench = importlib.import_module("bench_apiserver")
+
+    def generate_load(cluster: object, phase: str, count: int, pods: int) -> dict[str, float]:
+        if phase == "watch":
+            raise bench.PhaseFailed("watch: the server has ended watches")
+        return {"per_s": 5, "count": count}
+
+    monkeypatch.setattr(bench, "generate_load", generate_load)
+    monkeypatch.setattr(bench, "_wrk", lambda *_: {"per_s": 5, "count": 1})
+    cluster, size = Mock(cpu_s=lambda: (0, 0), rss_mb=lambda: 1), bench.Size(1, 1, 1, 1, 1, 1)
+    figures = bench.measure(cluster, size, may_fail=True)
+    assert (figures["create_per_s"], "watch_per_s" in figures) == (5, False)
+    assert "the server has ended watches" in capsys.readouterr().err
+    assert bench.medians_of([figures, figures | {"watch_per_s": 7}])["watch_per_s"] == 7
+    with pytest.raises(bench.PhaseFailed):
+        bench.measure(cluster, size)
