@@ -1,4 +1,4 @@
-# Describes examples/csi_driver to upstream's suite for external drivers. Its volumes are directories in a lab.
+# Describes examples/csi_driver to upstream's suite for external drivers. In a lab, its file systems are directories.
 StorageClass:
   FromExistingClassName: files
 SnapshotClass:
@@ -10,6 +10,7 @@ DriverInfo:
   TopologyKeys: [topology.files.example.com/node]
   Capabilities:
     persistence: true
+    block: true
     exec: true
     fsGroup: true
     multipods: true

@@ -16,7 +16,7 @@
   - SSH should SSH
   - crictl should
   - Flexvolumes
-"They need upstream's CSI sidecars, whose images we cannot obtain.":
+"They need upstream's CSI sidecars, which are not among the suite's programs.":
   - CSI Mock
   - MutableCSINodeAllocatableCount
   - Volume metrics
@@ -34,8 +34,6 @@
   - seccomp (unconfined|default which is unconfined)
 "It needs a kernel with links of the type `dummy`.":
   - PrivilegedPod .*should enable privileged commands
-"It needs a driver without block volumes. The example has them, but the lab's machines have no loop devices to test them.":
-  - files\.example\.com.* should fail in binding dynamic provisioned PV
 "Our local volumes have no data sources.":
   - any volume data source
 "It needs a name server on the internet.":

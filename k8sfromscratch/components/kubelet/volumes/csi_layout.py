@@ -72,8 +72,11 @@ class CsiLayout:
 
     def target_path(self, volume: CsiVolume, uid: str) -> Path:
         if volume.is_block:
-            return self._plugins / _DEVICES / "publish" / volume.name / uid
+            return self._published(volume) / uid
         return self._used(volume, uid) / "mount"
+
+    def _published(self, volume: CsiVolume) -> Path:
+        return self._plugins / _DEVICES / "publish" / volume.name
 
     def _staged(self, volume: CsiVolume) -> Path:
         """Returns the directory with the record of a staged volume."""
@@ -106,7 +109,6 @@ class CsiLayout:
         path, target = self._used(volume, uid), self.target_path(volume, uid)
         if volume.is_block:
             target.unlink(missing_ok=True)
-            _remove_directories(target.parent)
             path.unlink(missing_ok=True)
             return
         _remove_directories(target)
@@ -142,6 +144,8 @@ class CsiLayout:
         """Deletes the record and the empty staging path. Raises OSError if the staging path still contains data."""
         directory = self._staged(volume)
         _remove_directories(self.staging_path(volume))
+        if volume.is_block:  # all pods of the volume have their targets in it
+            _remove_directories(self._published(volume))
         (directory / _RECORD).unlink(missing_ok=True)
         _remove_directories(directory, *([directory.parent] if volume.is_block else []))
 

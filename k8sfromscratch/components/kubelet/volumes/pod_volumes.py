@@ -24,6 +24,7 @@ from pathlib import Path
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.spec import all_containers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.cancellation import run_to_end
 from k8sfromscratch.component_base.long_work import Pace, offload, run_sized, set_owner
@@ -126,6 +127,8 @@ class Volumes:
         for problem in (failure, *results):
             if problem is not None:
                 raise problem
+        for volume in mounted:
+            _check_mode(pod, volume["name"], self._persistent.find(uid, volume["name"]).is_block_device)
 
     async def _set_up_own(
         self,
@@ -250,8 +253,6 @@ class Volumes:
         if volume is None:
             raise ConfigError(f"container {container['name']}: volume {mount['name']!r} is not one of the pod's")
         uid = pod["metadata"]["uid"]
-        if volume_type(volume) in MOUNTED and self._persistent.find(uid, volume["name"]).is_block_device:
-            raise ConfigError(f"volume {volume['name']} has volumeMode Block, but is specified in volumeMounts")
         host_path = self._host_path(uid, volume)
         propagation = mount.get("mountPropagation") or "None"
         sub_path = (
@@ -281,10 +282,6 @@ class Volumes:
             if volume is None or volume_type(volume) not in MOUNTED:
                 raise ConfigError(f"container {container['name']}: volume {entry['name']!r} is not a persistent volume")
             ready = self._persistent.find(pod["metadata"]["uid"], entry["name"])
-            if not ready.is_block_device:
-                raise ConfigError(
-                    f"volume {entry['name']} has volumeMode Filesystem, but is specified in volumeDevices"
-                )
             permissions = "mr" if _is_read_only(volume) else "mrw"
             devices.append(Device(entry["devicePath"], str(ready.path), permissions))
         return devices
@@ -367,6 +364,13 @@ class Volumes:
                 mounts.unmount_below(directory)
             for path in paths:
                 pods.delete(path)
+
+
+def _check_mode(pod: Object, name: str, is_block_device: bool) -> None:
+    """Raises MountFailure if a container mounts a block device, or uses a file system as a device."""
+    mode, field = ("Block", "volumeMounts") if is_block_device else ("Filesystem", "volumeDevices")
+    if any(use["name"] == name for container in all_containers(pod) for use in container.get(field) or ()):
+        raise MountFailure.of_claim(name, f"volume {name} has volumeMode {mode}, but is specified in {field}")
 
 
 def _is_read_only(volume: Object) -> bool:

@@ -47,7 +47,7 @@ def use_machine(container: dict[str, Any], volumes: dict[str, str]) -> None:
 
 
 def build_manifests(*, is_shared: bool) -> list[dict[str, Any]]:
-    """Returns those of the example. Volumes are directories, because containers as machines have no loop devices.
+    """Returns those of the example. Volumes are directories, because the machines have no mkfs.ext4.
 
     With `is_shared`, all machines reach all volumes.
     """

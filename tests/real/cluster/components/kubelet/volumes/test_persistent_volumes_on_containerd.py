@@ -171,7 +171,7 @@ def test_a_block_device(run_story, loop_device):
         assert await cluster.exec("web", "head", "-c", "5", "/dev/disk") == "hello"
         await cluster.exec("web", "sh", "-c", "printf HELLO | dd of=/dev/disk conv=notrunc,fsync")
         await cluster.create("wrong", {"name": "app", **MOUNT}, volumes=[using("data")])
-        await cluster.event_with("wrong", "Failed", "has volumeMode Block, but is specified in volumeMounts")
+        await cluster.event_with("wrong", "FailedMount", "has volumeMode Block, but is specified in volumeMounts")
 
     run_story(story)
     with open(loop_device, "rb") as device:
