@@ -17,7 +17,7 @@ from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.pods.context import Context
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch, find_terminations, is_provisional
+from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch, find_terminations, may_wait
 
 log = logging.getLogger(__name__)
 
@@ -81,7 +81,7 @@ class PodReporter:
         has_status = "startTime" in status_of(self._published or self._pod)
         with suppress(TimeoutError):
             async with asyncio.timeout(PROGRESS_S if has_status else FIRST_STATUS_S):
-                while self._status is not None and is_provisional(self._status) and not is_deleting(self._pod):
+                while self._status is not None and may_wait(self._pod, self._status):
                     self._wake.clear()
                     await self._wake.wait()
 

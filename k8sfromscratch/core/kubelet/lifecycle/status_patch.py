@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from k8sfromscratch.api.conditions import conditions_by_type
-from k8sfromscratch.api.objects import Object, status_of
+from k8sfromscratch.api.objects import Object, is_deleting, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.core.kubelet.lifecycle.resize import RESIZE_IN_PROGRESS, RESIZE_PENDING
 
@@ -27,8 +27,15 @@ def find_terminations(old: Object, new: Object) -> Iterator[tuple[str, int, str]
                 yield kind, ended["exitCode"], ended.get("reason", "")
 
 
-def is_provisional(status: Object) -> bool:
-    """Returns whether a status only shows that the pod is being prepared: no container has run, and none has a problem."""
+def may_wait(pod: Object, status: Object) -> bool:
+    """Returns whether a status only shows that the pod is being prepared: no container has run, and none has a problem.
+
+    A container with a postStart hook runs before its status shows it. The network policies of other nodes need its address.
+    """
+    if not pod or is_deleting(pod):
+        return False
+    if any((container.get("lifecycle") or {}).get("postStart") for container in spec.all_containers(pod)):
+        return False
     containers = [each for field in _CONTAINER_TYPES for each in status.get(field) or ()]
     reasons = {((each.get("state") or {}).get("waiting") or {}).get("reason") for each in containers}
     return status.get("phase") == "Pending" and reasons <= {"ContainerCreating", "PodInitializing"}

@@ -13,6 +13,7 @@ from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
 from k8sfromscratch.components.kubelet.pods.pod_worker import PodWorker
 from k8sfromscratch.core.kubelet.lifecycle.plan import Plan
+from k8sfromscratch.core.kubelet.lifecycle.status_patch import may_wait
 from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, PodRuntime, Sandbox
 from k8sfromscratch.node_interfaces.cri.interface import PodIdentity
 from tests.support.fakes.pod_machine import make_pod
@@ -59,6 +60,11 @@ def test_a_status_of_the_preparation_waits_for_the_next(reported: dict[str, floa
         assert times == written
 
     run_virtual(scenario)
+
+
+def test_the_address_of_a_pod_with_a_post_start_hook_does_not_wait() -> None:
+    hook = {"name": "app", "lifecycle": {"postStart": {"sleep": {"seconds": 9}}}}
+    assert [may_wait(make_pod(container), build_status("sandbox")) for container in ("app", hook)] == [True, False]
 
 
 def test_a_new_status_in_the_api_causes_no_request_to_the_runtime(monkeypatch: pytest.MonkeyPatch) -> None:
