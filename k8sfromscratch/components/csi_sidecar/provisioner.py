@@ -30,6 +30,7 @@ from k8sfromscratch.client import TransportError
 from k8sfromscratch.client.finalizers import add_finalizer, remove_finalizer
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
 from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CONTENTS, SNAPSHOTS
+from k8sfromscratch.core.pods.node_selection import is_selected_by_volume
 from k8sfromscratch.core.volumes import csi_provisioning
 from k8sfromscratch.core.volumes.csi_provisioning import CreatedVolume, ParameterError, Topology
 from k8sfromscratch.core.volumes.provisioning import FINALIZER, must_create, must_delete, volume_name
@@ -106,15 +107,23 @@ class Provisioner:
         node_name = self._context.node_name
         selected = annotations_of(claim).get(volume_fields.SELECTED_NODE)
         source_node = await self._find_source_node(claim)
+        if source_node and not self._allows(storage_class, source_node):
+            text = f"the data source is on the node {source_node}, which the allowedTopologies of the class exclude"
+            self._context.events.event(claim, "Warning", "ProvisioningFailed", text)
+            raise ParameterError(text)
         if source_node and source_node != selected:
             await self._write_node(claim, source_node)
         elif selected == node_name:
             await self._create(claim, storage_class)
-        elif selected is None and csi_provisioning.allows_node(storage_class, await self._read_node()):
+        elif selected is None and self._allows(storage_class, node_name):
             await self._write_node(claim, node_name)  # the first node that succeeds creates the volume
 
-    async def _read_node(self) -> Object:
-        return await self._context.client.get(NODES, self._context.node_name)
+    def _allows(self, storage_class: Object, node_name: str) -> bool:
+        """Raises ParameterError for an unknown node, so that the claim is tried again."""
+        node = self._nodes.store.get(node_name)
+        if node is None:
+            raise ParameterError(f"the node {node_name} does not exist")
+        return csi_provisioning.allows_node(storage_class, node)
 
     async def _find_source_node(self, claim: Object) -> str | None:
         """Returns the node with the claim's data source. `_find_source` reports a source that is missing or not ready."""
@@ -125,7 +134,11 @@ class Provisioner:
         with suppress(NotFound):
             if kind == "PersistentVolumeClaim":
                 original = await client.get(PERSISTENT_VOLUME_CLAIMS, name, namespace)
-                return annotations_of(original).get(volume_fields.SELECTED_NODE)
+                volume = await client.get(
+                    PERSISTENT_VOLUMES, original["spec"].get("volumeName") or volume_name(original)
+                )
+                nodes = [key_of(node) for node in self._nodes.store.list() if is_selected_by_volume(node, volume)]
+                return nodes[0] if len(nodes) == 1 else None
             if bound := status_of(await client.get(SNAPSHOTS, name, namespace)).get("boundVolumeSnapshotContentName"):
                 return labels_of(await client.get(CONTENTS, bound)).get(MANAGED_BY)
         return None

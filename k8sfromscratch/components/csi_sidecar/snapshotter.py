@@ -66,6 +66,8 @@ class Snapshotter:
     def _on_snapshot(self, old: Object | None, new: Object | None) -> None:
         if new is not None:
             self._worker.queue.add(f"snapshot/{key_of(new)}")
+        for claim_key in _list_source_claims(new or old or {}):
+            self._worker.queue.add(f"claim/{claim_key}")
 
     def _on_content(self, old: Object | None, new: Object | None) -> None:
         content = new or old or {}
@@ -82,12 +84,17 @@ class Snapshotter:
 
     def _on_claim(self, old: Object | None, new: Object | None) -> None:
         """A snapshot can exist before its claim has a volume."""
+        if new is not None and _is_protected(new):
+            self._worker.queue.add(f"claim/{key_of(new)}")
         if new is not None and new["spec"].get("volumeName") and not (old or {"spec": {}})["spec"].get("volumeName"):
             for snapshot in self._snapshots.store.by_index(_BY_CLAIM, key_of(new)):
                 self._worker.queue.add(f"snapshot/{key_of(snapshot)}")
 
     async def _sync(self, key: str) -> None:
         kind, _, name = key.partition("/")
+        if kind == "claim":
+            await self._release_claim(name)
+            return
         if kind == "content":
             content = self._contents.store.get(name)
             if content is not None:
@@ -136,6 +143,7 @@ class Snapshotter:
         if not await context.is_responsible(volume):
             return
         secret = csi_provisioning.find_secret("snapshotter", claim, snapshot_class)
+        await add_finalizer(context.client, PERSISTENT_VOLUME_CLAIMS, claim, snapshots.SOURCE_FINALIZER)
         await add_finalizer(context.client, SNAPSHOTS, snapshot, snapshots.SNAPSHOT_FINALIZER)
         try:
             content = snapshots.build_content(snapshot, volume, snapshot_class, secret)
@@ -144,6 +152,15 @@ class Snapshotter:
             return
         text = f"Waiting for a snapshot {key_of(snapshot)} to be created by the CSI driver."
         context.events.event(snapshot, "Normal", "CreatingSnapshot", text)
+
+    async def _release_claim(self, key: str) -> None:
+        """Asks the apiserver for the snapshots, because the cache can lack one for which another sidecar keeps the claim."""
+        client, claim = self._context.client, self._context.informers.get(PERSISTENT_VOLUME_CLAIMS).store.get(key)
+        if claim is None or not _is_protected(claim):
+            return
+        namespace, _, name = key.partition("/")
+        if not any(snapshots.needs_claim(found, name) for found in (await client.list(SNAPSHOTS, namespace))["items"]):
+            await remove_finalizer(client, PERSISTENT_VOLUME_CLAIMS, claim, snapshots.SOURCE_FINALIZER)
 
     async def _release(self, snapshot: Object) -> None:
         """Deletes the content if its policy is Delete, and then lets the snapshot go."""
@@ -250,6 +267,10 @@ class Snapshotter:
         await self._context.client.patch(
             resource, metadata["name"], patch, metadata.get("namespace"), subresource="status"
         )
+
+
+def _is_protected(claim: Object) -> bool:
+    return snapshots.SOURCE_FINALIZER in (claim["metadata"].get("finalizers") or ())
 
 
 def _list_source_claims(snapshot: Object) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
 
-from k8sfromscratch.api.objects import Object, annotations_of, status_of
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, status_of
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core.volumes.csi_provisioning import format_bytes
 
@@ -19,6 +19,8 @@ _PREFIX = "snapshot.storage.kubernetes.io/"
 
 SNAPSHOT_FINALIZER = f"{_PREFIX}volumesnapshot-bound-protection"
 CONTENT_FINALIZER = f"{_PREFIX}volumesnapshotcontent-bound-protection"
+SOURCE_FINALIZER = f"{_PREFIX}pvc-as-source-protection"
+"""Keeps a claim, and thus its volume, until its snapshots are ready."""
 DEFAULT_CLASS = f"{_PREFIX}is-default-class"
 SECRET = f"{_PREFIX}deletion-secret"
 MANAGED_BY = f"{_PREFIX}managed-by"
@@ -33,6 +35,12 @@ def find_class(snapshot: Object, classes: Iterable[Object], driver: str) -> Obje
         if is_wanted and found["driver"] == driver:
             return found
     return None
+
+
+def needs_claim(snapshot: Object, claim_name: str) -> bool:
+    """Returns whether a snapshot is still being made from a claim of its namespace."""
+    is_source = snapshot["spec"]["source"].get("persistentVolumeClaimName") == claim_name
+    return is_source and not is_deleting(snapshot) and not status_of(snapshot).get("readyToUse")
 
 
 def content_name(snapshot: Object) -> str:

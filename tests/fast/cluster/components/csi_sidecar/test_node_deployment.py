@@ -10,6 +10,7 @@ import pytest
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.volume_fields import SELECTED_NODE
+from k8sfromscratch.core.volumes.snapshots import SOURCE_FINALIZER
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from tests.fast.cluster.components.csi_sidecar.test_csi_sidecar import (
     CLASS,
@@ -17,8 +18,10 @@ from tests.fast.cluster.components.csi_sidecar.test_csi_sidecar import (
     EXAMPLE,
     ZONE,
     create_claim,
+    read_reasons,
     register_driver,
 )
+from tests.support.programs.etcd_cluster import until
 
 GROUP = "snapshot.storage.k8s.io"
 NODES = ("node-1", "node-2")
@@ -46,6 +49,12 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BlockingCluste
 
 def build(kind: str, name: str, **fields: Any) -> dict[str, Any]:
     return {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def build_claim(name: str, class_name: str, source: str) -> dict[str, Any]:
+    spec: dict[str, Any] = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "16Mi"}}}
+    spec |= {"storageClassName": class_name, "dataSource": {"kind": "PersistentVolumeClaim", "name": source}}
+    return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}
 
 
 def create_snapshot(cluster: BlockingCluster, name: str, **spec: Any) -> str:
@@ -99,3 +108,30 @@ def test_an_imported_snapshot_is_found_and_deleted(cluster: BlockingCluster) -> 
     assert read_node(create_claim(cluster, "from-import", dataSource=source)) == "node-2"
     cluster.delete("volumesnapshots/imported")
     cluster.wait_for("volumesnapshotcontents/imported", "deleted", timeout_s=60)
+
+
+def test_a_copy_finds_the_node_of_a_claim_without_annotation(cluster: BlockingCluster) -> None:
+    create_claim(cluster, "static", storageClassName="node-2")
+    cluster.patch("pvc/static", {"metadata": {"annotations": {SELECTED_NODE: None}}})
+    claim = build_claim("copy-of-static", "files", "static")
+    claim["metadata"]["annotations"] = {SELECTED_NODE: "node-1"}  # as the scheduler writes it
+    cluster.apply(claim)
+    assert read_node(cluster.wait_for("pvc/copy-of-static", lambda c: c["status"]["phase"] == "Bound")) == "node-2"
+
+
+def test_a_copy_on_a_node_that_the_class_excludes_is_refused(cluster: BlockingCluster) -> None:
+    create_claim(cluster, "elsewhere", storageClassName="node-2")
+    cluster.apply(build_claim("excluded", "node-1", "elsewhere"))
+    until(lambda: "ProvisioningFailed" in read_reasons(cluster, "excluded"), "the event")
+    assert cluster.get("pvc/excluded")["status"]["phase"] == "Pending"
+
+
+def test_a_claim_stays_until_its_snapshots_are_ready(cluster: BlockingCluster) -> None:
+    create_claim(cluster, "kept")
+    source = {"persistentVolumeClaimName": "kept"}
+    cluster.apply(build("VolumeSnapshot", "slow", spec={"volumeSnapshotClassName": "missing", "source": source}))
+    create_snapshot(cluster, "quick", volumeSnapshotClassName="delete", source=source)
+    cluster.delete("pvc/kept")
+    cluster.wait_for("pvc/kept", lambda claim: claim["metadata"]["finalizers"] == [SOURCE_FINALIZER])
+    cluster.delete("volumesnapshots/slow")
+    cluster.wait_for("pvc/kept", "deleted", timeout_s=60)
