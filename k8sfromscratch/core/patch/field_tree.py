@@ -18,7 +18,7 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.encoding.json_body import PATH_CHARS_MAX
+from k8sfromscratch.api.encoding.json_body import DEPTH_MAX, PATH_CHARS_MAX
 from k8sfromscratch.api.schema.node import SchemaNode
 
 Tree = dict[str, Any]
@@ -123,7 +123,7 @@ def format_path(path: tuple[str, ...]) -> str:
 
 def is_tree(value: Any, depth: int = 0) -> bool:
     """Returns whether a client's fieldsV1 has the format of a field tree."""
-    if not isinstance(value, dict) or depth > 100:
+    if not isinstance(value, dict) or depth > DEPTH_MAX:
         return False
     return all(
         (element == SELF and not child) or (element[:2] in ("f:", "k:", "v:", "i:") and is_tree(child, depth + 1))

@@ -15,7 +15,6 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import shrink
 from k8sfromscratch.api.encoding.json_body import DEPTH_MAX
 from k8sfromscratch.api.encoding.managed_fields_cut import decode_trimmed
 from k8sfromscratch.api.encoding.protobuf_encode import encode_content
@@ -43,11 +42,12 @@ _share_labels = ResultCache[dict[str, str]](lambda labels, _: labels)
 """Returns an equal dict of labels if one was seen recently. The pods of a ReplicaSet then need only one."""
 
 
-def encode(obj: Object) -> bytes:
+def encode(obj: Object, spare_levels: int = 0) -> bytes:
     """Encodes an object for the store: without resourceVersion, and with sorted keys after the type and the metadata.
 
     Equal objects have equal bytes. The apiserver compares these to find updates that change nothing. The result
-    contains the nulls that clients expect, and `Entry.decode` removes them.
+    contains the nulls that clients expect, and `Entry.decode` removes them. Raises JSONEncodeError unless the object
+    would also fit into `spare_levels` further levels.
     """
     obj = with_nulls(obj)
     metadata = obj["metadata"]
@@ -56,29 +56,27 @@ def encode(obj: Object) -> bytes:
     others = [key for key in obj if key not in _HEAD_KEYS]
     if not others or min(others) > "metadata":
         # All other keys sort after `metadata`. Most kinds have only `spec` and `status`.
-        return shrink(_dump({**obj, "metadata": metadata}))  # a store in memory keeps the result
-    head = b'{"apiVersion":%b,"kind":%b,"metadata":%b' % (_dump(obj["apiVersion"]), _dump(obj["kind"]), _dump(metadata))
-    return head + b"," + _dump({key: obj[key] for key in others})[1:]
+        return _dump({**obj, "metadata": metadata}, spare_levels)
+    head = _dump({"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": metadata}, spare_levels)
+    return head[:-1] + b"," + _dump({key: obj[key] for key in others}, spare_levels)[1:]
 
 
 def encode_new(obj: Object) -> bytes:
     """Encodes an object that a client writes. Raises BadRequest if lists and tables could not contain it."""
     try:
-        stored = encode(obj)
-        if len(stored) > 2 * STORED_DEPTH_MAX:  # encoding again is faster than counting the brackets
-            wrapped: Any = obj
-            for _ in range(DEPTH_MAX - STORED_DEPTH_MAX):
-                wrapped = [wrapped]
-            orjson.dumps(wrapped)
+        return encode(obj, DEPTH_MAX - STORED_DEPTH_MAX)
     except orjson.JSONEncodeError as error:
         raise BadRequest(
             f"the object is nested more than {STORED_DEPTH_MAX} levels deep, or invalid: {error}"
         ) from None
-    return stored
 
 
-def _dump(value: Any) -> bytes:
-    return orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
+def _dump(value: Any, spare_levels: int) -> bytes:
+    """Lets the encoder check the depth. The result is a copy, because the encoder's occupies at least 4 KiB."""
+    for _ in range(spare_levels):
+        value = [value]
+    encoded = orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
+    return bytes(memoryview(encoded)[spare_levels : len(encoded) - spare_levels])
 
 
 def upgrade_stored(resource: Resource, stored: bytes) -> bytes:
