@@ -160,7 +160,8 @@ def _provide_plugins(machine: Machine) -> Commands:
 
 def render_plugin_script(name: str, folders: str) -> str:
     """`idle` contains the texts around the previous result in the input of a chained plugin that has nothing to do."""
-    network, idle = build_cni_config({}, mtu=0), None
+    network = build_cni_config({}, mtu=0)
+    idle = None
     for plugin in network["plugins"]:
         if plugin["type"] == name and "capabilities" in plugin:
             given = plugin | {"cniVersion": network["cniVersion"], "name": network["name"], "prevResult": "RESULT"}

@@ -36,7 +36,7 @@ def call(program: list[str], command: str, text: str) -> str:
 
 
 def test_without_work_the_script_returns_the_result_of_the_plugin(needs: Callable[..., None], name: str) -> None:
-    needs(f"/usr/lib/cni/{name}", root=True)
+    needs("/usr/lib/cni/bridge", root=True)  # its package has both plugins
     script = ["sh", "-c", render_plugin_script(name, "/none")]
     ours, theirs = (call(program, "ADD", build_input(name)) for program in (script, [f"/usr/lib/cni/{name}"]))
     assert json.loads(ours) == json.loads(theirs)
