@@ -23,8 +23,8 @@ from reporting.table import Row, fill, report
 from k8sfromscratch.api.registry import DEPLOYMENTS, NODES, PODS, SERVICES
 from k8sfromscratch.client import Client
 
-COUNT, SINGLE_PODS = 40, 5
-SETTLE_S, ANSWER_S, POLL_S = 3.0, 60.0, 0.01
+COUNT, SINGLE_PODS = 40, 9
+SETTLE_S, ANSWER_S, POLL_S = 2.0, 60.0, 0.01
 ROWS = (
     Row("host_s", f"processor time of the host for {COUNT} pods", "s"),
     Row("elapsed_s", f"until {COUNT} pods are available", "s"),
@@ -72,7 +72,7 @@ async def measure_many(client: Client, turn: int) -> Figures:
 
 async def is_answering(address: str, port: int) -> bool:
     try:
-        async with asyncio.timeout(5 * POLL_S):
+        async with asyncio.timeout(POLL_S):
             _, writer = await asyncio.open_connection(address, port)
     except OSError:
         return False
