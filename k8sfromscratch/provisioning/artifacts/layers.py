@@ -12,6 +12,7 @@ import hashlib
 import os
 import shutil
 from collections.abc import Collection, Iterable
+from contextlib import suppress
 from pathlib import Path
 
 USERS = ".users"
@@ -22,7 +23,7 @@ def mark_used(tree: Path, machine: Path) -> None:
     users = tree.with_name(tree.name + USERS)
     users.mkdir(parents=True, exist_ok=True)
     link = users / hashlib.sha256(str(machine).encode()).hexdigest()[:16]
-    if not link.is_symlink():
+    with suppress(FileExistsError):  # the machines of a snapshot mark the same tree at the same time
         link.symlink_to(machine)
 
 

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from k8sfromscratch.provisioning.artifacts import layers
 
 
@@ -25,3 +27,15 @@ def test_incomplete_trees_are_removed_and_other_patterns_remain(tmp_path: Path) 
         (tmp_path / name).mkdir()
     layers.prune(tmp_path, (tmp_path / "a-3.11-2",), "*-3.11-*")
     assert sorted(path.name for path in tmp_path.iterdir()) == ["a-3.11-2", "a-3.12-1"]
+
+
+def test_two_threads_mark_a_tree_for_the_same_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    create_link = Path.symlink_to
+
+    def create_after_another_thread(link: Path, target: Path) -> None:
+        create_link(link, target)
+        create_link(link, target)
+
+    monkeypatch.setattr(Path, "symlink_to", create_after_another_thread)
+    layers.mark_used(tmp_path / "tree", tmp_path)
+    assert layers.is_used(tmp_path / "tree")
