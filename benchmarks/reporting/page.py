@@ -9,7 +9,7 @@ from measuring import REPOSITORY
 
 from reporting.run import RESULTS, find_commit
 from reporting.sections import SECTIONS
-from reporting.table import Row, format_table
+from reporting.table import Row, drop_goals, format_table
 
 Results = dict[str, dict[str, Any]]
 
@@ -19,7 +19,7 @@ HEAD = """\
 <!-- `make bench` writes this page from benchmarks/results. Do not edit it. -->
 
 A ratio is our figure divided by the peer's. For rates (/s), more is better; for all other figures, less.
-[Performance](explanation/performance.md) explains the method, the limits and the missed goals.
+[Performance](explanation/performance.md) explains the method, and what limits each figure.
 [Choose the size of masters](howto/clusters/sizing.md) covers larger clusters."""
 PLOTS = {
     "memory": ("Memory: less is better", ("MB",)),
@@ -59,7 +59,8 @@ def render(results: Results) -> str:
         parts.append(textwrap.fill(origin, 120, break_on_hyphens=False))
     parts += [f"![{title}. The tables contain the same ratios.]({path})" for path, title, _ in list_plots(results)]
     for name, section in SECTIONS.items():
-        table = format_table(results[name]["rows"], section.conditions, section.peer) if name in results else ""
+        rows = drop_goals(results[name]["rows"]) if name in results else []
+        table = format_table(rows, section.conditions, section.peer) if rows else ""
         parts += [f"## {section.heading}", table or "Not measured."]
     return "\n\n".join(parts) + "\n"
 
