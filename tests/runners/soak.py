@@ -63,6 +63,7 @@ def plan(driver: str) -> Parts:
         "newcomers": (
             Group("first-steps", (run_pytest("on new machines", 70, f"{_PROVISIONER}/newcomers"),)),
             _plan_clusters("installations", 36, "test_from_the_wheel.py", "test_bundle.py", "test_arm64.py"),
+            _plan_exercises(),
         ),
         "engines": (Group("docker-podman", (run_pytest("on cgroup v2", 105, ENGINES),)),),
         "virtual-machines": tuple(
@@ -112,6 +113,11 @@ def _plan_three_masters() -> Group:
         "KFS_PRESSURE": "1",
     }
     return Group("masters", run_in_lab(tests, rights), variables)
+
+
+def _plan_exercises() -> Group:
+    tests = run_pytest("fault, check and solution", 12, f"{_PROVISIONER}/exercises")
+    return Group("exercises", run_in_lab(tests), _build_variables(71) | {"LAB_MASTERS": "3"})
 
 
 def _plan_lab_on_libvirt(driver: str) -> Group:

@@ -12,7 +12,7 @@ import pytest
 from tests.fast.cluster.examples.test_examples import EXAMPLES, ROOT
 
 
-@pytest.mark.parametrize("example", EXAMPLES)
+@pytest.mark.parametrize("example", [name for name in EXAMPLES if name != "exercises"])  # these need a lab
 def test_the_tests_of_an_example_pass(example: str, tmp_path: Path, needs: Callable[..., None]) -> None:
     if example in ("helm_chart", "start_order"):
         needs("helm", "kubectl")

@@ -1,0 +1,6 @@
+#!/bin/sh
+set -eu
+kubectl --namespace blocked-overlay rollout status deployment/client --timeout=30s
+kubectl --namespace blocked-overlay exec deployment/client -- \
+    timeout 30 sh -c 'until wget -q -O- -T 2 http://web 2>/dev/null; do sleep 1; done'
+echo "Solved."

@@ -1,0 +1,3 @@
+#!/bin/sh
+set -eu
+kfs cluster apply --file inventories/lab.yaml
