@@ -34,7 +34,7 @@
   - seccomp (unconfined|default which is unconfined)
 "It needs a kernel with links of the type `dummy`.":
   - PrivilegedPod .*should enable privileged commands
-"Our local volumes have no data sources.":
+"They need upstream's example of a volume populator, which is not among the suite's programs.":
   - any volume data source
 "It needs a name server on the internet.":
   - Forward PTR lookup
