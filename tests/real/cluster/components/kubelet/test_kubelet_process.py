@@ -106,6 +106,8 @@ def test_the_process_registers_the_node_runs_a_pod_and_stops_after_a_signal(cont
             "address": "127.0.0.1",
             "authentication": {"x509": {"clientCAFile": "tls.crt"}},
             "containerRuntimeEndpoint": containerd.endpoint,
+            # The default thresholds reject the pod if less than 15 % of this host's disk is free.
+            "evictionHard": {"memory.available": "10Mi"},
             "healthzPort": health,
             "serverTLSBootstrap": True,
             "tlsCertFile": "tls.crt",
