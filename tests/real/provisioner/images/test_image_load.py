@@ -109,13 +109,15 @@ def test_a_cluster_of_kfs_cluster_gets_images(containerd, make_archive, tmp_path
     assert "docker.io/library/own:1" in kfs_image("list", "--name=mine", cwd=tmp_path / "clusters")
 
 
-def test_a_native_cluster_gets_images_while_it_runs(needs, make_archive, tmp_path):
+def test_a_native_cluster_gets_images_while_it_runs(needs, make_archive, tmp_path, monkeypatch):
     needs(root=True)
+    monkeypatch.setenv("KFS_LAB_DIR", str(tmp_path / "lab"))  # other tests stop machines of the checkout's lab
     root = tmp_path / "containers"
     root.mkdir()
     output = io.StringIO()
     with hold_cluster_lock(root):
-        targets = {name: target for name, target in find_targets(root).items() if name == NATIVE}
+        targets = find_targets(root)
+        assert list(targets) == [NATIVE]
         for _ in range(2):
             assert image_commands.load([str(make_archive("a", "b"))], targets, Console(file=output)) == 0
         assert [image.reference for image in targets[NATIVE].list_images()] == [APP]
