@@ -122,7 +122,7 @@ lab-tools:
 tools: lab-tools ## install what the lab's provider needs, and pyinfra in .venv
 	@$(MAKE) --no-print-directory --silent $(call parts,bytecode)
 
-# README continues with `kfs up --runtime native`, which needs the extra `node`.
+# Its guide continues with `kfs up --runtime native`, which needs the extra `node`.
 up: $(call parts,node) ## run a cluster in this process, with simulated nodes, until Ctrl-C
 	@exec $(BIN)/kfs up
 

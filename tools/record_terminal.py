@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Records the terminal session in the README: runs `kfs up` and some commands in a terminal, and saves them as an
+"""Records the terminal session of the guide to `kfs up`: runs `kfs up` and some commands in a terminal, and saves them as an
 animated SVG. Each line appears when it did in the session, with a pause for typing before each command.
 
 .venv/bin/python tools/record_terminal.py docs/images/session.svg

@@ -50,7 +50,7 @@ def test_a_target_installs_only_what_it_needs(target: str, expected: set[str], t
 
 
 def test_make_up_installs_the_packages_for_real_containers(tmp_path: Path) -> None:
-    """README continues with `kfs up --runtime native` in the same environment."""
+    """The guide to `kfs up` continues with `kfs up --runtime native` in the same environment."""
     assert "grpcio" in list_requested("up", tmp_path)
 
 

@@ -4,7 +4,7 @@ The commands of a page share their working directory and environment, and begin 
 block changes how it runs:
 
     <!-- run by: PATH -->       The block needs machines. Only this test runs it, and reads it from the page.
-    <!-- not run: REASON -->    No test runs the block. A paragraph that begins with "Untested:" warns the reader.
+    <!-- not run: REASON -->    No test runs the block. The main guides have no such block.
     <!-- stays open: TEXT -->   The command runs until the next such block, then Ctrl-C ends it. The test continues when
                                 the command prints a line with TEXT. If the line is `export NAME=VALUE`, later blocks
                                 use the variable.

@@ -49,12 +49,16 @@ def test_the_named_test_reads_the_page(page: Path) -> None:
     assert [test for test in tests if f'{page.name}"' not in (ROOT / test).read_text()] == []
 
 
-@pytest.mark.parametrize("page", PAGES, ids=page_id)
-def test_readers_are_warned_of_commands_that_no_test_runs(page: Path) -> None:
-    text = page.read_text()
-    warnings = re.findall(r"^Untested: .+(?:\n.+)*", text, re.MULTILINE)
-    assert bool(warnings) == any(block.mark == "not run" for block in blocks_of(text))
-    assert [name for name in re.findall(r"\btests/[\w/.]*\w", " ".join(warnings)) if not (ROOT / name).exists()] == []
+def test_readme_is_short() -> None:
+    assert len((ROOT / "README.md").read_text().splitlines()) <= 130
+
+
+def test_a_test_runs_each_command_of_the_main_guides() -> None:
+    """The page with the test results lists them."""
+    section = (ROOT / "docs/test_results.md").read_text().partition("## Guides")[2].partition("\n## ")[0]
+    guides = [ROOT / "docs" / link for link in re.findall(r"\]\((.+?)\)", section)]
+    assert len(guides) > 10
+    assert [guide for guide in guides if "<!-- not run" in guide.read_text()] == []
 
 
 @pytest.mark.parametrize("page", [page for page in PAGES if needs_a_run(page)], ids=page_id)

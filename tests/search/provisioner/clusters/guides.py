@@ -10,13 +10,16 @@ from tests.search.provisioner.clusters.conftest import Cluster, run
 
 
 class Guide:
-    def __init__(self, name: str) -> None:
+    """The commands of a page that are marked for the test file `test`, and their outputs."""
+
+    def __init__(self, name: str, test: str) -> None:
         self._blocks = list(blocks_of((ROOT / "docs/howto/clusters" / name).read_text()))
-        self.remaining = [block.text for block in self._blocks if block.language == "sh"]
+        self._test = str(Path(test).relative_to(ROOT))
+        self.remaining = [block.text for block in self._blocks if block.value == self._test]
 
     def follow(self, cluster: Cluster, word: str, *, status: int = 0, **variables: str) -> str:
         """Runs the only block that contains `word`, compares the output that follows it, and returns the output."""
-        (place,) = (at for at, block in enumerate(self._blocks) if block.language == "sh" and word in block.text)
+        (place,) = (at for at, block in enumerate(self._blocks) if block.value == self._test and word in block.text)
         commands = self._blocks[place].text
         path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
         environment = cluster.environment | {"PATH": path, "PYINFRA_PROGRESS": "off", **variables}

@@ -178,7 +178,7 @@ def check_report(cluster: Cluster, guide: Guide, word: str, name: str, *, is_hea
 
 
 def take_over(cluster: Cluster, tmp_path: Path) -> None:
-    guide = Guide("take_over.md")
+    guide = Guide("keys.md", __file__)
     second = on_another_computer(cluster, tmp_path / "second")
     assert "kfs cluster take-over" in refuse(second, "apply")
     printed = guide.follow(second, "kubectl get nodes")
@@ -267,7 +267,8 @@ def restore_without_quorum_and_state(cluster: Cluster, machines: Machines, tmp_p
 
 def test_backup_takeover_report_and_restores(clusters: Clusters, tmp_path: Path, needs: Callable[..., None]) -> None:
     needs("curl")
-    machines, guide, report = clusters.boot(masters=3, workers=1), Guide("backup.md"), Guide("support.md")
+    machines = clusters.boot(masters=3, workers=1)
+    guide, report = Guide("backup.md", __file__), Guide("troubleshooting.md", __file__)
     cluster = clusters.own(machines, masters=[machines.listed("master-1")])
     create_cluster(cluster, guide)
     process = find_process(cluster, 90000)

@@ -60,7 +60,7 @@ def mark(cluster: Cluster, name: str) -> None:
 
 
 def move_out_and_back(cluster: Cluster, network: str) -> None:
-    guide, folder, upstream = Guide("external_etcd.md"), cluster.file.parent, Upstream(cluster, network)
+    guide, folder, upstream = Guide("external_etcd.md", __file__), cluster.file.parent, Upstream(cluster, network)
     mark(cluster, "first")
 
     cluster.write(external_etcd=upstream.setting)

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
-from tests.real.docs.pages import Reader, follow
-from tests.search.provisioner.clusters.conftest import DIRECTORY, IS_KEPT, NETWORK, Clusters, run
+from tests.real.docs.pages import Reader, blocks_of, follow
+from tests.search.provisioner.clusters.conftest import DIRECTORY, IS_KEPT, NETWORK, Clusters, Machines, run
 from tests.search.provisioner.clusters.machine_state import compare, read_state
 from tests.support.clean_root import ENTER, PATH, copy_download_settings, make_clean_root
 from tests.support.docker_host import DockerHost
@@ -65,19 +65,32 @@ def follow_as_user(text: str, root: Path, tmp_path: Path, outer: Sequence[str] =
     follow(page, Reader(HOME, environment, root, enter, TIMEOUT_S))
 
 
+def adapt_to_machines(text: str, machines: Machines, home: Path) -> str:
+    """Gives the reader SSH access to the machines, and returns the text with their addresses."""
+    (home / ".ssh").mkdir(mode=0o700)
+    for file in (machines.key, machines.known_hosts):
+        shutil.copy(file, home / ".ssh")
+    for example, name in ADDRESSES.items():
+        text = text.replace(example, machines.addresses[name])
+    return text
+
+
+def test_readme_installs_a_cluster(clusters: Clusters, root: Path, home: Path, tmp_path: Path) -> None:
+    machines = clusters.boot(workers=2, release="trixie")
+    install = next(blocks_of(TUTORIAL.read_text())).text
+    blocks = blocks_of((ROOT / "README.md").read_text())
+    (create,) = (block.text for block in blocks if block.value.endswith(Path(__file__).name))
+    text = f"```sh\n{install}{create}kfs cluster check\n```\n"
+    follow_as_user(adapt_to_machines(text, machines, home), root, tmp_path)
+
+
 def test_an_unprivileged_user_deploys_to_own_machines_and_restores_them(
     clusters: Clusters, root: Path, home: Path, tmp_path: Path
 ) -> None:
     machines = clusters.boot(workers=2, release="trixie")
     before = {name: read_state(machines, name) for name in machines.addresses}
-    (home / ".ssh").mkdir(mode=0o700)
-    for file in (machines.key, machines.known_hosts):
-        shutil.copy(file, home / ".ssh")
-    text = TUTORIAL.read_text()
-    for example, name in ADDRESSES.items():
-        text = text.replace(example, machines.addresses[name])
 
-    follow_as_user(text, root, tmp_path)
+    follow_as_user(adapt_to_machines(TUTORIAL.read_text(), machines, home), root, tmp_path)
 
     assert {name: compare(state, read_state(machines, name)) for name, state in before.items()} == {
         name: [] for name in before

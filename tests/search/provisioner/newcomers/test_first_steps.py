@@ -19,7 +19,7 @@ def test_readme_leads_to_running_pods(machine: Machine) -> None:
     with machine.clone_for_lab() as reader:
         reader.typed = "\n"  # for pyinfra's question
         follow(ROOT / "README.md", reader, "tests/search/provisioner/newcomers/test_first_steps.py")
-    reader.run("make console")  # although the machine has no Node.js
+    reader.run(f"make -C {reader.checkout} console")  # although the machine has no Node.js
 
 
 def test_root_needs_no_sources_of_debian(needs: Callable[..., None], tmp_path: Path) -> None:

@@ -160,8 +160,8 @@ def test_tilt_builds_deploys_and_updates_by_the_guide(
     variables = {"PATH": os.pathsep.join(map(str, programs)), "HOME": str(tmp_path), "DO_NOT_TRACK": "1"}
     options = {"cwd": folder, "env": build_environment(variables | {"KFS_STATE_DIR": str(tmp_path / "state")})}
     clusters.cleanup.callback(run, ["kfs", "cluster", "destroy", "--yes", "--if-exists"], **options)
-    guide = (ROOT / "docs/howto/workloads/tilt.md").read_text()
-    (commands,) = (block.text for block in blocks_of(guide) if block.language == "sh")
+    guide = (ROOT / "docs/howto/workloads/local_development.md").read_text()
+    (commands,) = (block.text for block in blocks_of(guide) if "tilt up" in block.text)
 
     def list_pods() -> str:
         return run(["kfs", "cluster", "kubectl", "get", "pods", "--output=name"], **options).stdout

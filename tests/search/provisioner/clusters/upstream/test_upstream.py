@@ -93,7 +93,7 @@ class Lab:
         options = shlex.join(("-i", str(machines.key), f"-oUserKnownHostsFile={machines.known_hosts}"))
         (folder / "ssh").write_text(f'#!/bin/sh\nexec /usr/bin/ssh {options} "$@"\n')
         (folder / "ssh").chmod(0o755)
-        Guide("upstream.md").follow(
+        Guide("upstream.md", __file__).follow(
             self.cluster,
             word,
             PATH=os.pathsep.join((str(folder), str(clients.ensure().parent), os.environ["PATH"])),
