@@ -5,6 +5,7 @@ import json
 import signal
 import sys
 from contextlib import asynccontextmanager
+from pathlib import Path
 
 import aiohttp
 
@@ -79,99 +80,109 @@ async def has_trace(spans: list[dict]) -> bool:
     )
 
 
+@asynccontextmanager
+async def serve_api(folder: Path):
+    """Yields a client of a new apiserver, and the path of a kubeconfig for the kubelet."""
+    env = Env()
+    api = embedded(LocalStorage.memory(env), env, signing_key=pki.make_key("rsa"), tokens=TOKENS)
+    await api.start()
+    client = Client(DirectTransport(api.handle, LOOPBACK))
+    metadata = {"name": "default", "namespace": "default"}
+    await client.create(SERVICE_ACCOUNTS, {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata})
+    tls = write_certificate(folder)
+    server = await serve(api.handle, host="127.0.0.1", port=0, tls=tls)
+    yield client, write_kubeconfig(folder, tls, server.port)
+    await server.close(grace_s=0)
+    await api.stop()
+
+
+@asynccontextmanager
+async def collect_spans(spans: list[dict]):
+    """Yields the address of a collector of traces."""
+
+    async def collect(request: Request) -> Response:
+        for resource in json.loads(await request.read_body())["resourceSpans"]:
+            spans.extend(resource["scopeSpans"][0]["spans"])
+        return Response(200, b"{}")
+
+    collector = await serve(collect, host="127.0.0.1", port=0)
+    yield f"127.0.0.1:{collector.port}"
+    await collector.close(0)
+
+
+def write_configuration(folder: Path, **fields: object) -> list[str]:
+    """Writes a KubeletConfiguration with these further fields, and returns the kubelet's flags."""
+    configuration = {
+        "apiVersion": "kubelet.config.k8s.io/v1beta1",
+        "kind": "KubeletConfiguration",
+        "address": "127.0.0.1",
+        "authentication": {"x509": {"clientCAFile": "tls.crt"}},
+        # The default thresholds reject the pod if less than 15 % of this host's disk is free.
+        "evictionHard": {"memory.available": "10Mi"},
+        "serverTLSBootstrap": True,
+        "tlsCertFile": "tls.crt",
+        "tlsPrivateKeyFile": "tls.key",
+    }
+    (folder / "kubelet.yaml").write_text(json.dumps(configuration | fields))
+    return [
+        f"--config={folder / 'kubelet.yaml'}",
+        "--hostname-override=n1",
+        "--node-ip=127.0.0.1",
+        f"--root-dir={folder / 'root'}",
+        "--port=0",
+        f"--cert-dir={folder / 'pki'}",
+    ]
+
+
+async def check_node(client: Client, health_port: int) -> None:
+    async def is_ready() -> bool:
+        nodes = (await client.list(NODES))["items"]
+        return any(c["type"] == "Ready" and c["status"] == "True" for n in nodes for c in n["status"]["conditions"])
+
+    async def list_requests() -> list[dict]:
+        return (await client.list(CERTIFICATE_SIGNING_REQUESTS))["items"]
+
+    await until(is_ready)
+    async with aiohttp.ClientSession() as session, session.get(f"http://127.0.0.1:{health_port}/healthz") as answer:
+        assert (answer.status, await answer.text()) == (200, "ok")
+    (request,) = await until(list_requests)  # the given certificate lacks the node's name
+    assert request["spec"]["signerName"] == "kubernetes.io/kubelet-serving"
+
+
+async def run_and_delete_pod(client: Client, root: Path) -> None:
+    async def has_phases(*phases: str) -> bool:
+        return tuple(pod["status"]["phase"] for pod in (await client.list(PODS, "default"))["items"]) == phases
+
+    async def is_removed() -> bool:
+        return await has_phases() and not list((root / "pods").iterdir())
+
+    command = ["sh", "-c", "trap 'exit 0' TERM; sleep 1000 & wait"]
+    container = {"name": "app", "image": "busybox", "imagePullPolicy": "Never", "command": command}
+    spec = {"nodeName": "n1", "automountServiceAccountToken": False, "containers": [container]}
+    metadata = {"name": "web", "namespace": "default"}
+    await client.create(PODS, {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    await until(lambda: has_phases("Running"))
+    await client.delete(PODS, "web", "default")
+    await until(is_removed)
+
+
 def test_the_process_registers_the_node_runs_a_pod_and_stops_after_a_signal(containerd, tmp_path):
     async def main() -> None:
-        env = Env()
-        api = embedded(LocalStorage.memory(env), env, signing_key=pki.make_key("rsa"), tokens=TOKENS)
-        await api.start()
-        client = Client(DirectTransport(api.handle, LOOPBACK))
-        await client.create(
-            SERVICE_ACCOUNTS,
-            {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": "default"}},
-        )
-        tls = write_certificate(tmp_path)
-        server = await serve(api.handle, host="127.0.0.1", port=0, tls=tls)
-        health = free_port()
         spans: list[dict] = []
-
-        async def collect(request: Request) -> Response:
-            for resource in json.loads(await request.read_body())["resourceSpans"]:
-                spans.extend(resource["scopeSpans"][0]["spans"])
-            return Response(200, b"{}")
-
-        collector = await serve(collect, host="127.0.0.1", port=0)
-        configuration = {
-            "apiVersion": "kubelet.config.k8s.io/v1beta1",
-            "kind": "KubeletConfiguration",
-            "address": "127.0.0.1",
-            "authentication": {"x509": {"clientCAFile": "tls.crt"}},
-            "containerRuntimeEndpoint": containerd.endpoint,
-            # The default thresholds reject the pod if less than 15 % of this host's disk is free.
-            "evictionHard": {"memory.available": "10Mi"},
-            "healthzPort": health,
-            "serverTLSBootstrap": True,
-            "tlsCertFile": "tls.crt",
-            "tlsPrivateKeyFile": "tls.key",
-            "tracing": {"endpoint": f"127.0.0.1:{collector.port}", "samplingRatePerMillion": 1_000_000},
-        }
-        (tmp_path / "kubelet.yaml").write_text(json.dumps(configuration))
-        flags = [
-            f"--kubeconfig={write_kubeconfig(tmp_path, tls, server.port)}",
-            f"--config={tmp_path / 'kubelet.yaml'}",
-            "--hostname-override=n1",
-            "--node-ip=127.0.0.1",
-            f"--root-dir={tmp_path / 'root'}",
-            "--port=0",
-            f"--cert-dir={tmp_path / 'pki'}",
-        ]
-
-        async def ready() -> bool:
-            nodes = (await client.list(NODES))["items"]
-            return any(c["type"] == "Ready" and c["status"] == "True" for n in nodes for c in n["status"]["conditions"])
-
-        async def list_requests() -> list[dict]:
-            return (await client.list(CERTIFICATE_SIGNING_REQUESTS))["items"]
-
-        async def phase() -> str:
-            found = (await client.list(PODS, "default"))["items"]
-            return found[0]["status"]["phase"] if found else "Gone"
-
-        async def in_phase(wanted: str) -> bool:
-            return await phase() == wanted
-
-        async with asyncio.timeout(240), kubelet(*flags) as process:
-            await until(ready)
-            async with aiohttp.ClientSession() as session, session.get(f"http://127.0.0.1:{health}/healthz") as answer:
-                assert (answer.status, await answer.text()) == (200, "ok")
-            (request,) = await until(list_requests)
-            assert request["spec"]["signerName"] == "kubernetes.io/kubelet-serving", (
-                "the given certificate lacks the node's name"
+        health_port = free_port()
+        async with asyncio.timeout(240), serve_api(tmp_path) as (client, kubeconfig), collect_spans(spans) as collector:
+            flags = write_configuration(
+                tmp_path,
+                containerRuntimeEndpoint=containerd.endpoint,
+                healthzPort=health_port,
+                tracing={"endpoint": collector, "samplingRatePerMillion": 1_000_000},
             )
-            container = {
-                "name": "app",
-                "image": "busybox",
-                "imagePullPolicy": "Never",
-                "command": ["sh", "-c", "trap 'exit 0' TERM; sleep 1000 & wait"],
-            }
-            spec = {"nodeName": "n1", "automountServiceAccountToken": False, "containers": [container]}
-            await client.create(
-                PODS,
-                {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web", "namespace": "default"}, "spec": spec},
-            )
-            await until(lambda: in_phase("Running"))
-            await client.delete(PODS, "web", "default")
-            await until(lambda: in_phase("Gone"))
-
-            async def removed() -> bool:
-                return not list((tmp_path / "root" / "pods").iterdir())
-
-            await until(removed)
-            await until(lambda: has_trace(spans))
-            process.send_signal(signal.SIGTERM)
-            output, _ = await process.communicate()
-            assert process.returncode == 0, output.decode()
-        await server.close(grace_s=0)
-        await collector.close(0)
-        await api.stop()
+            async with kubelet(f"--kubeconfig={kubeconfig}", *flags) as process:
+                await check_node(client, health_port)
+                await run_and_delete_pod(client, tmp_path / "root")
+                await until(lambda: has_trace(spans))
+                process.send_signal(signal.SIGTERM)
+                output, _ = await process.communicate()
+                assert process.returncode == 0, output.decode()
 
     asyncio.run(main())
