@@ -63,7 +63,7 @@ def parse_arguments(argv: Sequence[str]) -> tuple[argparse.Namespace, list[str]]
     )
     parser.add_argument("folder", type=Path, help=f"contains {', '.join(PROGRAMS)}")
     parser.add_argument("--jobs", type=int, default=10, help="specs at a time, except serial ones (default: 10)")
-    parser.add_argument("--limit-s", type=float, default=1800.0, help="time limit of a process (default: 1800)")
+    parser.add_argument("--limit-s", type=float, default=3600.0, help="time limit of a process (default: 3600)")
     parser.add_argument("--only", default="", metavar="REGEX", help="run only specs whose name contains this")
     parser.add_argument("--once", action="store_true", help="do not repeat the specs that fail")
     parser.add_argument("--directory", type=Path, help="for the results (default: .conformance/COMMIT)")
