@@ -54,7 +54,7 @@ def render(results: Results) -> str:
     if results:
         last = max(results.values(), key=lambda result: result["date"])
         versions = sorted({" ".join(pair) for result in results.values() for pair in result["versions"].items()})
-        origin = f"We measured version {last['version']} on {last['date']}, with {last['machine']}."
+        origin = f"We measured commit {last['commit'][:8]} on {last['date']}, with {last['machine']}."
         origin += f" Other programs: {', '.join(versions)}." if versions else ""
         parts.append(textwrap.fill(origin, 120, break_on_hyphens=False))
     parts += [f"![{title}. The tables contain the same ratios.]({path})" for path, title, _ in list_plots(results)]

@@ -20,7 +20,6 @@ from typing import Any
 
 from measuring import REPOSITORY, server_python
 
-from k8sfromscratch import __version__
 from reporting.sections import SECTIONS
 from reporting.table import ROWS_VARIABLE
 
@@ -76,7 +75,6 @@ def update(root: Path, name: str, *, is_forced: bool = False) -> bool:
     section, program, file = SECTIONS[name], root / f"benchmarks/bench_{name}.py", root / RESULTS / f"{name}.json"
     origin = {
         "commit": find_commit(root),
-        "version": __version__,
         "benchmark_sha256": hashlib.sha256(program.read_bytes()).hexdigest(),
         "arguments": section.arguments,
         "machine": describe_machine(),
