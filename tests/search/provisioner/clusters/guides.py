@@ -1,6 +1,7 @@
 """Runs the blocks of a guide that need a cluster, in the directory of the cluster's file."""
 
 import os
+import shlex
 import sys
 from pathlib import Path
 
@@ -17,15 +18,19 @@ class Guide:
         self._test = str(Path(test).relative_to(ROOT))
         self.remaining = [block.text for block in self._blocks if block.value == self._test]
 
-    def follow(self, cluster: Cluster, word: str, *, status: int = 0, **variables: str) -> str:
-        """Runs the only block that contains `word`, compares the output that follows it, and returns the output."""
+    def follow(self, cluster: Cluster, word: str, *, status: int = 0, answer: str = "", **variables: str) -> str:
+        """Runs the only block that contains `word`, compares the output that follows it, and returns the output.
+
+        With an `answer`, the block runs on a terminal, on which the reader types it.
+        """
         (place,) = (at for at, block in enumerate(self._blocks) if block.value == self._test and word in block.text)
         commands = self._blocks[place].text
         path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
         environment = cluster.environment | {"PATH": path, "PYINFRA_PROGRESS": "off", **variables}
-        done = run(
-            ["bash", "-euo", "pipefail", "-c", commands], cwd=cluster.file.parent, env=environment, status=status
-        )
+        command = ["bash", "-euo", "pipefail", "-c", commands]
+        if answer:
+            command = ["script", "--quiet", "--return", f"--command={shlex.join(command)}", os.devnull]
+        done = run(command, cwd=cluster.file.parent, env=environment, status=status, stdin=answer)
         printed = done.stdout + done.stderr
         assert "Traceback" not in printed, printed
         for block in self._blocks[place + 1 : place + 2]:

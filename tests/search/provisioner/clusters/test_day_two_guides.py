@@ -62,7 +62,7 @@ def test_a_worker_joins_gets_a_volume_and_leaves(cluster: Cluster) -> None:
 
     cluster.write(workers=2)
     machines.follow(cluster, "plan")
-    workloads.follow(cluster, "volume move")
+    workloads.follow(cluster, "volume move", answer="yes\n")
     assert cluster.get("--namespace=shop", "pod", "db-0")["spec"]["nodeName"] == "worker-2"
 
     cluster.write(workers=1)
@@ -95,7 +95,7 @@ def test_keys_are_replaced(clusters: Clusters) -> None:
     guide, authority = Guide("keys.md", __file__), cluster.directory / "pki/ca.crt"
     first = authority.read_text()
     assert "expire" in guide.follow(cluster, "kfs status")
-    guide.follow(cluster, "cluster rotate")
+    guide.follow(cluster, "cluster rotate", answer="yes\n")
     assert authority.read_text() != first
     write_inventory(cluster, machines)
     printed = [guide.follow(cluster, "pyinfra") for _ in range(4)]
