@@ -11,11 +11,11 @@ import atexit
 import re
 import shutil
 import tempfile
-from collections.abc import Collection, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, Self, get_args
 
 import yaml
 
@@ -160,10 +160,10 @@ class ClusterFile:
             found = [self.word_lines.get(word) for word in words]
         return f"{self.path}:{next(filter(None, found), 1)}"
 
-    def explain(self, problem: Any, fields: Collection[str]) -> str:
+    def explain(self, problem: Any, fields: Mapping[str, Any]) -> str:
         """Returns a message such as `cluster.yaml:3: workers: Input should be a valid integer (got 'two')`.
 
-        `fields` are the valid fields of the file.
+        `fields` are pydantic's fields of the file.
         """
         hint = describe_input(problem)
         if problem["loc"] and problem["loc"][0] in self.origins:
@@ -171,9 +171,12 @@ class ClusterFile:
             return f"{describe_problem(problem)} (got {value}, from {self.origins[problem['loc'][0]]})"
         if not problem["loc"] and self.origins:
             hint = f" (with values from {', '.join(dict.fromkeys(self.origins.values()))})"
-        if problem["type"] == "extra_forbidden" and len(problem["loc"]) == 1:
-            close = get_close_matches(str(problem["loc"][0]), fields, 1, 0.75)
-            hint = f": do you mean {close[0]}?" if close else ": this provider has no such field"
+        if problem["type"] == "extra_forbidden":
+            *section, name = map(str, problem["loc"])
+            if close := get_close_matches(name, _find_fields(fields, section), 1, 0.75):
+                hint = f": do you mean {close[0]}?"
+            elif not section:
+                hint = ": this provider has no such field"
         return f"{self.locate(problem)}: {describe_problem(problem)}{hint}"
 
 
@@ -183,6 +186,20 @@ def describe_input(problem: Any) -> str:
     return (
         f" (got {hide_secrets(repr(problem['input']))})" if is_single and problem["type"] != "extra_forbidden" else ""
     )
+
+
+def _find_fields(fields: Mapping[str, Any], section: Iterable[str]) -> Mapping[str, Any]:
+    """Returns the fields of a section such as `pools.worker`. Its parts are fields, keys of dicts, or indexes of lists."""
+    for part in section:
+        if part in fields:
+            fields = _find_model_fields(fields[part].annotation)
+    return fields
+
+
+def _find_model_fields(annotation: Any) -> Mapping[str, Any]:
+    """Returns the fields of the first model in a type such as `list[Hook] | None`."""
+    own = getattr(annotation, "model_fields", {})
+    return own or next(filter(None, map(_find_model_fields, get_args(annotation))), {})
 
 
 def _build_link_path(path: Path) -> Path:

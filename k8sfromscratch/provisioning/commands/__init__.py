@@ -6,20 +6,18 @@
 import argparse
 import json
 import sys
-from importlib.util import find_spec
 from pathlib import Path
 
 from k8sfromscratch.component_base.interrupts import raise_on_signals
+from k8sfromscratch.provisioning.commands.environment import describe_missing_package, require_provisioner
 from k8sfromscratch.provisioning.commands.selection import (
     FAILED,
     INTERRUPTED,
     INVALID,
     refuse_process,
-    require_provisioner,
 )
 from k8sfromscratch.provisioning.commands.subcommands import add_arguments as add_arguments
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError, describe_os_error
-from k8sfromscratch.provisioning.providers.traits import PROVIDERS
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -36,12 +34,8 @@ def run(arguments: argparse.Namespace) -> int:
     except ModuleNotFoundError as error:
         if not error.name or error.name.startswith("k8sfromscratch"):
             raise
-        # A provider's library has the provider's name, and so has its extra.
-        extra = error.name if error.name in PROVIDERS else "provisioner"
-        pip = f"{sys.executable} -m pip install" if find_spec("pip") else f"uv pip install --python {sys.executable}"
-        command = f"{pip} 'k8sfromscratch[{extra}]'"
         status = FAILED
-        message = f"this command needs the Python package {error.name}. Install it with: {command}"
+        message = describe_missing_package(error.name)
     except BrokenPipeError:
         raise
     except OSError as error:

@@ -30,7 +30,8 @@ def run(arguments: argparse.Namespace) -> int:
     first = cluster.outcome
     if status == 0 and first.removals and not data["prune"] and not arguments.limit:
         listed = "".join(f"  {subject}\n" for subject in first.removals)
-        if selection.confirm(f"No longer in {cluster.source.path}:\n{listed}Remove them?", arguments):
+        question = f"No longer in {cluster.source.path}:\n{listed}Remove them?"
+        if selection.confirm(question, arguments, f"To agree, run `{_build_command(arguments, '--prune')}`."):
             # Only an answer on the terminal leads here, and the question has named the volumes.
             data["discard_volumes"] |= any(subject.startswith("volume ") for subject in first.removals)
             status = cluster.apply(limit=(), shows_timings=arguments.timings, **data | {"prune": True})

@@ -38,7 +38,7 @@ def read_fields(path: Path | None) -> BundledFields:
         with paths_relative_to(file.original.parent):
             return BundledFields.model_validate(file.values)
     except ValidationError as error:
-        raise SpecError(file.explain(error.errors()[0], ())) from error
+        raise SpecError(file.explain(error.errors()[0], {})) from error
 
 
 def collect_entries(entries: Sequence[Source], folder: Path) -> tuple[list[Path], dict[str, bool]]:

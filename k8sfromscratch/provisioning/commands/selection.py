@@ -10,11 +10,11 @@ import argparse
 import json
 import sys
 from collections.abc import Mapping, Sequence
-from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME as FILE_NAME
 from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.commands.environment import require_provisioner
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster, find_process
 from k8sfromscratch.provisioning.errors import SpecError
 
@@ -79,12 +79,12 @@ def report_refusal(arguments: argparse.Namespace, **details: Any) -> int:
     return NOT_CONFIRMED
 
 
-def confirm(question: str, arguments: argparse.Namespace) -> bool:
-    """Returns whether the user agrees, by `--yes` or on the terminal. Without both, it prints how to agree."""
+def confirm(question: str, arguments: argparse.Namespace, advice: str = "To agree, add --yes.") -> bool:
+    """Returns whether the user agrees, by `--yes` or on the terminal. Without both, it prints the advice."""
     if getattr(arguments, "yes", False):
         return True
     if not sys.stdin.isatty():
-        print(f"{question}\nThere is no terminal for the answer. To agree, add --yes.", file=sys.stderr)
+        print(f"{question}\nThere is no terminal for the answer. {advice}", file=sys.stderr)
         return False
     print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
     return sys.stdin.readline().strip().lower() in ("y", "yes")
@@ -136,12 +136,6 @@ def refuse_process(name: str | None) -> None:
             f" kubeconfig or kubectl with --name {name}, or choose another name",
             code=Code.WRONG_KIND_OF_CLUSTER,
         )
-
-
-def require_provisioner() -> None:
-    """Raises ModuleNotFoundError without the extra `provisioner`."""
-    if find_spec("pyinfra") is None:
-        raise ModuleNotFoundError(name="pyinfra")
 
 
 def drop_separator(words: list[str]) -> list[str]:

@@ -30,6 +30,11 @@ def parse(path: Path, text: str | bytes) -> Any:
     [
         ("name: a\n\nworkers: -1\n", ":3: workers: Input should be greater than or equal to 0 (got -1)"),
         ("name: a\nwrokers: 1\n", ":2: wrokers: Extra inputs are not permitted: do you mean workers?"),
+        (
+            "name: a\naddons: {ingres: false}\n",
+            ":2: addons.ingres: Extra inputs are not permitted: do you mean ingress?",
+        ),
+        ("pools: {big: {cont: 1}}\n", ":1: pools.big.cont: Extra inputs are not permitted: do you mean count?"),
         ("name: a\nssh: {}\n", ":2: ssh: Extra inputs are not permitted: this provider has no such field"),
         ("name: a\npod_cidr: 10.96.0.0/12\n", ":2: pod_cidr 10.96.0.0/12 and service_cidr 10.96.0.0/16 overlap"),
         ("workers: 1\nname: a\nworkers: 2\n", ":3: workers is already set in line 1"),

@@ -123,7 +123,9 @@ def test_the_lab_loses_no_machine_without_an_agreement(host: Host, capsys: pytes
     kfs("apply", FILE)
     assert kfs("apply", FILE, LAB_WORKERS="1") == selection.NOT_CONFIRMED
     assert host.list_machines() == ["master-1", "worker-1", "worker-2"]
-    assert "`LAB_WORKERS=1 make lab PRUNE=yes` removes the rest" in capsys.readouterr().out
+    printed = capsys.readouterr()
+    assert "`LAB_WORKERS=1 make lab PRUNE=yes` removes the rest" in printed.out
+    assert "--yes" not in printed.err, "make has no such option"
     assert kfs("apply", FILE, "--prune", LAB_WORKERS="1") == 0
     assert host.list_machines() == ["master-1", "worker-1"]
 
