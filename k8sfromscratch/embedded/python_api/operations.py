@@ -126,11 +126,14 @@ class AsyncCluster:
         except TimeoutError as error:
             state = await describe_object(self._client, resource, name, scope)
             wanted = condition if isinstance(condition, str) else "in the expected state"
-            raise NotInTime(f"{target} is not {wanted} after {timeout_s:g} s\n{state}") from error
+            problem = "does not exist" if condition == "exists" else f"is not {wanted}"
+            raise NotInTime(f"{target} {problem} after {timeout_s:g} s\n{state}") from error
 
     async def describe(self, namespace: str = "default") -> str:
-        """Returns text with the conditions of all objects in a namespace, and its events."""
-        return await describe_namespace(self._client, await self._resources.all(), namespace)
+        """Returns text with all objects in a namespace, their conditions, and its events."""
+        resources = await self._resources.list_watchable()
+        by_kind = sorted(resources.values(), key=lambda resource: resource.kind)
+        return await describe_namespace(self._client, by_kind, namespace)
 
     async def advance(self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0) -> datetime:
         """Advances the cluster's clock, as if the time had passed. Returns its new time.

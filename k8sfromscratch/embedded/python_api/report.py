@@ -25,13 +25,12 @@ async def describe_object(client: Client, resource: Resource, name: str, namespa
 
 
 async def describe_namespace(client: Client, resources: Iterable[Resource], namespace: str) -> str:
-    """Returns the conditions of all objects in a namespace, and its events."""
+    """Returns the objects of these namespaced resources with their conditions, and the namespace's events."""
     lines: list[str] = []
     for resource in resources:
-        if resource.namespaced and "list" in resource.verbs and resource.plural != EVENTS.plural:
+        if resource.plural != EVENTS.plural:
             for obj in (await client.list(resource, namespace))["items"]:
-                if conditions_of(obj) or resource.plural == "pods":
-                    lines += _state(resource.kind, obj)
+                lines += _state(resource.kind, obj)
     return "\n".join([*lines, *_events((await client.list(EVENTS, namespace))["items"])]) or "The namespace is empty."
 
 

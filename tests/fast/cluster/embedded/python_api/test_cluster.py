@@ -88,6 +88,18 @@ def test_a_wait_that_fails_explains_the_object(cluster: BlockingCluster) -> None
     with pytest.raises(NotInTime, match="Insufficient cpu") as caught:
         cluster.wait_for("pod/big", "Ready", timeout_s=0.1)
     assert isinstance(caught.value, TimeoutError) and "FailedScheduling" in str(caught.value)
+    with pytest.raises(NotInTime, match=r"^configmap/none does not exist after"):
+        cluster.wait_for("configmap/none", timeout_s=0.1)
+
+
+def test_the_description_has_each_object_once(cluster: BlockingCluster) -> None:
+    cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "described"}})
+    cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "plain"}}, namespace="described")
+    spec = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}, "maxReplicas": 2}
+    kind = {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler"}
+    cluster.apply({**kind, "metadata": {"name": "two-versions"}, "spec": spec}, namespace="described")
+    lines = cluster.describe("described").splitlines()
+    assert (lines.count("ConfigMap plain"), lines.count("HorizontalPodAutoscaler two-versions")) == (1, 1)
 
 
 @pytest.mark.parametrize(
