@@ -1,4 +1,3 @@
 #!/bin/sh
-set -eu
+. "$(dirname "$0")/../verdict.sh"
 kubectl --namespace crash-loop rollout status deployment/web --timeout=30s
-echo "Solved."

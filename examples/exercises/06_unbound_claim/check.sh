@@ -1,4 +1,3 @@
 #!/bin/sh
-set -eu
+. "$(dirname "$0")/../verdict.sh"
 kubectl --namespace unbound-claim rollout status deployment/web --timeout=60s
-echo "Solved."

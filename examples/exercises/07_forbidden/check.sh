@@ -1,5 +1,5 @@
 #!/bin/sh
-set -eu
+. "$(dirname "$0")/../verdict.sh"
 can() {
     kubectl --namespace forbidden --as=system:serviceaccount:forbidden:reporter auth can-i "$@"
 }
@@ -8,4 +8,3 @@ if can list secrets || can delete deployments.apps; then
     echo "The account has more rights than it needs." >&2
     exit 1
 fi
-echo "Solved."

@@ -1,4 +1,3 @@
 #!/bin/sh
-set -eu
+. "$(dirname "$0")/../verdict.sh"
 kfs cluster check --file inventories/lab.yaml
-echo "Solved."

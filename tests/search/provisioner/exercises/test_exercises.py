@@ -27,14 +27,18 @@ def test_only_the_solution_passes_the_check(lab: Lab, exercise: Path) -> None:
     def run(*command: str | Path) -> int:
         return subprocess.run(command, cwd=ROOT, env=variables, stdin=subprocess.DEVNULL, check=False).returncode
 
+    def check() -> tuple[bool, str]:
+        done = subprocess.run(exercise / "check.sh", cwd=ROOT, env=variables, stdout=subprocess.PIPE, check=False)
+        return done.returncode == 0, done.stdout.decode().splitlines()[-1]
+
     manifest, deploy = exercise / "fault.yaml", exercise / "fault.py"
     try:
         assert not manifest.exists() or run("kubectl", "apply", f"--filename={manifest}") == 0
         assert not deploy.exists() or run("pyinfra", "inventories/lab.py", deploy, "--yes") == 0
-        before = run(exercise / "check.sh")
+        before = check()
         assert run(exercise / "solution.sh") == 0
-        assert before != 0
-        assert run(exercise / "check.sh") == 0
+        assert before == (False, "Not solved yet.")
+        assert check() == (True, "Solved.")
     finally:
         if manifest.exists():
             run("kubectl", "delete", f"--filename={manifest}", "--ignore-not-found")
