@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.fast.cluster.examples.test_examples import EXAMPLES, ROOT
+from tests.fast.cluster.examples.test_examples import ROOT, WITH_TESTS
 
 
-@pytest.mark.parametrize("example", [name for name in EXAMPLES if name != "exercises"])  # these need a lab
+@pytest.mark.parametrize("example", WITH_TESTS)
 def test_the_tests_of_an_example_pass(example: str, tmp_path: Path, needs: Callable[..., None]) -> None:
     if example in ("helm_chart", "start_order"):
         needs("helm", "kubectl")
