@@ -22,6 +22,8 @@ from reporting.table import Row, fill, report
 
 from k8sfromscratch import Cluster
 
+FURTHER_CLUSTERS = 6
+"""A full garbage collection slows every second or third start, so the figure is a mean."""
 TOKEN = "bench"
 WITHIN_S = 60.0
 LOOK_S = 0.005
@@ -88,9 +90,12 @@ def measure_upstream(folder: Path) -> Figures:
 async def measure_second_cluster() -> float:
     async with Cluster() as first:
         await first.wait_for("deployment/coredns", "Available", namespace="kube-system")
-        started_s = time.monotonic()
-        async with Cluster():
-            return time.monotonic() - started_s
+        total_s = 0.0
+        for _ in range(FURTHER_CLUSTERS):
+            started_s = time.monotonic()
+            async with Cluster():
+                total_s += time.monotonic() - started_s
+        return total_s / FURTHER_CLUSTERS
 
 
 def main() -> None:
