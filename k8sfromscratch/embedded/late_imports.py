@@ -10,6 +10,7 @@ imports one of WORKERS, MODULES or PACKAGES.
 
 import asyncio
 import importlib
+import sys
 
 WORKERS = (
     "numpy",
@@ -21,7 +22,7 @@ WORKERS = (
 )
 """The clients of the apiserver, and the rules for their statuses. Importing them takes as long as the start."""
 PAUSE_S = 0.005
-"""Pause after each of WORKERS, in which the apiserver answers requests."""
+"""Pause before the first import of each of WORKERS, in which the apiserver answers requests."""
 MODULES = (
     "k8sfromscratch.component_base.http.http2_connection",
     "k8sfromscratch.components.apiserver.verbs.connect",  # logs, exec, port-forward, proxy
@@ -49,5 +50,6 @@ async def import_late_modules() -> None:
 
 async def import_workers() -> None:
     for name in WORKERS:
-        await asyncio.sleep(PAUSE_S)
+        if name not in sys.modules:
+            await asyncio.sleep(PAUSE_S)
         importlib.import_module(name)

@@ -11,7 +11,7 @@ from k8sfromscratch.component_base.clock import Env, LoopClock
 from k8sfromscratch.component_base.virtual_time.network import NetworkedLoop
 from k8sfromscratch.core.etcd.mvcc.types import RangeOp
 from k8sfromscratch.embedded.cluster import Settings, cluster
-from k8sfromscratch.embedded.late_imports import PACKAGES
+from k8sfromscratch.embedded.late_imports import PACKAGES, import_workers
 
 EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
 WRITES_MAX = 205
@@ -39,3 +39,8 @@ def test_start_waits_for_no_timer_and_writes_each_object_once(tmp_path: Path) ->
 
     with asyncio.Runner(loop_factory=lambda: NetworkedLoop(0)) as runner:
         runner.run(start())
+
+
+def test_a_further_cluster_does_not_pause_for_imports() -> None:
+    asyncio.run(import_workers())
+    assert list(import_workers().__await__()) == []
