@@ -218,13 +218,17 @@ class Kubectl:
         finally:
             going.close()
 
+    def watch(self, kind: str, name: str, *words: str) -> contextlib.AbstractContextManager[RunningKubectl]:
+        """Watches one object as a list. `get KIND NAME --watch` loses a change between its GET and its watch."""
+        return self.start("get", kind, f"--field-selector=metadata.name={name}", "--watch", *words)
+
     def minor(self) -> int:
         """Returns the minor version: 37 for kubectl 1.37."""
         return int(self.release.partition(".")[2])
 
     def wait_until_untainted(self, node: str) -> None:
         """A controller removes the taints of a node some time after the node is ready or uncordoned."""
-        with self.start("get", "node", node, "--watch", "--no-headers", "-o", "custom-columns=:.spec.taints") as taints:
+        with self.watch("node", node, "--no-headers", "-o", "custom-columns=:.spec.taints") as taints:
             taints.until("<none>")
 
     def but(self, **changes: Any) -> "Kubectl":

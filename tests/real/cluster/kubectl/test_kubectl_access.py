@@ -150,7 +150,7 @@ def test_certificate_requests_are_approved_or_denied(live: Kubectl, signing_requ
     assert live("get", "csr", name, "-o", "jsonpath={.status.conditions[0].type}") == condition
     if verdict == "approve":
         live("wait", f"csr/{name}", "--for=jsonpath={.status.conditions[0].status}=True", "--timeout=30s")
-        with live.start("get", "csr", name, "--watch", "-o", "jsonpath={.status.certificate}{'\\n'}") as watching:
+        with live.watch("csr", name, "-o", "jsonpath={.status.certificate}{'\\n'}") as watching:
             issued = next(line for line in iter(watching.line, "") if line.strip())
         certificate = x509.load_pem_x509_certificate(base64.b64decode(issued))
         assert certificate.subject.rfc4514_string() == "CN=eve,O=developers"
