@@ -20,6 +20,7 @@ import socket
 from collections.abc import Callable
 from functools import cache
 from types import FrameType
+from typing import NoReturn
 
 log = logging.getLogger(__name__)
 
@@ -27,6 +28,7 @@ BEATS_PER_LIMIT = 6
 """Messages in each WatchdogSec. The loop may thus be busy for five sixths of this time."""
 REACTION_S = 5.0
 """Time for the event loop to notice SIGTERM or SIGINT. Container runtimes send SIGKILL after 10 s or more."""
+_REPORT = b"WATCHDOG=1"
 _STDERR = 2
 
 
@@ -54,10 +56,24 @@ def read_settings() -> tuple[str, float]:
     return address, int(limit_us) / 1e6 if is_watched else 0.0
 
 
+def build_variables(address: str) -> dict[str, str]:
+    """Returns the environment variables with which a child process reports to `address`, with this one's WatchdogSec."""
+    _, limit_s = read_settings()
+    return {"NOTIFY_SOCKET": address, "WATCHDOG_USEC": str(round(limit_s * 1e6))}
+
+
+async def read_reports(reports: socket.socket) -> NoReturn:
+    """Receives the messages of a child process. Raises TimeoutError if WatchdogSec is set and passes without one."""
+    _, limit_s = read_settings()
+    while True:
+        async with asyncio.timeout(limit_s or None):
+            await asyncio.get_running_loop().sock_recv(reports, len(_REPORT))
+
+
 def _beat(address: str, period_s: float) -> None:
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as connection:
-            connection.sendto(b"WATCHDOG=1", socket.MSG_DONTWAIT, address)
+            connection.sendto(_REPORT, socket.MSG_DONTWAIT, address)
     except OSError as error:
         log.warning("cannot report to systemd's watchdog: %s", error)
     asyncio.get_running_loop().call_later(period_s, _beat, address, period_s)

@@ -48,47 +48,55 @@ async def run(flags: ApiServerFlags, env: Env) -> None:
 
 async def _run_first(flags: ApiServerFlags, env: Env, folder: Path) -> None:
     others, processes = OtherWorkers(folder, 1, flags.workers), dict[int, asyncio.subprocess.Process]()
+    reports = {number: _open_watchdog(folder / f"w{number}") for number in others.numbers}
     try:
         async with serving(flags, env, other_workers=others) as (server, listener):
             with closing(await others.answer(server.health.checks, server.collect_metrics)), ExitStack() as inputs:
                 for number in others.numbers:
-                    process = processes[number] = await _start(flags, number, folder, listener.descriptor)
+                    process = await _start(flags, number, folder, listener.descriptor, reports[number])
+                    processes[number] = process
                     assert process.stdin is not None
                     inputs.callback(process.stdin.close)
-                watches = (_watch(others, number, process) for number, process in processes.items())
+                watches = (_watch(number, process, reports[number]) for number, process in processes.items())
                 await run_until_first(server.tasks.wait(), *watches)
     finally:
         await asyncio.gather(*(_finish(process) for process in processes.values()))
+        for each in reports.values():
+            each.close()
 
 
-async def _start(flags: ApiServerFlags, number: int, folder: Path, descriptor: int) -> asyncio.subprocess.Process:
+def _open_watchdog(path: Path) -> socket.socket:
+    """Opens the socket to which a worker reports that its event loop runs, as the first one reports to systemd."""
+    reports = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    reports.setblocking(False)
+    reports.bind(str(path))
+    return reports
+
+
+async def _start(
+    flags: ApiServerFlags, number: int, folder: Path, descriptor: int, reports: socket.socket
+) -> asyncio.subprocess.Process:
     # Only the first worker is an endpoint of the Service `kubernetes`, because all have the same address.
     argv = replace(flags, endpoint_reconciler_type="none").argv()
+    variables = watchdog.build_variables(reports.getsockname())
+    variables[_VARIABLE] = json.dumps([number, str(folder), descriptor])
     return await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "k8sfromscratch.components.apiserver", *argv),
+        *(sys.executable, "-X", "faulthandler", "-m", "k8sfromscratch.components.apiserver", *argv),
         stdin=subprocess.PIPE,
         pass_fds=[descriptor],
-        env={**os.environ, _VARIABLE: json.dumps([number, str(folder), descriptor])},
+        env=os.environ | variables,
     )
 
 
-async def _watch(others: OtherWorkers, number: int, process: asyncio.subprocess.Process) -> None:
-    """Raises Fatal when the worker has ended. Under systemd, applies the unit's WatchdogSec to the worker."""
-    _, limit_s = watchdog.read_settings()
-    while process.returncode is None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(limit_s / watchdog.BEATS_PER_LIMIT or None):
-                await process.wait()
-                break
-        try:
-            await others.read(number, "livez", limit_s)
-        except TimeoutError:
-            with suppress(ProcessLookupError):
-                process.send_signal(signal.SIGABRT)  # it writes its stack
-                process.send_signal(signal.SIGCONT)
-            await process.wait()
-        except OSError:
-            continue  # it is starting or has ended
+async def _watch(number: int, process: asyncio.subprocess.Process, reports: socket.socket) -> None:
+    """Raises Fatal when the worker has ended. Under systemd, applies the unit's WatchdogSec to it from its start."""
+    try:
+        await run_until_first(process.wait(), watchdog.read_reports(reports))
+    except TimeoutError:
+        with suppress(ProcessLookupError):
+            process.send_signal(signal.SIGABRT)  # it writes its stack
+            process.send_signal(signal.SIGCONT)
+        await _finish(process)
     raise Fatal(f"worker {number} has ended with code {process.returncode}; its last lines are above in the log")
 
 

@@ -47,9 +47,9 @@ class OtherWorkers:
 
         return await asyncio.start_unix_server(respond, self._folder / str(self._number))
 
-    async def read(self, number: int, endpoint: str, timeout_s: float) -> Any:
+    async def _read(self, number: int, endpoint: str) -> Any:
         """Returns a worker's response. Raises TimeoutError, and OSError if the worker does not run."""
-        async with asyncio.timeout(timeout_s):
+        async with asyncio.timeout(TIMEOUT_S):
             reader, writer = await asyncio.open_unix_connection(self._folder / str(number))
             with closing(writer):
                 writer.write(f"{endpoint}\n".encode())
@@ -80,7 +80,7 @@ class OtherWorkers:
         return registry
 
     async def _read_all(self, endpoint: str) -> dict[int, Any]:
-        reads = (self.read(number, endpoint, TIMEOUT_S) for number in self.numbers)
+        reads = (self._read(number, endpoint) for number in self.numbers)
         results = dict(zip(self.numbers, await asyncio.gather(*reads, return_exceptions=True), strict=True))
         for number, result in results.items():
             if isinstance(result, TimeoutError):

@@ -22,6 +22,12 @@ from tests.support.programs.etcd_process import WITHIN_S, EtcdProcess
 from tests.support.programs.ports import free_port
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
+WATCHDOG_US = "5000000"
+STUCK_IN_START = """
+import os, signal
+if "KFS_APISERVER_WORKER" in os.environ:
+    signal.pause()
+"""
 
 
 @dataclass
@@ -139,8 +145,16 @@ def test_the_other_workers_stop_if_the_first_is_killed(etcd: EtcdProcess, folder
 
 
 def test_a_stuck_worker_ends_all_under_systemd(etcd: EtcdProcess, folder: Path) -> None:
-    with start(etcd, folder, NOTIFY_SOCKET=str(folder / "systemd"), WATCHDOG_USEC="1000000") as workers:
+    with start(etcd, folder, NOTIFY_SOCKET=str(folder / "systemd"), WATCHDOG_USEC=WATCHDOG_US) as workers:
         with suppress(OSError, ValueError):  # on a busy machine, the limit can pass without the pause
             os.kill(workers.find_second(), signal.SIGSTOP)
         assert workers.first.wait(WITHIN_S) == 1
         assert "Fatal Python error: Aborted" in workers.log and "worker 2 has ended with code -6" in workers.log
+
+
+def test_a_worker_that_is_stuck_in_its_start_ends_all_under_systemd(etcd: EtcdProcess, folder: Path) -> None:
+    (folder / "sitecustomize.py").write_text(STUCK_IN_START)
+    variables = {"NOTIFY_SOCKET": str(folder / "systemd"), "WATCHDOG_USEC": WATCHDOG_US, "PYTHONPATH": str(folder)}
+    with start(etcd, folder, **variables) as workers:
+        assert workers.first.wait(WITHIN_S) == 1
+        assert "sitecustomize.py" in workers.log and "worker 2 has ended with code -6" in workers.log
