@@ -10,12 +10,13 @@ Machines whose memory can be saved are only paused.
 
 import asyncio
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.times import format_time
@@ -24,6 +25,9 @@ from k8sfromscratch.provisioning.connections.shell import Result, Shell, SshComm
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, StepFailed, Unreachable
 from k8sfromscratch.provisioning.providers.base import Access, MemoryStore, Provider
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
+
+if TYPE_CHECKING:
+    import paramiko
 
 GRACE_S = 10
 """Time in which containers end before they are killed. `docker stop` waits equally long."""
@@ -120,23 +124,28 @@ def _probe(provider: Provider, machine: MachineSpec, checks: Sequence[tuple[str,
             "every_s": 0.1 * provider.timeout_factor,
             "timeout_factor": PROBE_TIMEOUT_FACTOR * provider.timeout_factor,
         }
-        _open_shell(provider, machine).call("probe.wait", within_s + STEP_TIMEOUT_S, checks=checks, **times)
+        with _open_shell(provider, machine) as shell:
+            shell.call("probe.wait", within_s + STEP_TIMEOUT_S, checks=checks, **times)
     except StepFailed as error:
         raise NotReady(str(error)) from error
 
 
 def _run(provider: Provider, machine: MachineSpec, script: str) -> None:
     try:
-        _open_shell(provider, machine).run(
-            script, timeout_s=STEP_TIMEOUT_S * provider.timeout_factor + provider.spec.shutdown_grace_s
-        )
+        with _open_shell(provider, machine) as shell:
+            shell.run(script, timeout_s=STEP_TIMEOUT_S * provider.timeout_factor + provider.spec.shutdown_grace_s)
     except StepFailed as error:
         raise ProvisioningError(f"the services cannot be stopped on {error}") from error
 
 
-def _open_shell(provider: Provider, machine: MachineSpec) -> Shell:
+@contextmanager
+def _open_shell(provider: Provider, machine: MachineSpec) -> Iterator[Shell]:
+    """Yields a shell whose commands share one connection. After a boot, a call of the machine tool needs three."""
+    import paramiko  # imported here, because it loads slowly and few commands need it
+
     access = provider.access(machine)
-    return Shell(machine.name, _Paramiko(machine.name, access.argv, access), 1)
+    with paramiko.SSHClient() as client:
+        yield Shell(machine.name, _Paramiko(machine.name, access.argv, access, client), 1)
 
 
 @dataclass(frozen=True)
@@ -144,26 +153,33 @@ class _Paramiko(SshCommand):
     """Connects without the program `ssh`, which a host with Docker's machines may lack."""
 
     access: Access
+    client: "paramiko.SSHClient"
 
     def run(self, command: str, stdin: str, timeout_s: float) -> Result:
-        import paramiko  # imported here, because it loads slowly and few commands need it
+        import paramiko
+
+        try:
+            if self.client.get_transport() is None:
+                self._connect(timeout_s)
+            sender, *readers = self.client.exec_command(self.build_argv(command)[-1], timeout=timeout_s)
+            if stdin:
+                sender.write(stdin)
+            sender.close()
+            stdout, stderr = (reader.read().decode(errors="replace").removesuffix("\n") for reader in readers)
+            return Result(sender.channel.recv_exit_status() == 0, stdout, stderr)
+        except (paramiko.SSHException, OSError, EOFError) as error:
+            reason = str(error) or "timed out"
+            raise Unreachable(self.name, f"SSH to {self.access.known_name} failed: {reason}") from error
+
+    def _connect(self, timeout_s: float) -> None:
+        import paramiko
 
         access = self.access
-        try:
-            with paramiko.SSHClient() as client:
-                client.load_system_host_keys(str(access.known_hosts))
-                key = paramiko.Ed25519Key.from_private_key_file(str(access.key))
-                client.connect(
-                    access.address, access.port, access.user, pkey=key, timeout=timeout_s, banner_timeout=timeout_s
-                )
-                sender, *readers = client.exec_command(self.build_argv(command)[-1], timeout=timeout_s)
-                if stdin:
-                    sender.write(stdin)
-                sender.close()
-                stdout, stderr = (reader.read().decode(errors="replace").removesuffix("\n") for reader in readers)
-                return Result(sender.channel.recv_exit_status() == 0, stdout, stderr)
-        except (paramiko.SSHException, OSError, EOFError) as error:
-            raise Unreachable(self.name, f"SSH to {access.known_name} failed: {str(error) or 'timed out'}") from error
+        self.client.load_system_host_keys(str(access.known_hosts))
+        key = paramiko.Ed25519Key.from_private_key_file(str(access.key))
+        self.client.connect(
+            access.address, access.port, access.user, pkey=key, timeout=timeout_s, banner_timeout=timeout_s
+        )
 
 
 async def _mark_pods_not_ready(kubeconfig: Path) -> None:

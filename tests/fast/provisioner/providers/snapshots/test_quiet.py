@@ -21,11 +21,12 @@ TIMEOUT_S = 60
 
 
 class Server(paramiko.ServerInterface):
-    """Answers one command with an exit code, and keeps its standard input."""
+    """Accepts one connection. Answers each of its commands with an exit code, and keeps the standard input."""
 
     def __init__(self, listener: socket.socket, host_key: Path) -> None:
         self.listener, self.key = listener, paramiko.Ed25519Key.from_private_key_file(str(host_key))
         self.status, self.stdin = 0, b""
+        self.commands = 1
 
     def check_auth_publickey(self, username: str, key: paramiko.PKey) -> int:
         return paramiko.common.AUTH_SUCCESSFUL
@@ -40,12 +41,13 @@ class Server(paramiko.ServerInterface):
         with paramiko.Transport(self.listener.accept()[0]) as transport:
             transport.add_server_key(self.key)
             transport.start_server(server=self)
-            channel = transport.accept(TIMEOUT_S)
-            self.stdin = channel.makefile("rb").read()
-            channel.sendall(b"null\n")
-            channel.sendall_stderr(b"the reason\n")
-            channel.send_exit_status(self.status)
-            channel.shutdown_write()
+            for _ in range(self.commands):
+                channel = transport.accept(TIMEOUT_S)
+                self.stdin = channel.makefile("rb").read()
+                channel.sendall(b"null\n")
+                channel.sendall_stderr(b"the reason\n")
+                channel.send_exit_status(self.status)
+                channel.shutdown_write()
             transport.join(TIMEOUT_S)
 
 
@@ -80,3 +82,10 @@ def test_services_that_cannot_be_stopped_are_reported(lab: tuple[Provider, Serve
     server.status = 1
     with pytest.raises(ProvisioningError, match="the services cannot be stopped on worker-1: null\nthe reason"):
         quiet.stop_cluster(provider, [provider.spec.machine("worker-1")])
+
+
+def test_the_commands_of_a_shell_share_one_connection(lab: tuple[Provider, Server]) -> None:
+    provider, server = lab
+    server.commands = 3
+    with quiet._open_shell(provider, provider.spec.machine("worker-1")) as shell:
+        assert [shell.run("true", timeout_s=TIMEOUT_S) for _ in range(3)] == ["null"] * 3

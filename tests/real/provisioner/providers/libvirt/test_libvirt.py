@@ -7,6 +7,7 @@ import json
 import shutil
 from argparse import Namespace
 from collections.abc import Callable, Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock, patch
@@ -373,7 +374,7 @@ def test_only_the_same_machine_continues_with_its_memory(
 
 def test_an_interrupted_snapshot_can_be_repeated(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(operations, "provider_for", Guestless)
-    monkeypatch.setattr(quiet, "_open_shell", Mock())
+    monkeypatch.setattr(quiet, "_open_shell", lambda *_: nullcontext(Mock()))
     provider, catalog = start(lab()), Catalog(tmp_path / "snapshots")
     (provider.state_directory.path / "pki").mkdir(exist_ok=True)
     for file in (operations.KUBECONFIG, operations.CLUSTER_FILE):
