@@ -11,6 +11,8 @@ ProvisioningError
 """
 
 import errno
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from k8sfromscratch.provisioning.codes import Code, find_codes
@@ -77,3 +79,15 @@ def describe_os_error(error: OSError, where: Path) -> str:
     else:
         raise error
     return f"this host: {error.filename or where}: {error.strerror}: {remedy}"
+
+
+@contextmanager
+def converting_file_errors() -> Iterator[None]:
+    """Converts the errors of this host's files, which may be temporary ones, to ProvisioningError."""
+    try:
+        yield
+    except OSError as error:
+        remedy = ": free some space, or set TMPDIR to a larger disk" if error.errno in FULL else ""
+        raise ProvisioningError(
+            f"this host: {error.filename or 'a file'}: {error.strerror or error}{remedy}"
+        ) from error

@@ -12,7 +12,7 @@ from k8sfromscratch.components.backup.archive import BackupError, Cipher, Manife
 from k8sfromscratch.core.lifecycle.keys import KeySet, parse_key_set
 from k8sfromscratch.provisioning.backups.decisions.restored_keys import IDENTITY
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.errors import FULL, ProvisioningError
+from k8sfromscratch.provisioning.errors import ProvisioningError, converting_file_errors
 from k8sfromscratch.storage.engine.snapshot import SnapshotError, read_revision
 
 PASSPHRASE = "KFS_BACKUP_PASSPHRASE"
@@ -33,14 +33,10 @@ class Backup:
 def converting_errors() -> Iterator[None]:
     """Converts the errors of backups and of this host's files to ProvisioningError."""
     try:
-        yield
+        with converting_file_errors():
+            yield
     except (BackupError, SnapshotError) as error:
         raise ProvisioningError(str(error), code=Code.BACKUP_UNUSABLE) from error
-    except OSError as error:
-        remedy = ": free some space, or set TMPDIR to a larger disk" if error.errno in FULL else ""
-        raise ProvisioningError(
-            f"this host: {error.filename or 'a file'}: {error.strerror or error}{remedy}"
-        ) from error
 
 
 def select_cipher(recipients: Sequence[str], environ: Mapping[str, str] = os.environ) -> Cipher:

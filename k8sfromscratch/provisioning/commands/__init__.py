@@ -4,6 +4,8 @@
 """
 
 import argparse
+import atexit
+import gc
 import json
 import sys
 from pathlib import Path
@@ -22,6 +24,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError, des
 
 def run(arguments: argparse.Namespace) -> int:
     raise_on_signals()
+    atexit.register(gc.freeze)  # the last search for garbage would take a sixth of a short command's time
     try:
         if arguments.needs_machines:
             refuse_process(getattr(arguments, "name", None))

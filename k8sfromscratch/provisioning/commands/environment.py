@@ -1,9 +1,7 @@
 """Detects a Python environment that lacks packages of the provisioner, and names the command that installs them."""
 
 import sys
-import tomllib
 from collections.abc import Iterable
-from importlib import metadata
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -18,13 +16,23 @@ def require_provisioner() -> None:
     """Raises ModuleNotFoundError without the extra `provisioner`, or if the checkout needs other packages by now."""
     if find_spec("pyinfra") is None:
         raise ModuleNotFoundError(name="pyinfra")
-    if IS_OF_CHECKOUT:
+    if IS_OF_CHECKOUT and not _is_installed_after(ROOT / "pyproject.toml"):
+        import tomllib
+
         project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
         require_packages([*project["dependencies"], *project["optional-dependencies"]["provisioner"]])
 
 
+def _is_installed_after(file: Path) -> bool:
+    """Returns whether `make` has installed the packages since the file's last change. To read their versions is slow."""
+    mark = ROOT / ".venv" / "has-provisioner"
+    return mark.exists() and mark.stat().st_mtime_ns > file.stat().st_mtime_ns
+
+
 def require_packages(requirements: Iterable[str]) -> None:
     """Raises ModuleNotFoundError, with a requirement such as `rich>=13` as its name, if no package satisfies it."""
+    from importlib import metadata
+
     from packaging.requirements import Requirement  # `kfs cluster --help` works without the extra
 
     for requirement in map(Requirement, requirements):

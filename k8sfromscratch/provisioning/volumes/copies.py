@@ -8,11 +8,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
-from k8sfromscratch.provisioning.backups.opening import converting_errors
 from k8sfromscratch.provisioning.cluster.deployment import Machine, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
-from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.errors import StepFailed, converting_file_errors
 from k8sfromscratch.provisioning.notices import report_activity
 from k8sfromscratch.provisioning.volumes.decisions.differences import Step, list_steps
 from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume
@@ -56,7 +55,7 @@ def complete_copy(volume: LocalVolume, source: Remote, target: Machine) -> None:
 def _upload_if_missing(name: str, source: Remote, target: Remote) -> None:
     if target.has_uploaded_volume(name):
         return
-    with converting_errors(), temporary_folder() as folder:
+    with converting_file_errors(), temporary_folder() as folder:
         with (folder / "volume").open("wb") as output:
             source.download_volume(name, output)
         target.upload_volume(name, folder / "volume")

@@ -2,6 +2,8 @@
 
 import io
 import os
+import subprocess
+import sys
 import textwrap
 from dataclasses import replace
 from pathlib import Path
@@ -104,3 +106,20 @@ def test_the_roles_are_compiled_only_once(tmp_path: Path) -> None:
     )
     pyinfra.run(["k8sfromscratch.deploy.cluster"], {})
     assert list(tmp_path.glob("compiled/**/roles/node.*.pyc"))
+
+
+def test_the_order_of_operations_needs_no_source(tmp_path: Path) -> None:
+    text = """
+    import inspect
+    inspect.findsource = None
+    role("First", "echo first >>order")
+    role("Second", "echo second >>order")
+    """
+    assert deploy(tmp_path, text, ("a",))[0].status == 0
+    assert (tmp_path / "order").read_text() == "first\nsecond\n"
+
+
+def test_a_deployment_does_not_load_the_storage_of_etcd() -> None:
+    code = "import sys, k8sfromscratch.deploy; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
+    assert "k8sfromscratch.storage.engine.snapshot" not in loaded
