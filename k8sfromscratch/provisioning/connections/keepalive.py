@@ -1,16 +1,18 @@
 """Detects machines that end during an SSH operation. Without this, the operation would wait forever."""
 
 import socket
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from pyinfra.connectors.ssh import SSHConnector
+if TYPE_CHECKING:
+    from paramiko import SSHClient
 
 KEEPALIVE_INTERVAL_S = 5
+UNANSWERED_S = 20
 
 
-def keep_alive(connector: SSHConnector, *, unanswered_s: int) -> None:
-    """Lets the connection fail if the machine has acknowledged nothing for `unanswered_s`."""
-    transport = connector.client.get_transport() if connector.client is not None else None
+def keep_alive(client: "SSHClient | None") -> None:
+    """Lets the connection fail if the machine has acknowledged nothing for `UNANSWERED_S`."""
+    transport = client.get_transport() if client is not None else None
     if transport is None:
         return
     transport.set_keepalive(KEEPALIVE_INTERVAL_S)
@@ -20,4 +22,4 @@ def keep_alive(connector: SSHConnector, *, unanswered_s: int) -> None:
         # paramiko sends a command as several small packets, which would wait for delayed acknowledgments.
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if hasattr(socket, "TCP_USER_TIMEOUT"):  # only Linux has it
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, unanswered_s * 1000)
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNANSWERED_S * 1000)

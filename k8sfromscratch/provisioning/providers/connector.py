@@ -30,7 +30,6 @@ from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 
-UNANSWERED_S = 20
 LOGIN_S = {"timeout": 10, "banner_timeout": 15, "auth_timeout": 30}
 """The defaults of pyinfra and paramiko. An emulated machine on a busy host needs more."""
 OTHER_KEYS = (
@@ -103,7 +102,7 @@ class LabConnector(SSHConnector):
             if isinstance(error.__context__, AuthenticationException | BadHostKeyException):
                 raise ConnectError(f"{error}: {OTHER_KEYS}") from error
             raise
-        keep_alive(self, unanswered_s=UNANSWERED_S)
+        keep_alive(self.client)
 
     def run_shell_command(self, *words: Any, **arguments: Any) -> tuple[bool, CommandOutput]:
         if self.host.data.get(ABSENCE):

@@ -9,6 +9,7 @@ Machines whose memory can be saved are only paused.
 """
 
 import asyncio
+import logging
 import shlex
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -21,6 +22,7 @@ from typing import TYPE_CHECKING
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.machine_tool.layout import SET_PATH
+from k8sfromscratch.provisioning.connections.keepalive import keep_alive
 from k8sfromscratch.provisioning.connections.shell import Result, Shell, SshCommand
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, StepFailed, Unreachable
 from k8sfromscratch.provisioning.providers.base import Access, MemoryStore, Provider
@@ -34,6 +36,8 @@ GRACE_S = 10
 STEP_TIMEOUT_S = 120
 START_TIMEOUT_S = 240
 DNS_CHECK_S = 5
+NO_EXIT_STATUS = -1
+"""paramiko returns it for a command whose end it has not seen."""
 PROBE_TIMEOUT_FACTOR = 0.3
 """A query that is sent before the network is ready gets no answer, so the probe does not wait long for one."""
 
@@ -143,6 +147,7 @@ def _open_shell(provider: Provider, machine: MachineSpec) -> Iterator[Shell]:
     """Yields a shell whose commands share one connection. After a boot, a call of the machine tool needs three."""
     import paramiko  # imported here, because it loads slowly and few commands need it
 
+    logging.getLogger("paramiko").setLevel(logging.CRITICAL)  # it would print the errors that we report
     access = provider.access(machine)
     with paramiko.SSHClient() as client:
         yield Shell(machine.name, _Paramiko(machine.name, access.argv, access, client), 1)
@@ -166,10 +171,14 @@ class _Paramiko(SshCommand):
                 sender.write(stdin)
             sender.close()
             stdout, stderr = (reader.read().decode(errors="replace").removesuffix("\n") for reader in readers)
-            return Result(sender.channel.recv_exit_status() == 0, stdout, stderr)
+            status = sender.channel.recv_exit_status()
         except (paramiko.SSHException, OSError, EOFError) as error:
             reason = str(error) or "timed out"
             raise Unreachable(self.name, f"SSH to {self.access.known_name} failed: {reason}") from error
+        if status == NO_EXIT_STATUS:
+            problem = "the connection ended during a command: check the machine, then run the command again"
+            raise Unreachable(self.name, problem)
+        return Result(status == 0, stdout, stderr)
 
     def _connect(self, timeout_s: float) -> None:
         import paramiko
@@ -180,6 +189,7 @@ class _Paramiko(SshCommand):
         self.client.connect(
             access.address, access.port, access.user, pkey=key, timeout=timeout_s, banner_timeout=timeout_s
         )
+        keep_alive(self.client)
 
 
 async def _mark_pods_not_ready(kubeconfig: Path) -> None:

@@ -2,6 +2,7 @@
 
 import json
 import socket
+import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,6 +11,7 @@ import paramiko
 import pytest
 
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.providers import keys
 from k8sfromscratch.provisioning.providers.base import Access, Provider
@@ -21,11 +23,15 @@ TIMEOUT_S = 60
 
 
 class Server(paramiko.ServerInterface):
-    """Accepts one connection. Answers each of its commands with an exit code, and keeps the standard input."""
+    """Accepts one connection. Answers each of its commands with an exit code, and keeps the standard input.
+
+    Without an exit code, it ends the connection instead.
+    """
 
     def __init__(self, listener: socket.socket, host_key: Path) -> None:
         self.listener, self.key = listener, paramiko.Ed25519Key.from_private_key_file(str(host_key))
-        self.status, self.stdin = 0, b""
+        self.status: int | None = 0
+        self.stdin = b""
         self.commands = 1
 
     def check_auth_publickey(self, username: str, key: paramiko.PKey) -> int:
@@ -44,6 +50,8 @@ class Server(paramiko.ServerInterface):
             for _ in range(self.commands):
                 channel = transport.accept(TIMEOUT_S)
                 self.stdin = channel.makefile("rb").read()
+                if self.status is None:
+                    return
                 channel.sendall(b"null\n")
                 channel.sendall_stderr(b"the reason\n")
                 channel.send_exit_status(self.status)
@@ -89,3 +97,21 @@ def test_the_commands_of_a_shell_share_one_connection(lab: tuple[Provider, Serve
     server.commands = 3
     with quiet._open_shell(provider, provider.spec.machine("worker-1")) as shell:
         assert [shell.run("true", timeout_s=TIMEOUT_S) for _ in range(3)] == ["null"] * 3
+
+
+def test_a_machine_that_ends_during_a_command_is_unreachable(lab: tuple[Provider, Server]) -> None:
+    provider, server = lab
+    server.status = None
+    with pytest.raises(ProvisioningError) as raised:
+        quiet.stop_cluster(provider, [provider.spec.machine("worker-1")])
+    assert raised.value.codes == [Code.UNREACHABLE]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has this limit")
+def test_the_connection_ends_if_the_machine_acknowledges_nothing(lab: tuple[Provider, Server]) -> None:
+    provider, _ = lab
+    with quiet._open_shell(provider, provider.spec.machine("worker-1")) as shell:
+        shell.run("true", timeout_s=TIMEOUT_S)
+        assert isinstance(shell.connection, quiet._Paramiko)
+        transport = shell.connection.client.get_transport()
+        assert transport and transport.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) > 0
