@@ -19,7 +19,7 @@ SECTIONS = {
     "start": Section(
         "The start of kfs up", "median of 5 runs", "--runs=5", "etcd kube-apiserver", "envtest's programs"
     ),
-    "lab": Section("The lab", "one master, two workers, cached images; one run", "--runs=1"),
+    "lab": Section("The lab", "one master, two workers, cached images; median of three", "--runs=3"),
     "footprint": Section(
         "The footprint of a lab",
         "sum of three machines; one run",
