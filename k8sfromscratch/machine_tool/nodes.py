@@ -23,6 +23,8 @@ MASTER = "node-role.kubernetes.io/control-plane"
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 REVOKED = "revoked-nodes"
 """`core.apiserver.authn.revocation` describes the format."""
+MANIFESTS_RECORD = "k8sfromscratch-manifests"
+"""The ConfigMap that lists the objects of the setting `manifests`."""
 DISRUPTED = "disrupted-workloads"
 """`workloads` describes the format."""
 REPLACING_KINDS = ("ReplicaSet", "ReplicationController", "StatefulSet")
@@ -62,6 +64,7 @@ def describe(timeout_s: float) -> dict[str, Any]:
     nodes = api.list_items("/api/v1/nodes")
     found: dict[str, Any] = {"nodes": list(map(_describe_node, nodes)), "volumes": list_bound_volumes(api, nodes)}
     found["has_disrupted_workloads"] = has_disrupted_workloads(api)
+    found["has_manifests"] = api.request("GET", f"{CONFIG_MAPS}/{MANIFESTS_RECORD}") is not None
     return found | {"revoked": _read_revocations(api), "moves": read_moves(api)}
 
 

@@ -88,6 +88,8 @@ class ApiState:
     """The result of `machine_tool.volumes.read_moves`."""
     has_disrupted_workloads: bool = False
     """True if the workloads that a command has disturbed are not confirmed yet."""
+    has_manifests: bool = False
+    """True if the cluster has a record of the setting `manifests`."""
 
 
 @dataclass(frozen=True)
@@ -159,7 +161,9 @@ def parse_etcd(found: Mapping[str, Any]) -> Etcd | None:
 def _parse_api(found: Mapping[str, Any]) -> ApiState:
     nodes = tuple(Node(**node | {"addresses": frozenset(node["addresses"])}) for node in found["nodes"])
     volumes = {name: tuple(volumes) for name, volumes in found["volumes"].items()}
-    return ApiState(nodes, volumes, found["revoked"], found["moves"], found["has_disrupted_workloads"])
+    return ApiState(
+        nodes, volumes, found["revoked"], found["moves"], found["has_disrupted_workloads"], found["has_manifests"]
+    )
 
 
 def _parse_units(lines: Sequence[str]) -> tuple[set[str], dict[tuple[str, str], str]]:

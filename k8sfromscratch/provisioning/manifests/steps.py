@@ -19,6 +19,7 @@ from pathlib import Path
 from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
+from k8sfromscratch.machine_tool.nodes import MANIFESTS_RECORD
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
@@ -39,7 +40,7 @@ from k8sfromscratch.provisioning.manifests.removal import VOLUMES, Removal
 from k8sfromscratch.provisioning.manifests.secret_keys import describe_removal
 from k8sfromscratch.provisioning.manifests.updates import POLL_S, REMOVAL_S, wait_until
 
-RECORD = Reference("", "ConfigMap", "kube-system", "k8sfromscratch-manifests")
+RECORD = Reference("", "ConfigMap", "kube-system", MANIFESTS_RECORD)
 UNKNOWN_KIND_S = 30
 """Longest wait for a kind or a namespace that an operator of an earlier entry may create. A typo fails after it."""
 GONE = "it does not exist"

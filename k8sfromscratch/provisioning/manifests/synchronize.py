@@ -52,6 +52,9 @@ def _check(master: Machine) -> None:
 
 
 def _has_record(master: Master) -> bool:
+    api = master.installation.api
+    if api is not None and not master.deployment.has_changed:
+        return api.has_manifests
     try:
         return master.remote.has_object(f"/api/v1/namespaces/{steps.RECORD.namespace}/configmaps/{steps.RECORD.name}")
     except StepFailed:

@@ -9,6 +9,7 @@ from typing import IO, Any, TypeVar, cast
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool.nodes import CONFIG_MAPS, MANIFESTS_RECORD
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, Installed, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
@@ -181,7 +182,8 @@ class MachineCalls(MasterRemote):
         volumes = {name: each.volumes for name, each in store.nodes.items() if each.volumes}
         for name, node in store.volumes.items():
             volumes[node] = (*volumes.get(node, ()), f"{name} of the claim default/{name}")
-        return ApiState(nodes, volumes, {**store.revoked}, {**store.moves}, bool(store.record))
+        has_manifests = f"{CONFIG_MAPS}/{MANIFESTS_RECORD}" in store.objects
+        return ApiState(nodes, volumes, {**store.revoked}, {**store.moves}, bool(store.record), has_manifests)
 
     def _probe(self, address: str, port: int) -> str:
         host = self._world.find_host(address)

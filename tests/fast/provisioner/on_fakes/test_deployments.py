@@ -66,6 +66,11 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
     assert empty.executor.done == [*start, *nodes, "addons", "node_ready", *end]
 
 
+def test_a_run_without_changes_knows_the_manifests_from_its_first_look(site: Site) -> None:
+    site.apply()
+    assert site.list_calls("has_object") == []
+
+
 def test_waiting_for_a_cluster_fails_with_a_stopped_kubelet_or_a_broken_addon(site: Site) -> None:
     site.run(tasks.wait_until_ready)
     assert site.executor.done[-1] == "checks"
