@@ -15,6 +15,7 @@ from k8sfromscratch.components.etcd.watch import WatchHub, WatchStream
 from k8sfromscratch.core.etcd.auth import READ
 from k8sfromscratch.core.etcd.rpc import convert, responses
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.etcd.rpc.ranges import RangeEncoder
 from k8sfromscratch.storage.engine.state_machine import Kind
 
 
@@ -23,6 +24,7 @@ class KvServices:
         self._member, self._engine = member, member.engine
         self.header = member.encode_header
         self.hub = WatchHub(member)
+        self._ranges = RangeEncoder()
 
     def unary(self) -> dict[str, Unary]:
         return {
@@ -47,8 +49,8 @@ class KvServices:
             self._member.check_not_corrupt()  # check again: the alarm may have changed while the read waited
             if self._member.auth.enabled:
                 self._member.auth.check(self._member.identify_caller(call), op.key, op.range_end, READ)
-            result = self._engine.store.range(op)
-            call.reply(responses.range_response(result, self.header(result.revision)))
+            store = self._engine.store
+            call.reply(self._ranges.encode(store, op, self.header(store.revision)))
 
         if request.serializable:
             answer()

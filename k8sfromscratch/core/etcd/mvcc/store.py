@@ -101,14 +101,7 @@ class MvccStore:
         """Reads the keys of a range at a revision. Raises Compacted or FutureRevision."""
         self._check_revision(op.revision)
         at = op.revision if op.revision > 0 else self.revision
-        plain = not (
-            op.min_mod_revision
-            or op.max_mod_revision
-            or op.min_create_revision
-            or op.max_create_revision
-            or op.sort_order != "NONE"
-        )
-        if plain:
+        if op.is_plain:
             return self._plain_range(op, at)
         found = [kv for kv in self._read(op.key, op.range_end, at) if _in_bounds(op, kv)]
         count = sum(1 for _ in self._found(op.key, op.range_end, at))
@@ -125,19 +118,32 @@ class MvccStore:
             if kv is None:
                 return RangeResult((), 0, False, self.revision)
             return RangeResult((_without_value(kv) if op.keys_only else kv,), 1, False, self.revision)
+        wanted, count = self.find_page(op)
+        kvs = self.read_values(wanted)
+        more = len(wanted) < count and not op.count_only
+        return RangeResult([_without_value(kv) for kv in kvs] if op.keys_only else kvs, count, more, self.revision)
+
+    def find_page(self, op: RangeOp) -> tuple[list[Revision], int]:
+        """Returns the revisions of the keys that a plain range returns, and the number of its keys without the limit.
+
+        Raises Compacted or FutureRevision.
+        """
+        self._check_revision(op.revision)
+        at = op.revision if op.revision > 0 else self.revision
         found = self._found(op.key, op.range_end, at)
         if op.count_only:
-            return RangeResult((), sum(1 for _ in found), False, self.revision)
+            return [], sum(1 for _ in found)
         wanted = list(islice(found, op.limit) if op.limit > 0 else found)
         count = self._count_from_page(op) if len(wanted) == op.limit and op.revision > 0 else None
         if count is None:
             count = len(wanted) + sum(1 for _ in found)
         if count > len(wanted) and op.revision > 0:
             self._pages.put((op.range_end, at), (op.key, count), len(op.key))
-        kvs = self._backend.get_all(wanted)
-        return RangeResult(
-            [_without_value(kv) for kv in kvs] if op.keys_only else kvs, count, len(wanted) < count, self.revision
-        )
+        return wanted, count
+
+    def read_values(self, revisions: Sequence[Revision]) -> Sequence[KeyValue]:
+        """Returns the values of revisions that `find_page` has just returned, in their order."""
+        return self._backend.get_all(revisions) if revisions else ()
 
     def _count_from_page(self, op: RangeOp) -> int | None:
         """Returns the number of keys in a range, if it follows from an earlier page of the same revision.

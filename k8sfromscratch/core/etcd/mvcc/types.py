@@ -71,6 +71,17 @@ class RangeOp(NamedTuple):
     min_create_revision: int = 0
     max_create_revision: int = 0
 
+    @property
+    def is_plain(self) -> bool:
+        """Whether the range is in key order and has no filter."""
+        return not (
+            self.min_mod_revision
+            or self.max_mod_revision
+            or self.min_create_revision
+            or self.max_create_revision
+            or self.sort_order != "NONE"
+        )
+
 
 class PutOp(NamedTuple):
     key: bytes

@@ -7,7 +7,7 @@ Fields with default values are omitted (proto3). `header` is an encoded Response
 without tag and length, except those whose name ends in `field`.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from k8sfromscratch.core.etcd.mvcc.types import DeleteResult, Event, KeyValue, PutOp, PutResult, RangeResult, TxnResult
 from k8sfromscratch.core.protocols.rpc.wire import SHORT, varint
@@ -53,29 +53,36 @@ def put_response(result: PutResult, header: bytes) -> bytes:
 
 
 def range_response(result: RangeResult, header: bytes) -> bytes:
-    parts = [b"\x0a", varint(len(header)), header]
-    for kv in result.kvs:
-        key, value, created, modified, version, lease = kv
-        size = len(value)
-        if size and not lease and len(key) < _SHORT_END:
-            # Fast path for most values: half the time of `key_value`, and it copies the value once less.
-            front = b"\x0a%b%b\x10%b\x18%b\x20%b\x2a%b" % (
-                SHORT[len(key)],
-                key,
-                first := varint(created),
-                first if modified == created else varint(modified),
-                SHORT[version] if version < _SHORT_END else varint(version),
-                SHORT[size] if size < _SHORT_END else varint(size),
-            )
-            size += len(front)
-            parts += (b"\x12", SHORT[size] if size < _SHORT_END else varint(size), front, value)
-        else:
-            encoded = key_value(kv)
-            parts += (b"\x12", varint(len(encoded)), encoded)
-    if result.more:
+    return join_range_response(header, map(range_field, result.kvs), result.count, has_more=result.more)
+
+
+def range_field(kv: KeyValue) -> bytes:
+    """Encodes a key with its value as a field of RangeResponse."""
+    key, value, created, modified, version, lease = kv
+    size = len(value)
+    if not size or lease or len(key) >= _SHORT_END:
+        encoded = key_value(kv)
+        return b"\x12%b%b" % (varint(len(encoded)), encoded)
+    # Fast path for most values: half the time of `key_value`, and it copies the value once less.
+    front = b"\x0a%b%b\x10%b\x18%b\x20%b\x2a%b" % (
+        SHORT[len(key)],
+        key,
+        first := varint(created),
+        first if modified == created else varint(modified),
+        SHORT[version] if version < _SHORT_END else varint(version),
+        SHORT[size] if size < _SHORT_END else varint(size),
+    )
+    size += len(front)
+    return b"".join((b"\x12", SHORT[size] if size < _SHORT_END else varint(size), front, value))
+
+
+def join_range_response(header: bytes, fields: Iterable[bytes], count: int, *, has_more: bool) -> bytes:
+    """Encodes a RangeResponse. `fields` are results of `range_field`."""
+    parts = [b"\x0a", varint(len(header)), header, *fields]
+    if has_more:
         parts.append(b"\x18\x01")
-    if result.count:
-        parts += (b"\x20", varint(result.count))
+    if count:
+        parts += (b"\x20", varint(count))
     return b"".join(parts)
 
 
