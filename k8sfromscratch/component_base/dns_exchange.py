@@ -1,34 +1,54 @@
 """Sends one query to a name server by UDP, and returns its response.
 
 Each query gets a new socket. So a forged response must contain the right port, identifier and question (RFC 5452).
+The socket has no transport of asyncio, whose set-up costs several times as much as the exchange.
 """
 
 import asyncio
+import socket
 
 from k8sfromscratch.core.dns.forwarding import Upstream
 
-
-class _ResponseReceiver(asyncio.DatagramProtocol):
-    def __init__(self, ident: bytes) -> None:
-        self._ident = ident
-        self.response: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
-
-    def datagram_received(self, data: bytes, addr: object) -> None:
-        if data[:2] == self._ident and not self.response.done():
-            self.response.set_result(data)
-
-    def error_received(self, exc: Exception) -> None:
-        if not self.response.done():
-            self.response.set_exception(exc)
+DATAGRAM_MAX_BYTES = 65535
 
 
 async def exchange_by_udp(upstream: Upstream, packet: bytes) -> bytes:
     """Returns the response with the query's identifier. Raises OSError."""
-    transport, protocol = await asyncio.get_running_loop().create_datagram_endpoint(
-        lambda: _ResponseReceiver(packet[:2]), remote_addr=(upstream.address, upstream.port)
-    )
+    loop = asyncio.get_running_loop()
+    response: asyncio.Future[bytes] = loop.create_future()
+    with _connect(upstream) as udp:
+        udp.send(packet)
+        loop.add_reader(udp.fileno(), _receive, udp, packet[:2], response)
+        try:
+            return await response
+        finally:
+            loop.remove_reader(udp.fileno())
+
+
+def _connect(upstream: Upstream) -> socket.socket:
+    """Raises OSError."""
+    family, address = socket.AF_INET, (upstream.address, upstream.port)
+    if ":" in upstream.address:  # only getaddrinfo keeps the interface of a link-local address
+        family, _, _, _, address = socket.getaddrinfo(*address, flags=socket.AI_NUMERICHOST)[0]  # type: ignore[assignment]
+    udp = socket.socket(family, socket.SOCK_DGRAM)
     try:
-        transport.sendto(packet)
-        return await protocol.response
-    finally:
-        transport.close()
+        udp.setblocking(False)
+        udp.connect(address)
+    except OSError:
+        udp.close()
+        raise
+    return udp
+
+
+def _receive(udp: socket.socket, ident: bytes, response: asyncio.Future[bytes]) -> None:
+    if response.done():
+        return
+    try:
+        data = udp.recv(DATAGRAM_MAX_BYTES)
+    except BlockingIOError:
+        return
+    except OSError as error:
+        response.set_exception(error)
+        return
+    if data[:2] == ident:
+        response.set_result(data)

@@ -10,11 +10,12 @@ import asyncio
 import logging
 import math
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
 from prometheus_client import Counter, Gauge
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.dns.forward import Forwarder, ForwardError, LimitExceeded
 from k8sfromscratch.components.dns.hosts_file import HostsFile
@@ -37,7 +38,7 @@ ALIASES_MAX = 10
 """Maximum length of a chain of CNAME records."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Client:
     """The sender of a query."""
 
@@ -46,7 +47,7 @@ class Client:
     tcp: bool
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Reply:
     """An answer, and how long the same question has the same answer."""
 

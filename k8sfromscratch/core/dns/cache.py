@@ -9,10 +9,11 @@ Truncated answers and answers with other errors than SERVFAIL are not cached. Th
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
 from k8sfromscratch.api.bounded_cache import RecentCache, measure
+from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.core.dns.corefile import Directive, Line
 from k8sfromscratch.core.dns.message import NOERROR, NXDOMAIN, SERVFAIL, Answer, Query
 from k8sfromscratch.core.dns.names import Name, find_zone, is_below
@@ -35,7 +36,7 @@ RECORDS_MAX = 400
 """Larger answers are not cached. Storing and copying the 5,000 records of a tenant's answer would block the server."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class CacheLimits:
     ttl_max_s: int
     capacity: int = 9984
@@ -44,7 +45,7 @@ class CacheLimits:
     """Answers for names in these zones are not cached."""
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class CacheSettings:
     zones: tuple[Name, ...] = ((),)
     success: CacheLimits = CacheLimits(3600)
@@ -63,7 +64,7 @@ class CacheSettings:
     keeps_ttl: bool = False
 
 
-@dataclass(slots=True)
+@mutable_record
 class _Entry:
     answer: Answer
     stored_s: float
@@ -72,7 +73,7 @@ class _Entry:
     last_hit_s: float = 0.0
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class CachedAnswer:
     answer: Answer
     """Its records have the remaining TTL."""

@@ -11,8 +11,8 @@ code. Names of questions are in lower case.
 
 import struct
 from collections.abc import Sequence
-from dataclasses import dataclass
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.dns.names import Name
 from k8sfromscratch.core.dns.records import (
     OPT,
@@ -58,7 +58,7 @@ _RECURSION_AVAILABLE, _AUTHENTIC, _CHECKING_DISABLED = 0x0080, 0x0020, 0x0010
 _DNSSEC_OK = 0x8000
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Query:
     """A DNS query with one question.
 
@@ -79,7 +79,7 @@ class Query:
     dnssec_ok: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class Answer:
     """The contents of a DNS response."""
 
@@ -170,11 +170,11 @@ def parse_answer(packet: bytes, query: Query) -> Answer:
         for count in (answers, authority, additional):
             records = []
             for _ in range(count):
-                record, offset = read_record(packet, offset)
-                if record.type == OPT:
-                    rcode |= (record.ttl_s >> 24) << 4
+                resource_record, offset = read_record(packet, offset)
+                if resource_record.type == OPT:
+                    rcode |= (resource_record.ttl_s >> 24) << 4
                 else:
-                    records.append(record)
+                    records.append(resource_record)
             sections.append(records)
     except (struct.error, IndexError) as error:
         raise FormatError("ends in the middle") from error
@@ -199,11 +199,11 @@ def build_answer(query: Query, answer: Answer, size_max_bytes: int) -> bytes:
     limit, counts, is_full = size_max_bytes - _OPT_SIZE_BYTES * query.edns, [0, 0, 0], False
     is_truncated = answer.truncated
     for section, records in enumerate((answer.records, answer.authority, answer.additional)):
-        for record in records:
+        for resource_record in records:
             if is_full:
                 break
             before = len(out)
-            write_record(out, record, offsets)
+            write_record(out, resource_record, offsets)
             if len(out) > limit:
                 del out[before:]
                 is_full = True

@@ -13,8 +13,8 @@ The type of `ResourceRecord.data` depends on the record's type:
 
 import ipaddress
 import struct
-from dataclasses import dataclass
 
+from k8sfromscratch.api.records import record
 from k8sfromscratch.core.dns.names import Name, parse_name
 
 A, NS, CNAME, SOA, PTR, HINFO, MX, TXT, AAAA, SRV, DNAME, OPT, ANY = 1, 2, 5, 6, 12, 13, 15, 16, 28, 33, 39, 41, 255
@@ -83,7 +83,7 @@ class FormatError(ValueError):
         self.ident, self.rcode = ident, rcode
 
 
-@dataclass(frozen=True, slots=True)
+@record
 class ResourceRecord:
     """One resource record."""
 

@@ -1,0 +1,53 @@
+"""A query by UDP has its own socket, accepts only its response, and leaves nothing open."""
+
+import asyncio
+import socket
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
+from k8sfromscratch.core.dns.forwarding import Upstream
+
+
+@pytest.fixture
+def server() -> Iterator[socket.socket]:
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+        udp.bind(("127.0.0.1", 0))
+        udp.setblocking(False)
+        yield udp
+
+
+async def start_exchange(server: socket.socket, packet: bytes) -> tuple[asyncio.Task[bytes], Any]:
+    """Returns the exchange, and the address from which the server has received its query."""
+    exchange = asyncio.create_task(exchange_by_udp(Upstream(*server.getsockname()), packet))
+    received, sender = await asyncio.get_running_loop().sock_recvfrom(server, 512)
+    assert received == packet
+    return exchange, sender
+
+
+def test_each_query_has_its_own_port_and_ignores_other_identifiers_and_senders(server: socket.socket) -> None:
+    async def run() -> None:
+        first, first_sender = await start_exchange(server, b"01 query")
+        second, second_sender = await start_exchange(server, b"02 query")
+        assert first_sender != second_sender
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as stranger:
+            stranger.sendto(b"01 of a stranger", first_sender)
+        for packet in (b"", b"02 for the other port", b"01 response", b"01 again"):
+            server.sendto(packet, first_sender)
+        server.sendto(b"02 response", second_sender)
+        assert (await first, await second) == (b"01 response", b"02 response")
+
+    asyncio.run(run())
+
+
+def test_a_canceled_query_frees_its_port(server: socket.socket) -> None:
+    async def run() -> None:
+        exchange, sender = await start_exchange(server, b"01 query")
+        exchange.cancel()
+        await asyncio.wait([exchange])
+        with pytest.raises(ConnectionRefusedError):
+            await exchange_by_udp(Upstream(*sender), b"02 query")
+
+    asyncio.run(run())
