@@ -29,6 +29,10 @@ from k8sfromscratch.api.validation.field import (
     too_long,
 )
 from k8sfromscratch.api.validation.metadata import validate_annotations, validate_labels
+from k8sfromscratch.api.validation.pod_annotations import (
+    validate_profile_annotations,
+    validate_profile_annotations_update,
+)
 from k8sfromscratch.api.validation.pod_claims import validate_pod_claims
 from k8sfromscratch.api.validation.pod_resize import validate_pod_resize, validate_resize_policies
 from k8sfromscratch.api.validation.security import validate_pod_security
@@ -60,6 +64,7 @@ def validate_pod(obj: Object) -> list[Cause]:
         causes.append(forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared"))
     meta = metadata_of(obj)
     causes += _validate_mirror_node(meta, spec)
+    causes += validate_profile_annotations(obj, "metadata.annotations")
     return causes + _validate_deletion_cost(meta, "metadata")
 
 
@@ -75,6 +80,7 @@ def validate_pod_template(template: Object, path: str) -> list[Cause]:
     causes = validate_labels(meta.get("labels"), f"{path}.labels") + validate_annotations(
         meta.get("annotations"), f"{path}.annotations"
     )
+    causes += validate_profile_annotations(template, f"{path}.annotations")
     causes += validate_pod_spec(spec_of(template), f"{path}.spec")
     if spec_of(template).get("ephemeralContainers"):
         causes.append(forbidden(f"{path}.spec.ephemeralContainers", "ephemeral containers not allowed in pod template"))
@@ -377,6 +383,7 @@ def _validate_changed_pod(new: Object, old: Object, subresource: str) -> list[Ca
     match subresource:
         case "":
             causes = _validate_deletion_cost(metadata_of(new), "metadata")
+            causes += validate_profile_annotations_update(new, old)
             return causes + _validate_spec_update(spec_of(new), spec_of(old))
         case "ephemeralcontainers":
             if is_mirror_pod(old):

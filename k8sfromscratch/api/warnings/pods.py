@@ -5,7 +5,7 @@ Source: pkg/api/pod/warnings.go, pkg/api/node/util.go.
 
 from collections.abc import Iterator
 
-from k8sfromscratch.api.annotations import APP_ARMOR_PREFIX
+from k8sfromscratch.api.annotations import APP_ARMOR_PREFIX, SECCOMP_CONTAINER_PREFIX, SECCOMP_POD
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of
 from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.quantity import parse_cpu_m
@@ -27,8 +27,6 @@ _DEPRECATED_ANNOTATIONS = {
     "security.alpha.kubernetes.io/sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
     "security.alpha.kubernetes.io/unsafe-sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
 }
-_SECCOMP_POD = "seccomp.security.alpha.kubernetes.io/pod"
-_SECCOMP_CONTAINER = "container.seccomp.security.alpha.kubernetes.io/"
 
 _DEPRECATED_VOLUMES = {
     "photonPersistentDisk": "deprecated in v1.11, non-functional in v1.16+",
@@ -135,11 +133,11 @@ def _check_annotations(spec: Object, annotations: dict[str, str]) -> Iterator[st
         if key in annotations:
             yield f"metadata.annotations[{key}]: {why}"
     pod_context = spec.get("securityContext") or {}
-    if _SECCOMP_POD in annotations and not pod_context.get("seccompProfile"):
-        yield f'metadata.annotations[{_SECCOMP_POD}]: non-functional in v1.27+; use the "seccompProfile" field instead'
+    if SECCOMP_POD in annotations and not pod_context.get("seccompProfile"):
+        yield f'metadata.annotations[{SECCOMP_POD}]: non-functional in v1.27+; use the "seccompProfile" field instead'
     for _, container in _iterate_containers(spec):
         container_context = container.get("securityContext") or {}
-        key = _SECCOMP_CONTAINER + container["name"]
+        key = SECCOMP_CONTAINER_PREFIX + container["name"]
         if key in annotations and not container_context.get("seccompProfile"):
             yield f'metadata.annotations[{key}]: non-functional in v1.27+; use the "seccompProfile" field instead'
         key = APP_ARMOR_PREFIX + container["name"]

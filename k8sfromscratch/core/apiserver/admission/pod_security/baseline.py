@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field
 from typing import Any
 
-from k8sfromscratch.api.annotations import APP_ARMOR_PREFIX
+from k8sfromscratch.api.annotations import APP_ARMOR_PREFIX, SECCOMP_CONTAINER_PREFIX, SECCOMP_POD
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.records import mutable_record, record
@@ -69,10 +69,6 @@ _SYSCTLS_29 = _SYSCTLS_27 | {
     "net.ipv4.tcp_keepalive_probes",
 }
 _SYSCTLS_32 = _SYSCTLS_29 | {"net.ipv4.tcp_rmem", "net.ipv4.tcp_wmem"}
-_SECCOMP_POD, _SECCOMP_CONTAINER = (
-    "seccomp.security.alpha.kubernetes.io/pod",
-    "container.seccomp.security.alpha.kubernetes.io/",
-)
 
 
 # Formatting
@@ -259,7 +255,7 @@ def build_selinux_check(allowed: frozenset[str]) -> Check:
 
 def check_seccomp_annotations(subject: Subject) -> Finding | None:
     """Checks the annotations that defined seccomp profiles before v1.19."""
-    keys = [_SECCOMP_POD, *(_SECCOMP_CONTAINER + container["name"] for container in subject.containers)]
+    keys = [SECCOMP_POD, *(SECCOMP_CONTAINER_PREFIX + container["name"] for container in subject.containers)]
     given = {key: subject.annotations[key] for key in keys if key in subject.annotations}
     bad = sorted(
         f'{key}="{value}"'
