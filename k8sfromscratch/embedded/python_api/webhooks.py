@@ -33,6 +33,8 @@ Handler = Callable[[Object], Object | Awaitable[Object]]
 Handlers = Handler | Mapping[str, Handler]
 
 HOST = "127.0.0.1"
+REVIEW_MAX_BYTES = 32 * 1024**2
+"""The review of an update contains two objects. With its `managedFields`, each can be larger than a request."""
 _CONFIGURATIONS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 
 
@@ -50,7 +52,7 @@ async def serve_handlers(objects: Sequence[Object], handlers: Handlers) -> Async
     with temporary_folder() as folder:
         tls = _write_certificate(folder)
         bundle = base64.b64encode(Path(tls.cert_file).read_bytes()).decode()
-        server = await serve(partial(_respond, by_path), host=HOST, port=0, tls=tls)
+        server = await serve(partial(_respond, by_path), host=HOST, port=0, tls=tls, body_max_bytes=REVIEW_MAX_BYTES)
         try:
             for webhook, path in paths:
                 webhook["clientConfig"] = {"url": f"https://{HOST}:{server.port}{path}", "caBundle": bundle}
@@ -88,7 +90,7 @@ def _write_certificate(folder: Path) -> TlsFiles:
 async def _respond(by_path: Mapping[str, Handler], request: Request) -> Response:
     """Calls the handler in a thread, so that it can use a blocking client of the cluster."""
     try:
-        result = await asyncio.to_thread(by_path[request.path], orjson.loads(request.body))
+        result = await asyncio.to_thread(by_path[request.path], orjson.loads(await request.read_body()))
         review = await result if inspect.isawaitable(result) else result
         return Response(200, orjson.dumps(review), "application/json")
     except Exception as error:

@@ -12,6 +12,7 @@ Connections are reused, and their number is limited.
 
 import asyncio
 import base64
+import io
 import json
 import os
 import posixpath
@@ -72,7 +73,7 @@ class WebhookClient:
         async def post(context: ssl.SSLContext) -> aiohttp.ClientResponse:
             return await self._open_session().post(
                 url,
-                data=orjson.dumps(review),
+                data=io.BytesIO(orjson.dumps(review)),  # for bytes above 1 MiB, aiohttp raises a ResourceWarning
                 headers=headers,
                 ssl=context,
                 server_hostname=name,

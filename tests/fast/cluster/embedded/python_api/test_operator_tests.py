@@ -72,11 +72,12 @@ def test_a_name_can_select_a_version(cluster):
 # Webhooks
 
 
-def configure(kind, path):
+def configure(kind, path, **rule):
+    default_rule = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["secrets"], "operations": ["CREATE"]}
     webhook = {
         "name": "test.example.com",
         "clientConfig": {"service": {"namespace": "system", "name": "operator", "path": path}},
-        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["secrets"], "operations": ["CREATE"]}],
+        "rules": [default_rule | rule],
         "sideEffects": "None",
         "admissionReviewVersions": ["v1"],
     }
@@ -85,6 +86,10 @@ def configure(kind, path):
 
 def respond(review, **response):
     return {**review, "response": {"uid": review["request"]["uid"], **response}}
+
+
+def allow(review):
+    return respond(review, allowed=True)
 
 
 async def deny(review):
@@ -138,6 +143,13 @@ def test_a_conversion_webhook(cluster):
 def test_a_manifest_that_the_handlers_cannot_serve_is_rejected(cluster, manifest, text):
     with pytest.raises(ValueError, match=text), cluster.serve_webhook(manifest, {"/a": deny}):
         pass
+
+
+def test_a_handler_receives_a_review_that_is_larger_than_a_request(cluster):
+    cluster.apply([define("Barge"), build("Barge", "b", "example.com/v1", load="x" * 2_000_000)])
+    manifest = configure("Validating", "/", apiGroups=["example.com"], resources=["barges"], operations=["UPDATE"])
+    with cluster.serve_webhook(manifest, allow):
+        assert cluster.patch("barge/b", {"crew": 2})["crew"] == 2
 
 
 def test_a_webhook_on_virtual_time():
