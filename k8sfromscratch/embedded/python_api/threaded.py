@@ -103,7 +103,16 @@ class BlockingCluster:
             self.call(lambda _: stack.aclose())
 
     def call(self, operation: Callable[[AsyncCluster], Coroutine[Any, Any, T]]) -> T:
-        """Runs a coroutine on the cluster's event loop and returns its result. Raises ClusterEnded."""
+        """Runs a coroutine on the cluster's event loop and returns its result. Raises ClusterEnded.
+
+        Raises RuntimeError if the caller runs on that loop, because it would wait for itself.
+        """
+        if threading.current_thread() is self._thread:
+            raise RuntimeError(
+                "a blocking method of the cluster cannot run on the cluster's own event loop: "
+                "define a webhook's handler with `def` instead of `async def`, "
+                "and do not use the cluster in a condition of `wait_for`"
+            )
         cluster = self._started.result()
         coroutine = operation(cluster)
         try:

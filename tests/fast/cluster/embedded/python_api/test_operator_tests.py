@@ -152,6 +152,15 @@ def test_a_handler_receives_a_review_that_is_larger_than_a_request(cluster):
         assert cluster.patch("barge/b", {"crew": 2})["crew"] == 2
 
 
+def test_an_asynchronous_handler_cannot_block_the_cluster(cluster, caplog):
+    async def validate(review):
+        cluster.get("namespace/default")
+
+    with cluster.serve_webhook(configure("Validating", "/"), validate), pytest.raises(InternalError):
+        cluster.apply(build("Secret", "blocked"))
+    assert "with `def` instead of `async def`" in caplog.text
+
+
 def test_a_webhook_on_virtual_time():
     async def scenario(cluster):
         async with cluster.serve_webhook(configure("Validating", "/"), deny):
