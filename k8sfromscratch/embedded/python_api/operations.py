@@ -177,7 +177,8 @@ class AsyncCluster:
         applied with the URL and the certificate of a new HTTPS server, and deleted after the block. `handlers` is one
         function, or a dict with a function for each path of the manifest. A function receives an AdmissionReview or
         a ConversionReview as a dict, and returns the review with its `response`. It can be asynchronous. If it raises,
-        the error is logged and the call of the webhook fails. Raises ApiError and ValueError.
+        the error is logged and the call of the webhook fails. The objects of a CustomResourceDefinition are deleted
+        with it, even if they have finalizers. Raises ApiError and ValueError.
         """
         async with serve_handlers(read_manifest(manifest), handlers) as objects, AsyncExitStack() as stack:
             for obj in objects:
@@ -189,8 +190,29 @@ class AsyncCluster:
 
     async def _remove(self, target: str) -> None:
         with suppress(NotFound):
+            obj = await self.get(target)
+            is_definition = obj["kind"] == CUSTOM_RESOURCE_DEFINITIONS.kind
+            if is_definition:  # otherwise the apiserver finds objects, and waits seconds before it checks again
+                await self._remove_objects(obj)
             await self.delete(target)
+            if is_definition:  # an operator can have created objects meanwhile
+                await self._remove_objects(obj)
         await self.wait_for(target, "deleted")
+
+    async def _remove_objects(self, definition: Object) -> None:
+        """Deletes all objects of a CustomResourceDefinition, and then removes their finalizers.
+
+        In this order, an operator that still runs cannot add a finalizer again.
+        """
+        resource, objects = _read_resource(definition), []
+        with suppress(NotFound):  # the definition is deleted, or serves no version
+            objects = (await self._client.list(resource, None))["items"]
+        for obj in objects:
+            name, namespace = obj["metadata"]["name"], obj["metadata"].get("namespace")
+            with suppress(NotFound):
+                remaining = await self._client.delete(resource, name, namespace)
+                if metadata_of(remaining).get("finalizers"):
+                    await self._client.patch(resource, name, {"metadata": {"finalizers": None}}, namespace)
 
     async def _apply(self, obj: Object, namespace: str) -> Object:
         resource = await self._resources.by_kind(str(obj["apiVersion"]), str(obj["kind"]))
@@ -258,6 +280,19 @@ class AsyncCluster:
 
 def _scope(resource: Resource, namespace: str) -> str | None:
     return namespace if resource.namespaced else None
+
+
+def _read_resource(definition: Object) -> Resource:
+    """Returns the resource of a CustomResourceDefinition. Prefers the stored version, which needs no conversion."""
+    spec = definition["spec"]
+    version = max(spec["versions"], key=lambda each: (each["served"], each["storage"]))
+    return Resource(
+        group=spec["group"],
+        version=version["name"],
+        kind=spec["names"]["kind"],
+        plural=spec["names"]["plural"],
+        namespaced=spec["scope"] == "Namespaced",
+    )
 
 
 def _read_status(resource: Resource, obj: Object) -> Object | None:

@@ -123,7 +123,7 @@ def test_an_error_of_a_handler_fails_the_request_and_is_logged(cluster, caplog):
     assert "ZeroDivisionError" in caplog.text
 
 
-def test_a_conversion_webhook(cluster):
+def test_a_conversion_webhook_is_removed_with_its_objects_and_their_finalizers(cluster):
     def convert(review):
         request = review["request"]
         objects = [{**obj, "apiVersion": request["desiredAPIVersion"], "seen": True} for obj in request["objects"]]
@@ -132,6 +132,7 @@ def test_a_conversion_webhook(cluster):
     definition = define("Ship", {"strategy": "Webhook", "webhook": {"conversionReviewVersions": ["v1"]}})
     with cluster.serve_webhook(definition, convert):
         cluster.apply(build("Ship", "s", "example.com/v1"))
+        cluster.patch("ships.v1beta1.example.com/s", {"metadata": {"finalizers": ["example.com/never"]}})
         assert cluster.get("ships.v1beta1.example.com/s")["seen"]
     with pytest.raises(NotFound):
         cluster.get("crd/ships.example.com")
