@@ -11,12 +11,13 @@ import base64
 import copy
 import inspect
 import logging
+import posixpath
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 import orjson
 
@@ -49,6 +50,7 @@ async def serve_handlers(objects: Sequence[Object], handlers: Handlers) -> Async
     by_path = handlers if isinstance(handlers, Mapping) else {path: handlers for _, path in paths}
     if missing := sorted({path for _, path in paths} - by_path.keys()):
         raise ValueError(f"the manifest has webhooks whose paths have no handler: {', '.join(missing)}")
+    by_path = {_normalize(unquote(path)): by_path[path] for _, path in paths}
     with temporary_folder() as folder:
         tls = _write_certificate(folder)
         bundle = base64.b64encode(Path(tls.cert_file).read_bytes()).decode()
@@ -76,6 +78,11 @@ def _read_path(webhook: Object) -> str:
     return (config.get("service") or {}).get("path") or urlsplit(config.get("url") or "").path or "/"
 
 
+def _normalize(path: str) -> str:
+    """Returns a path without empty parts, such as a trailing slash. The apiserver removes them before a call."""
+    return posixpath.normpath(f"/{path.lstrip('/')}")
+
+
 def _write_certificate(folder: Path) -> TlsFiles:
     """Creates a self-signed certificate. OpenSSL checks it with the system's clock, not with that of the cluster."""
     key = pki.make_key()
@@ -90,7 +97,8 @@ def _write_certificate(folder: Path) -> TlsFiles:
 async def _respond(by_path: Mapping[str, Handler], request: Request) -> Response:
     """Calls the handler in a thread, so that it can use a blocking client of the cluster."""
     try:
-        result = await asyncio.to_thread(by_path[request.path], orjson.loads(await request.read_body()))
+        handler = by_path[_normalize(request.path)]
+        result = await asyncio.to_thread(handler, orjson.loads(await request.read_body()))
         review = await result if inspect.isawaitable(result) else result
         return Response(200, orjson.dumps(review), "application/json")
     except Exception as error:

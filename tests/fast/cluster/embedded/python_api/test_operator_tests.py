@@ -162,6 +162,12 @@ def test_an_asynchronous_handler_cannot_block_the_cluster(cluster, caplog):
     assert "with `def` instead of `async def`" in caplog.text
 
 
+@pytest.mark.parametrize("path", ["/validate/", "//validate", "/a%20b"])
+def test_a_handler_is_found_for_each_form_of_a_path(cluster, path):
+    with cluster.serve_webhook(configure("Validating", path), {path: deny}), pytest.raises(BadRequest, match="today"):
+        cluster.apply(build("Secret", "denied"))
+
+
 def test_a_webhook_on_virtual_time():
     async def scenario(cluster):
         async with cluster.serve_webhook(configure("Validating", "/"), deny):
