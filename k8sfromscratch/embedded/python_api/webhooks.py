@@ -101,6 +101,8 @@ async def _respond(by_path: Mapping[str, Handler], request: Request) -> Response
         result = await asyncio.to_thread(handler, orjson.loads(await request.read_body()))
         review = await result if inspect.isawaitable(result) else result
         return Response(200, orjson.dumps(review), "application/json")
-    except Exception as error:
+    except (asyncio.CancelledError, GeneratorExit, KeyboardInterrupt):
+        raise
+    except BaseException as error:  # `pytest.fail` raises an error that is not an Exception
         log.exception("the webhook at %s has failed", request.path)
         return Response(500, f"{type(error).__name__}: {error}".encode(), "text/plain; charset=utf-8")

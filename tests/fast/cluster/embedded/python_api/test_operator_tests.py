@@ -168,6 +168,16 @@ def test_a_handler_is_found_for_each_form_of_a_path(cluster, path):
         cluster.apply(build("Secret", "denied"))
 
 
+def test_pytest_fail_in_a_handler_fails_the_request_and_is_logged(cluster, caplog):
+    with (
+        cluster.serve_webhook(configure("Validating", "/"), lambda review: pytest.fail("unexpected review")),
+        pytest.raises(InternalError),
+    ):
+        cluster.apply(build("Secret", "unexpected"))
+    assert "the webhook at / has failed" in caplog.text
+    assert "unexpected review" in caplog.text
+
+
 def test_a_webhook_on_virtual_time():
     async def scenario(cluster):
         async with cluster.serve_webhook(configure("Validating", "/"), deny):
