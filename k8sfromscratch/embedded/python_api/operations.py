@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, AsyncExitStack, asynccontextmanager, suppress
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Literal
+from typing import Literal, get_args
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.errors import Forbidden, Gone, NotFound
@@ -82,6 +82,8 @@ class AsyncCluster:
         `patch_type` is `merge`, `strategic` or `json`, as for kubectl. Raises ApiError. Raises ValueError if the patch
         changes a status that the apiserver would ignore; use `patch_status` for it.
         """
+        if patch_type not in get_args(PatchType):
+            raise ValueError(f"patch_type must be one of {', '.join(get_args(PatchType))}, not {patch_type!r}")
         resource, name = await self._resolve(target)
         if subresource is None and "status" in resource.subresources and _has_status(patch):
             raise ValueError(f"the apiserver ignores the status in a patch of {target}; use `patch_status`")

@@ -48,6 +48,11 @@ def test_patches_of_each_type(cluster):
     assert cluster.patch("cm/patched", replacement, patch_type="strategic")["data"] == {"d": "3"}
 
 
+def test_an_unknown_patch_type_is_rejected(cluster):
+    with pytest.raises(ValueError, match="merge, strategic, json, not 'foo'"):
+        cluster.patch("namespace/default", {}, patch_type="foo")
+
+
 def test_a_status_is_written_with_and_without_its_subresource(cluster):
     for version_fields in ({}, {"subresources": {"status": {}}}):
         cluster.apply(define("Boat", **version_fields))
