@@ -196,8 +196,12 @@ class Client:
         subresource: str | None = None,
         field_manager: str | None = None,
         force: bool = False,
+        is_strict: bool = False,
     ) -> Object:
+        """Patches an object. With `is_strict`, the apiserver rejects unknown fields instead of dropping them."""
         query = [("fieldManager", field_manager)] if field_manager else []
+        if is_strict:
+            query.append(("fieldValidation", "Strict"))
         if force:
             query.append(("force", "true"))
         return await self._call(

@@ -79,8 +79,8 @@ class AsyncCluster:
     ) -> Object:
         """Changes some fields of an object, or of a subresource such as `scale`. Returns the result.
 
-        `patch_type` is `merge`, `strategic` or `json`, as for kubectl. Raises ApiError. Raises ValueError if the patch
-        changes a status that the apiserver would ignore; use `patch_status` for it.
+        `patch_type` is `merge`, `strategic` or `json`, as for kubectl. Raises ApiError, also for an unknown field.
+        Raises ValueError if the patch changes a status that the apiserver would ignore; use `patch_status` for it.
         """
         if patch_type not in get_args(PatchType):
             raise ValueError(f"patch_type must be one of {', '.join(get_args(PatchType))}, not {patch_type!r}")
@@ -89,7 +89,14 @@ class AsyncCluster:
             raise ValueError(f"the apiserver ignores the status in a patch of {target}; use `patch_status`")
         scope = _scope(resource, namespace)
         return await self._client.patch(
-            resource, name, patch, scope, patch_type=patch_type, subresource=subresource, field_manager=FIELD_MANAGER
+            resource,
+            name,
+            patch,
+            scope,
+            patch_type=patch_type,
+            subresource=subresource,
+            field_manager=FIELD_MANAGER,
+            is_strict=True,
         )
 
     async def patch_status(self, target: str, status: Object, *, namespace: str = "default") -> Object:

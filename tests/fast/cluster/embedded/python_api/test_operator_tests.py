@@ -8,7 +8,7 @@ import pytest
 
 from k8sfromscratch import Cluster, simulate
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.embedded.python_api import BadRequest, InternalError, NotFound, UnknownResource
+from k8sfromscratch.embedded.python_api import ApiError, BadRequest, InternalError, NotFound, UnknownResource
 
 SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
 
@@ -51,6 +51,13 @@ def test_patches_of_each_type(cluster):
 def test_an_unknown_patch_type_is_rejected(cluster):
     with pytest.raises(ValueError, match="merge, strategic, json, not 'foo'"):
         cluster.patch("namespace/default", {}, patch_type="foo")
+
+
+def test_a_patch_with_an_unknown_field_is_rejected(cluster):
+    with pytest.raises(ApiError, match='unknown field "spce"'):
+        cluster.patch("namespace/default", {"spce": {}})
+    with pytest.raises(ApiError, match=r'unknown field "status\.phaes"'):
+        cluster.patch_status("namespace/default", {"phaes": "Active"})
 
 
 def test_a_status_is_written_with_and_without_its_subresource(cluster):
