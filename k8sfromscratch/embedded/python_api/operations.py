@@ -161,7 +161,7 @@ class AsyncCluster:
         """Disconnects a node from the apiserver. Its pods continue to run, but it reports nothing.
 
         As in a real cluster, the node is not ready after 50 s, and its pods are evicted 5 minutes later. `advance` skips
-        these waits. Raises NotFound.
+        these waits. If the Node is deleted and created again, it is connected. Raises NotFound.
         """
         await self._client.get(NODES, name)
         self._running.disconnected.add(name)

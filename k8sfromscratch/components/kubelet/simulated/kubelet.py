@@ -143,6 +143,7 @@ class SimulatedNodes:
         self._tasks = asyncio.TaskGroup()
         self._simulated: dict[str, SimulatedPod] = {}
         self._disconnected = disconnected
+        self._deleted_while_disconnected: set[str] = set()
         disconnected.on_return = self._on_return
         self._events = EventRecorder(client, "kubelet", env)
         self._informers = Informers(client, env, is_compact=True)
@@ -170,6 +171,7 @@ class SimulatedNodes:
 
     def _on_node(self, old: Object | None, new: Object | None) -> None:
         name = (new or old or {})["metadata"]["name"]
+        self._reconnect_replacement(name, old, new)
         if name in self._renewals and (new is None or labels_of(new).get(SIMULATED) == "false"):
             self._release(name)
         elif name in self._nodes:
@@ -177,6 +179,18 @@ class SimulatedNodes:
                 self._node_worker.queue.add(name)
         elif self._names is not None and new is not None and _is_adoptable(new):
             self._adopt(new, self._names)
+
+    def _reconnect_replacement(self, name: str, old: Object | None, new: Object | None) -> None:
+        """Reconnects a disconnected node when a client creates its Node again.
+
+        The deletion alone does not reconnect it, because the node would then register itself.
+        """
+        is_deleted = old is not None and (new is None or new["metadata"]["uid"] != old["metadata"]["uid"])
+        if is_deleted and name in self._disconnected:
+            self._deleted_while_disconnected.add(name)
+        if new is not None and name in self._deleted_while_disconnected:
+            self._deleted_while_disconnected.remove(name)
+            self._disconnected.remove(name)
 
     def _adopt(self, present: Object, names: set[str]) -> None:
         """Starts to simulate a Node that a client has created.

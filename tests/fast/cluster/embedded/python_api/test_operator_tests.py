@@ -249,3 +249,19 @@ def test_a_node_with_the_label_or_with_a_kubelet_is_not_simulated():
         ]
 
     simulate(scenario, seeds=[0], nodes=0)
+
+
+@pytest.mark.parametrize("name", ["node-1", "adopted"])
+def test_a_disconnected_node_that_is_created_again_becomes_ready(name):
+    async def scenario(cluster):
+        await cluster.apply(build("Node", name))
+        await cluster.wait_for(f"node/{name}", "Ready")
+        await cluster.disconnect_node(name)
+        await cluster.delete(f"node/{name}")
+        await asyncio.sleep(20)
+        with pytest.raises(NotFound):
+            await cluster.get(f"node/{name}")
+        await cluster.apply(build("Node", name))
+        await cluster.wait_for(f"node/{name}", "Ready")
+
+    simulate(scenario, seeds=[0])
