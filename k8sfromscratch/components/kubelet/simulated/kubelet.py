@@ -12,6 +12,7 @@ runs pods until it is deleted.
 """
 
 import asyncio
+import hashlib
 import heapq
 import ipaddress
 import logging
@@ -67,6 +68,8 @@ LEASES_PER_TASK = 50
 
 WORKERS_MIN, WORKERS_MAX, NODES_PER_WORKER = 4, 32, 16
 """Tasks that handle the pods of one namespace. The nodes of a large cluster report many pods at the same time."""
+
+LABEL_MAX_CHARACTERS = 63
 
 CAPACITY = {"cpu": "32", "memory": "256Gi", "ephemeral-storage": "256Gi", "pods": "110"}
 
@@ -456,6 +459,14 @@ def _owner_uid(pod: Object) -> str | None:
     return owner["uid"] if owner is not None else None
 
 
+def _build_hostname_label(name: str) -> str:
+    """Returns a node's name as the value of a label. A long name is cut, and ends with a hash that keeps it unique."""
+    if len(name) <= LABEL_MAX_CHARACTERS:
+        return name
+    suffix = f"-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+    return name[: LABEL_MAX_CHARACTERS - len(suffix)] + suffix
+
+
 def node_object(name: str, ip: str, pod_cidr: str, now: datetime) -> Object:
     """Returns the Node that the kubelet of a large machine would register."""
     moment = format_time(now)
@@ -477,7 +488,7 @@ def node_object(name: str, ip: str, pod_cidr: str, now: datetime) -> Object:
         for kind, status, reason, message in healthy
     ]
     labels = {
-        "kubernetes.io/hostname": name,
+        "kubernetes.io/hostname": _build_hostname_label(name),
         "kubernetes.io/os": "linux",
         "kubernetes.io/arch": "amd64",
         "beta.kubernetes.io/os": "linux",

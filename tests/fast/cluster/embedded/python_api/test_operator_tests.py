@@ -265,3 +265,13 @@ def test_a_disconnected_node_that_is_created_again_becomes_ready(name):
         await cluster.wait_for(f"node/{name}", "Ready")
 
     simulate(scenario, seeds=[0])
+
+
+def test_nodes_with_long_names_become_ready_with_different_hostname_labels():
+    async def scenario(cluster):
+        names = [f"{'n' * 62}.example.{ending}" for ending in ("com", "org")]
+        await cluster.apply([build("Node", name) for name in names])
+        nodes = [await cluster.wait_for(f"node/{name}", "Ready") for name in names]
+        assert len({node["metadata"]["labels"]["kubernetes.io/hostname"] for node in nodes}) == 2
+
+    simulate(scenario, seeds=[0], nodes=0)
