@@ -34,7 +34,7 @@ from k8sfromscratch.core.apiserver.admission.webhooks.review import (
 )
 from k8sfromscratch.core.cel import CelEvaluationError
 from k8sfromscratch.core.patch.json_patch import apply_json_patch
-from k8sfromscratch.core.patch.values import copy_object
+from k8sfromscratch.core.patch.values import copy_object, is_equal
 
 log = logging.getLogger(__name__)
 
@@ -205,7 +205,7 @@ class Webhooks:
             patched = apply_json_patch(sent_object, patch)
             if not isinstance(patched, dict):
                 raise errors.BadRequest("the result of the patch is not an object")
-            if patched == sent_object:
+            if is_equal(patched, sent_object):
                 return False
             changed = await self._versions.convert_back(request, sent, patched)
         except errors.ApiError as error:

@@ -190,6 +190,17 @@ def test_pytest_fail_in_a_handler_fails_the_request_and_is_logged(cluster, caplo
     assert "unexpected review" in caplog.text
 
 
+def test_a_webhook_can_change_true_to_1(cluster):
+    def mutate(review):
+        patch = json.dumps([{"op": "replace", "path": "/crew", "value": 1}])
+        return respond(review, allowed=True, patchType="JSONPatch", patch=base64.b64encode(patch.encode()).decode())
+
+    cluster.apply(define("Canoe"))
+    with cluster.serve_webhook(configure("Mutating", "/", apiGroups=["example.com"], resources=["canoes"]), mutate):
+        (canoe,) = cluster.apply(build("Canoe", "c", "example.com/v1", crew=True))
+    assert json.dumps(canoe["crew"]) == "1"
+
+
 def test_a_webhook_on_virtual_time():
     async def scenario(cluster):
         async with cluster.serve_webhook(configure("Validating", "/"), deny):
