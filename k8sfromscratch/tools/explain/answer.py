@@ -1,6 +1,7 @@
 """Selects the function that explains a kind. Any other kind is explained by its deletion and its conditions."""
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 
 from k8sfromscratch.api.conditions import conditions_of
@@ -31,7 +32,7 @@ from k8sfromscratch.tools.explain.pods import explain_pod
 from k8sfromscratch.tools.explain.services import explain_service
 from k8sfromscratch.tools.explain.start_order import explain_needs
 from k8sfromscratch.tools.explain.storage import explain_claim
-from k8sfromscratch.tools.explain.types import Explanation, Snapshot, as_sentence, describe_count
+from k8sfromscratch.tools.explain.types import Explanation, Snapshot, add_namespace, as_sentence, describe_count
 from k8sfromscratch.tools.explain.workloads import explain_autoscaler, explain_cron_job, explain_job, explain_workload
 
 Explainer = Callable[[Object, Snapshot], Explanation]
@@ -72,7 +73,11 @@ _BUILT_IN = {resource.group_resource: resource for resource in reversed(RESOURCE
 
 def explain(resource: Resource, obj: Object, snapshot: Snapshot) -> Explanation:
     """Explains any object, also a custom resource. `resource` may come from the discovery of another cluster."""
-    resource = _BUILT_IN.get(resource.group_resource, resource)
+    explanation = _select_explanation(_BUILT_IN.get(resource.group_resource, resource), obj, snapshot)
+    return replace(explanation, remedy=add_namespace(explanation.remedy, objects.namespace(obj)))
+
+
+def _select_explanation(resource: Resource, obj: Object, snapshot: Snapshot) -> Explanation:
     if is_deleting(obj):
         return explain_deletion(resource, obj, snapshot)
     explainer = EXPLAINERS.get(resource, partial(_explain_conditions, resource))

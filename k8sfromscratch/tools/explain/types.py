@@ -1,5 +1,6 @@
 """The question and the answer of an explanation: `Snapshot` contains the objects, `Explanation` the cause."""
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -8,6 +9,11 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import EVENTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
+
+_COMMAND = re.compile(r"`((?:kubectl|kfs) [^`]*)`")
+_NEEDS_NO_NAMESPACE = re.compile(
+    r"--namespace|`kfs why node/|`kubectl (uncordon|api-resources|\w+ (apiservices|nodes?|storageclass|resourceslices))"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,3 +96,14 @@ def as_sentence(text: str) -> str:
     """Returns a message of a component as the end of a sentence: one line that ends with a period."""
     line = " ".join(text.split())
     return line if line.endswith((".", "!", "?")) else f"{line}."
+
+
+def add_namespace(remedy: str, namespace: str | None) -> str:
+    """Adds the namespace to the commands of a remedy. Without it, they could change another object of the same name."""
+    if namespace in (None, "", "default"):
+        return remedy
+
+    def complete(command: re.Match[str]) -> str:
+        return command[0] if _NEEDS_NO_NAMESPACE.search(command[0]) else f"`{command[1]} --namespace={namespace}`"
+
+    return _COMMAND.sub(complete, remedy)

@@ -29,6 +29,7 @@ from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
 from k8sfromscratch.core.telemetry.log_lines import NS, Line
+from k8sfromscratch.tools.explain.types import add_namespace
 from k8sfromscratch.tools.inspection.connection import Connection, with_connection
 from k8sfromscratch.tools.inspection.errors import InspectionError, describe_error
 from k8sfromscratch.tools.inspection.log_sources import ContainerLog, Extent, JournalLog, LogSource, report
@@ -207,7 +208,9 @@ class _Selection:
         if pods and wanted is not None and wanted not in present:
             yield f'no container has the name "{wanted}"; the pods have {", ".join(sorted(present))}'
         elif pods and not has_sources:
-            yield f"no container has started yet: `kfs why pod/{pods[0]['metadata']['name']}` explains the reason"
+            metadata = pods[0]["metadata"]
+            remedy = add_namespace(f"`kfs why pod/{metadata['name']}` explains the reason", metadata["namespace"])
+            yield f"no container has started yet: {remedy}"
 
     async def list_journals(self) -> list[LogSource]:
         """Returns the journals of the nodes in --node. The name `all` stands for all nodes."""

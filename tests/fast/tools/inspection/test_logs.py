@@ -109,7 +109,9 @@ def test_a_pod_that_cannot_start_is_reported(pods: BlockingCluster, capsys: pyte
     waiting = pod("waiting-0", "never")
     waiting["spec"]["nodeSelector"] = {"no": "node"}
     pods.apply(waiting, namespace=NAMESPACE)
-    expected = "kfs: no container has started yet: `kfs why pod/waiting-0` explains the reason\n"
+    expected = (
+        f"kfs: no container has started yet: `kfs why pod/waiting-0 --namespace={NAMESPACE}` explains the reason\n"
+    )
     assert read(pods, capsys, "-l", "app=waiting") == (1, [], expected)
     pods.delete("pod/waiting-0", namespace=NAMESPACE)
 

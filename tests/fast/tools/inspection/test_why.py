@@ -242,7 +242,7 @@ SITUATIONS = (
         ),
         "pod/web",
         "Pod web cannot be scheduled: all 2 nodes didn't match PersistentVolume's node affinity.",
-        "Run `kfs why pvc/data`: the pod can only run on nodes that its volumes can reach.",
+        "Run `kfs why pvc/data --namespace=volume-on-other-node`: the pod can only run on nodes that its volumes can reach.",
     ),
     Situation(
         "quota",
@@ -299,7 +299,7 @@ SITUATIONS = (
         (deployment(f"serviceAccountName: robot, containers: [{CONTAINER}]"),),
         "deployment/web",
         "Deployment web has 0 of 1 ready pods, because the service account robot does not exist.",
-        "Run `kubectl create serviceaccount robot`",
+        "Run `kubectl create serviceaccount robot --namespace=service-account`",
     ),
     Situation(
         "runtime-class",
@@ -320,7 +320,7 @@ SITUATIONS = (
         (deployment(replicas=0),),
         "deploy/web",
         "Deployment web runs no pods, because its number of replicas is 0.",
-        "Run `kubectl scale deployment web --replicas=1`.",
+        "Run `kubectl scale deployment web --replicas=1 --namespace=no-replicas`.",
     ),
     Situation(
         "crash",
