@@ -127,16 +127,17 @@ class AsyncCluster:
         bool. For `deleted`, returns the object's last state, or an empty dict if it did not exist.
         Raises NotInTime, whose text shows the object's conditions and events.
         """
+        __tracebackhide__ = True  # pytest shows the test's line and the error, without our frames
         resource, name = await self._resolve(target)
         scope = _scope(resource, namespace)
         try:
             async with asyncio.timeout(timeout_s):
                 return await self._watched(resource, name, scope, _predicate(condition))
-        except TimeoutError as error:
+        except TimeoutError:
             state = await describe_object(self._client, resource, name, scope)
             wanted = condition if isinstance(condition, str) else "in the expected state"
             problem = "does not exist" if condition == "exists" else f"is not {wanted}"
-            raise NotInTime(f"{target} {problem} after {timeout_s:g} s\n{state}") from error
+            raise NotInTime(f"{target} {problem} after {timeout_s:g} s\n{state}") from None
 
     async def describe(self, namespace: str = "default") -> str:
         """Returns text with all objects in a namespace, their conditions, and its events."""

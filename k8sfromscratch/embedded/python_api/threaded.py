@@ -16,7 +16,7 @@ import uvloop
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.kubelet.simulation.faults import Faults
-from k8sfromscratch.embedded.python_api.errors import ClusterEnded
+from k8sfromscratch.embedded.python_api.errors import ClusterEnded, NotInTime
 from k8sfromscratch.embedded.python_api.manifests import Manifest
 from k8sfromscratch.embedded.python_api.operations import AsyncCluster, Condition, PatchType
 from k8sfromscratch.embedded.python_api.webhooks import Handlers
@@ -76,7 +76,13 @@ class BlockingCluster:
     def wait_for(
         self, target: str, condition: Condition = "exists", *, namespace: str = "default", timeout_s: float = 30.0
     ) -> Object:
-        return self.call(lambda cluster: cluster.wait_for(target, condition, namespace=namespace, timeout_s=timeout_s))
+        __tracebackhide__ = True  # pytest shows the test's line and the error, without our frames
+        try:
+            return self.call(
+                lambda cluster: cluster.wait_for(target, condition, namespace=namespace, timeout_s=timeout_s)
+            )
+        except NotInTime as error:
+            raise error.with_traceback(None) from None
 
     def describe(self, namespace: str = "default") -> str:
         return self.call(lambda cluster: cluster.describe(namespace))

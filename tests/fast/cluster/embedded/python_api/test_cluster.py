@@ -88,6 +88,8 @@ def test_a_wait_that_fails_explains_the_object(cluster: BlockingCluster) -> None
     with pytest.raises(NotInTime, match="Insufficient cpu") as caught:
         cluster.wait_for("pod/big", "Ready", timeout_s=0.1)
     assert isinstance(caught.value, TimeoutError) and "FailedScheduling" in str(caught.value)
+    report = str(caught.getrepr())
+    assert "operations.py" not in report and "threaded.py" not in report and "CancelledError" not in report
     with pytest.raises(NotInTime, match=r"^configmap/none does not exist after"):
         cluster.wait_for("configmap/none", timeout_s=0.1)
 
