@@ -27,7 +27,7 @@ def main() -> None:
     files = [SOURCES / "index.html", SOURCES / "vite.config.ts", SOURCES / "tsconfig.json", *SOURCES.glob("src/**/*")]
     if has_packages and is_newer(PAGE, [INSTALLED, *files]):
         return
-    print("Building the web console …", file=sys.stderr, flush=True)
+    print("Building the web console, with packages from npm's registry …", file=sys.stderr, flush=True)
     # While pip builds a wheel, PYTHONPATH hides the packages of each Python environment.
     variables = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     if not has_suitable_node():

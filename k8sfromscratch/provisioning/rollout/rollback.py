@@ -67,7 +67,7 @@ def _run(deployment: Deployment) -> None:
         )
         raise StepFailed(f"{error}\n{result}") from error
     release = histories[names[-1]].earlier or histories[names[-1]].current
-    deployment.report.notify(f"The cluster runs {release} again. The next deployment installs this host's version")
+    deployment.report.notify(f"The cluster runs {release} again. The next `apply` installs your computer's version.")
     confirm(deployment)
 
 
