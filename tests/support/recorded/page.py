@@ -59,6 +59,9 @@ with a sample of them. Webhooks and issuers give 250 unusual responses. The verd
 |---|---|
 """
 _CONTROLLERS = """
+Our apiserver caches the results of a conversion webhook. It converts an object once for each requested version, and
+again after the object has changed. Upstream calls the webhook for each GET that needs a conversion.
+
 ## Controllers and scheduler
 
 The tests also run the scenarios of `tests/support/oracle/scenarios` with our controllers and our scheduler. They compare objects,
