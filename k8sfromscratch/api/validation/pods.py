@@ -29,13 +29,13 @@ from k8sfromscratch.api.validation.field import (
     too_long,
 )
 from k8sfromscratch.api.validation.metadata import validate_annotations, validate_labels
-from k8sfromscratch.api.validation.pod_annotations import (
+from k8sfromscratch.api.validation.pod_claims import validate_pod_claims
+from k8sfromscratch.api.validation.pod_resize import validate_pod_resize, validate_resize_policies
+from k8sfromscratch.api.validation.security import (
+    validate_pod_security,
     validate_profile_annotations,
     validate_profile_annotations_update,
 )
-from k8sfromscratch.api.validation.pod_claims import validate_pod_claims
-from k8sfromscratch.api.validation.pod_resize import validate_pod_resize, validate_resize_policies
-from k8sfromscratch.api.validation.security import validate_pod_security
 from k8sfromscratch.api.validation.selectors import (
     validate_label_selector,
     validate_node_selector,
