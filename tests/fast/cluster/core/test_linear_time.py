@@ -112,7 +112,8 @@ def rewrite_odd_page(part: str, size: int) -> Work:
 CASES: dict[str, tuple[int, Callable[[int], Work]]] = {
     "duplicate key": (1000, parse_duplicate),
     "duplicate key below a long key": (2000, lambda n: parse_duplicate(n, "k" * 50 * n)),
-    "unknown fields": (1000, lambda n: partial(schema.check, PODS, dict.fromkeys(words(n), 1))),
+    # Above 4,000 fields, the errors need new pages of memory, whose cost depends on the machine.
+    "unknown fields": (400, lambda n: partial(schema.check, PODS, dict.fromkeys(words(n), 1))),
     "kubectl apply of one variable": (
         200,
         lambda n: patch(pod({"env": named(n)}), pod({"$setElementOrder/env": named(n), "env": named(1, value="x")})),
