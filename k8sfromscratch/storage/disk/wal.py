@@ -9,6 +9,9 @@
 
 Each segment begins with the hard state. Earlier segments can therefore be deleted when their entries are in the
 database file and not needed for slow members. Sequence numbers have no gaps, so a missing segment is detected.
+
+The open segment ends with padding: zeros that the next frames overwrite. Their syncs then change neither the file's size
+nor its blocks, so the file system need not write its journal too. On ext4, this saves a third of a sync's time.
 """
 
 import fcntl
@@ -16,6 +19,7 @@ import os
 import struct
 import threading
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
@@ -30,6 +34,9 @@ __all__ = ["Found", "Wal", "WalError"]
 
 SEGMENT_BYTES = 64 * 1024 * 1024
 """The size from which on a new segment is started. The value is etcd's."""
+PADDING_BYTES = 128 * 1024
+SMALL_FRAME_BYTES = PADDING_BYTES // 8
+"""Larger frames add no padding: writing the zeros would cost more than their few syncs gain."""
 
 ENTRY, HARD_STATE, RESTART = 1, 2, 3
 _ENTRY_RECORD = struct.Struct("<IBQQB")
@@ -69,7 +76,8 @@ class Wal:
         self._file = -1
         self._lock = -1
         self._size, self._salt = 0, b""
-        """The size and salt of the current segment."""
+        """The size of the current segment without its padding, and its salt."""
+        self._padding_bytes = 0
         self._state = HardState()
         self.reserve = Reserve()
         self.next_index = 1
@@ -130,7 +138,8 @@ class Wal:
         else:
             last = self._segments[-1].path
             self._size, self._salt = last.stat().st_size, frames.read_salt(last, last=True)
-            self._file = os.open(last, os.O_WRONLY | os.O_APPEND)
+            self._file = os.open(last, os.O_WRONLY)
+            os.lseek(self._file, self._size, os.SEEK_SET)
 
     # Writing
 
@@ -174,6 +183,8 @@ class Wal:
             self._segments.pop(0).path.unlink()
 
     def close(self) -> None:
+        with suppress(OSError):  # the next start removes it
+            self._remove_padding()
         self._close_segment()
         if self._lock >= 0:
             os.close(self._lock)
@@ -181,11 +192,24 @@ class Wal:
 
     def _write(self, body: bytes) -> None:
         data = frames.encode_frame(body, self._salt, self._size)
-        _write_all(self._file, data)
+        if self._is_synced and self._padding_bytes < len(data) <= SMALL_FRAME_BYTES:
+            self._padding_bytes = len(data) + PADDING_BYTES
+            _write_all(self._file, data + bytes(PADDING_BYTES))
+            os.lseek(self._file, -PADDING_BYTES, os.SEEK_CUR)
+        else:
+            _write_all(self._file, data)
         self.syncing.set()
         if self._is_synced:
             _sync(self._file)
         self._size += len(data)
+        self._padding_bytes = max(self._padding_bytes - len(data), 0)
+
+    def _remove_padding(self) -> None:
+        """Only the last segment may have padding, so this must be on the disk before another one exists."""
+        if self._padding_bytes:
+            self._padding_bytes = 0
+            os.ftruncate(self._file, self._size)
+            os.fsync(self._file)
 
     def _close_segment(self) -> None:
         if self._file >= 0:
@@ -193,9 +217,10 @@ class Wal:
             self._file = -1
 
     def _new_segment(self, sequence: int, body: bytes = b"") -> None:
+        self._remove_padding()
         self._close_segment()
         path = self._folder / f"{sequence:016x}-{self.next_index:016x}.wal"
-        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND, 0o600)
+        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         header, self._salt = frames.new_header()
         _write_all(self._file, header)
         self._size = len(header)

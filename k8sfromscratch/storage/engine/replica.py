@@ -13,7 +13,7 @@ The exception is the commit of a change of members: it is synced before anybody 
 and a member that forgot the removal in a crash could need its vote.
 
 A single member syncs a single entry directly in the event loop if its disk was fast the last time. Using the thread
-would double the time (70 µs of 200). Only requests that arrive in this time wait, and together they become one frame,
+would add about 70 µs. Only requests that arrive in this time wait, and together they become one frame,
 which the thread writes.
 
     invariant: after a failed write, nothing more is sent, applied or acknowledged, because the disk's content is unknown

@@ -71,6 +71,59 @@ def test_damage_before_the_last_frame_is_reported_with_its_position(tmp_path: Pa
             read(tmp_path)
 
 
+def write_until_a_crash(folder: Path, batches: list[list[bytes]]) -> tuple[Path, bytes]:
+    """Returns the segment, and its content before the log was closed."""
+    log, _ = opened(folder)
+    for batch in batches:
+        log.append(entries(log.next_index, batch), None)
+    (segment,) = folder.glob("*.wal")
+    content = segment.read_bytes()
+    log.close()
+    return segment, content
+
+
+@pytest.mark.parametrize(("entry_bytes", "sizes_max"), [(100, 1), (1000, 2), (10_000, 20)])
+def test_few_small_frames_change_the_size_of_the_file(tmp_path: Path, entry_bytes: int, sizes_max: int) -> None:
+    log, _ = opened(tmp_path)
+    (segment,) = tmp_path.glob("*.wal")
+    sizes = set()
+    for _ in range(200):
+        log.append(entries(log.next_index, [b"x" * entry_bytes]), None)
+        sizes.add(segment.stat().st_size)
+    log.close()
+    assert len(sizes) <= sizes_max
+    assert read(tmp_path) == [(index, b"x" * entry_bytes) for index in range(1, 201)]
+
+
+def test_frames_of_all_sizes_follow_each_other(tmp_path: Path) -> None:
+    sizes = [1, wal.PADDING_BYTES - 200, 500, wal.SMALL_FRAME_BYTES, 2 * wal.PADDING_BYTES, wal.SMALL_FRAME_BYTES, 0, 1]
+    segment, padded = write_until_a_crash(tmp_path, [[b"x" * size] for size in sizes])
+    closed = segment.read_bytes()
+    assert closed.endswith(b"x") and padded.endswith(b"\0") and padded.rstrip(b"\0") == closed
+    segment.write_bytes(padded)
+    assert [len(data) for _, data in read(tmp_path)] == sizes
+    assert segment.read_bytes() == closed
+
+
+def test_torn_frame_before_the_padding_is_cut_off(tmp_path: Path) -> None:
+    """The disk may have written the beginning or the end of the frame."""
+    segment, padded = write_until_a_crash(tmp_path, BATCHES)
+    start, end = padded.rindex(frames.MAGIC), segment.stat().st_size
+    for cut in range(start + 1, end):
+        for first, last in ((start, cut), (cut, end)):
+            segment.write_bytes(padded[:first] + bytes(last - first) + padded[last:])
+            assert read(tmp_path) == ALL[:4], (first, last)
+            assert segment.read_bytes() == padded[:start]
+
+
+def test_padding_does_not_hide_damage_before_the_last_frame(tmp_path: Path) -> None:
+    segment, padded = write_until_a_crash(tmp_path, BATCHES)
+    for flipped in range(padded.rindex(frames.MAGIC)):
+        segment.write_bytes(padded[:flipped] + bytes([padded[flipped] ^ 0xFF]) + padded[flipped + 1 :])
+        with pytest.raises(WalError, match=str(segment)):
+            read(tmp_path)
+
+
 def test_append_after_a_repaired_end(tmp_path: Path) -> None:
     write(tmp_path, BATCHES)
     (segment,) = tmp_path.glob("*.wal")
