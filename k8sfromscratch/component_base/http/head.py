@@ -8,7 +8,7 @@ from urllib.parse import unquote, unquote_plus
 
 import httptools
 
-from k8sfromscratch.api.bounded_cache import BoundedCache, cached
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.component_base.http.messages import Response
 
@@ -94,7 +94,6 @@ def response_head(response: Response, date: bytes, *, length: int | None, keep_a
     return b"".join(parts)
 
 
-@cached()
 def _line(name: str, value: str) -> bytes:
     """Returns the line of one header. Replaces line breaks in the value, which would start another header."""
     return f"{name}: {value}\r\n".replace("\r", " ").replace("\n", " ").rstrip().encode(errors=_RAW) + b"\r\n"

@@ -22,7 +22,7 @@ from k8sfromscratch.components.apiserver.audit.record import RequestAudit
 from k8sfromscratch.components.apiserver.audit.webhook import Webhook
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
-from k8sfromscratch.core.apiserver.audit.policy import Policy
+from k8sfromscratch.core.apiserver.audit.policy import CachedPolicy, Policy
 from k8sfromscratch.core.configuration import ConfigurationError
 
 log = logging.getLogger(__name__)
@@ -44,7 +44,7 @@ class Backend(Protocol):
 
 class Auditor:
     def __init__(self, policy: Policy, backends: Sequence[Backend], env: Env, registry: CollectorRegistry) -> None:
-        self.policy, self.backends = policy, tuple(backends)
+        self.policy, self.backends = CachedPolicy(policy), tuple(backends)
         self.clock, self._env = env.clock, env
         self._events = Counter(
             "apiserver_audit_event", "Audit events generated and sent to the audit backends.", registry=registry

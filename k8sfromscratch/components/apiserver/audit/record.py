@@ -29,7 +29,7 @@ from k8sfromscratch.components.apiserver.requests.negotiation import (
 from k8sfromscratch.components.apiserver.requests.pieces import Pieces
 from k8sfromscratch.components.apiserver.requests.work_size import is_heavy
 from k8sfromscratch.core.apiserver.audit import event as parts
-from k8sfromscratch.core.apiserver.audit.policy import Outcome, Policy, Stage
+from k8sfromscratch.core.apiserver.audit.policy import CachedPolicy, Outcome, Stage
 from k8sfromscratch.core.apiserver.authz.types import Decision, UserInfo
 
 NOBODY = UserInfo("")
@@ -42,7 +42,7 @@ _STATUS = b'{"kind":"Status"'
 class Sink(Protocol):
     """The audit log, which receives the events of a record."""
 
-    policy: Policy
+    policy: CachedPolicy
     clock: Clock
 
     def new_id(self) -> str: ...

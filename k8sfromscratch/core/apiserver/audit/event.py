@@ -7,6 +7,7 @@ import ipaddress
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
 
@@ -114,9 +115,8 @@ def describe_authentication_failure(headers: Mapping[str, str], has_certificate:
     return f"Authentication failed, attempted: {', '.join(attempted)}"
 
 
+@cached()
 def _is_ip(text: str) -> bool:
-    if not text:  # the usual case; the parser would build three exceptions
-        return False
     try:
         ipaddress.ip_address(text)
     except ValueError:

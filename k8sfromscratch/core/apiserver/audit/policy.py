@@ -14,6 +14,7 @@ from typing import Literal, NamedTuple
 
 from pydantic import Field, field_validator, model_validator
 
+from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.core.apiserver.authz.types import Attributes
 from k8sfromscratch.core.configuration_model import ConfigurationModel
 
@@ -125,6 +126,25 @@ class Policy(ConfigurationModel):
                 )
                 return Outcome(rule.level, frozenset((*self.omit_stages, *rule.omit_stages)), omit_managed_fields)
         return Outcome("None")
+
+
+class CachedPolicy:
+    """Evaluates a policy once for all requests that are equal in the fields that its rules use."""
+
+    def __init__(self, policy: Policy) -> None:
+        self._policy = policy
+        self._outcomes = BoundedCache[tuple[str | None, ...], Outcome]()
+        self._names = {name for rule in policy.rules for each in rule.resources for name in each.resource_names}
+
+    def evaluate(self, a: Attributes) -> Outcome:
+        name = a.name if a.name in self._names else None
+        path = "" if a.is_resource else a.path
+        key = (a.verb, a.namespace, a.group, a.resource, a.subresource, name, path, a.user.name, *a.user.groups)
+        outcome = self._outcomes.get(key)
+        if outcome is None:
+            outcome = self._policy.evaluate(a)
+            self._outcomes.put(key, outcome)
+        return outcome
 
 
 def _matches_path(path: str, pattern: str) -> bool:

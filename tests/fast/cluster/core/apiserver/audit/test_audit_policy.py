@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.apiserver.audit.policy import Policy
+from k8sfromscratch.core.apiserver.audit.policy import CachedPolicy, Outcome, Policy
 from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
 from k8sfromscratch.core.configuration import ConfigurationError
 
@@ -62,6 +62,40 @@ MATCHES: list[tuple[dict[str, Any], Attributes, bool]] = [
 def test_a_rule_matches_by_all_its_fields(rule: dict[str, Any], request_: Attributes, matches: bool) -> None:
     level = Policy.parse(policy({"level": "Metadata", **rule})).evaluate(request_).level
     assert level == ("Metadata" if matches else "None")
+
+
+@pytest.mark.parametrize("rule", [rule for rule, _, _ in MATCHES])
+def test_the_cache_changes_no_outcome(rule: dict[str, Any]) -> None:
+    parsed = Policy.parse(policy({"level": "Metadata", **rule}))
+    changes: dict[str, Any] = {
+        "user": [ANN, UserInfo("bob", ANN.groups), UserInfo("ann", ("ops",))],
+        "verb": ["get", "watch"],
+        "namespace": ["", "default"],
+        "group": ["", "apps"],
+        "subresource": ["", "log", "scale"],
+        "name": ["", "leader"],
+        "path": ["/healthz", "/version"],
+    }
+    cached = CachedPolicy(parsed)
+    for _, request, _ in MATCHES:
+        for field, values in changes.items():
+            for value in values:
+                changed = request._replace(**{field: value})
+                assert cached.evaluate(changed) == parsed.evaluate(changed), changed
+
+
+def test_objects_that_no_rule_names_share_one_evaluation(monkeypatch: pytest.MonkeyPatch) -> None:
+    cached = CachedPolicy(Policy.parse(policy({"level": "Metadata"})))
+    evaluated: list[Attributes] = []
+
+    def evaluate(_: Policy, request: Attributes) -> Outcome:
+        evaluated.append(request)
+        return Outcome("Metadata")
+
+    monkeypatch.setattr(Policy, "evaluate", evaluate)
+    for name in "abc":
+        cached.evaluate(get("pods", name=name)._replace(path=f"/api/v1/namespaces/default/pods/{name}"))
+    assert len(evaluated) == 1
 
 
 def test_the_first_matching_rule_applies_and_omitted_stages_are_combined() -> None:
