@@ -7,7 +7,7 @@
 The header checksum is the CRC-32 of salt, position in the file, and the twelve bytes before it.
 
 A frame is synced before the next one is written. A crash can therefore only tear the last frame, which was never
-acknowledged and is cut off. Zeros may follow it in the last segment. A damaged frame that is followed by another one
+acknowledged and is cut off. Padding may follow it in the last segment. A damaged frame that is followed by another one
 is a sign of corruption, and reading fails.
 
 The header contains the frame's length. If the header is damaged, too, the following bytes are searched for frames.
@@ -23,6 +23,8 @@ from pathlib import Path
 
 MAGIC = b"kfsF"
 FORMAT = b"kfslog3\n"
+PADDING = b"\xff"
+"""Not zero, because a faulty disk can replace the last frames by zeros."""
 
 HEADER = struct.Struct("<8s8sI")
 RECORD = struct.Struct("<IB")
@@ -66,7 +68,7 @@ def encode_frame(body: bytes, salt: bytes, at: int) -> bytes:
 def records(path: Path, *, last: bool) -> Iterator[tuple[int, bytes]]:
     """Yields (kind, payload) of all records. Raises WalError.
 
-    In the last segment, it cuts off a torn frame and zeros at the end, and writes the last valid frame again.
+    In the last segment, it cuts off a torn frame and padding at the end, and writes the last valid frame again.
     """
     salt = read_salt(path, last=last)
     if not salt:
@@ -76,7 +78,7 @@ def records(path: Path, *, last: bool) -> Iterator[tuple[int, bytes]]:
     while at < len(data):
         size, body = _frame_at(data, at, salt)
         if body is None:
-            torn = not data[at + size :].strip(b"\0") if size else not _frame_behind(data, at + 1, salt)
+            torn = not data[at + size :].strip(PADDING) if size else not _frame_behind(data, at + 1, salt)
             if not last or not torn:
                 raise WalError(
                     f"{path}: the frame at byte {at} is damaged but followed by valid ones, so the file was changed or"

@@ -10,12 +10,13 @@
 Each segment begins with the hard state. Earlier segments can therefore be deleted when their entries are in the
 database file and not needed for slow members. Sequence numbers have no gaps, so a missing segment is detected.
 
-The open segment ends with padding: zeros that the next frames overwrite. Their syncs then change neither the file's size
+The last segment ends with padding, which the next frames overwrite. Their syncs then change neither the file's size
 nor its blocks, so the file system need not write its journal too. On ext4, this saves a third of a sync's time.
 """
 
 import fcntl
 import os
+import shutil
 import struct
 import threading
 from collections.abc import Sequence
@@ -36,7 +37,9 @@ SEGMENT_BYTES = 64 * 1024 * 1024
 """The size from which on a new segment is started. The value is etcd's."""
 PADDING_BYTES = 128 * 1024
 SMALL_FRAME_BYTES = PADDING_BYTES // 8
-"""Larger frames add no padding: writing the zeros would cost more than their few syncs gain."""
+"""Larger frames add no padding: writing it would cost more than their few syncs gain."""
+FREE_BYTES_MIN = 16 * 1024 * 1024
+"""On a disk with less room, the log adds no padding."""
 
 ENTRY, HARD_STATE, RESTART = 1, 2, 3
 _ENTRY_RECORD = struct.Struct("<IBQQB")
@@ -183,8 +186,7 @@ class Wal:
             self._segments.pop(0).path.unlink()
 
     def close(self) -> None:
-        with suppress(OSError):  # the next start removes it
-            self._remove_padding()
+        """Leaves the padding, because a truncation would also free the reserve."""
         self._close_segment()
         if self._lock >= 0:
             os.close(self._lock)
@@ -193,16 +195,22 @@ class Wal:
     def _write(self, body: bytes) -> None:
         data = frames.encode_frame(body, self._salt, self._size)
         if self._is_synced and self._padding_bytes < len(data) <= SMALL_FRAME_BYTES:
-            self._padding_bytes = len(data) + PADDING_BYTES
-            _write_all(self._file, data + bytes(PADDING_BYTES))
-            os.lseek(self._file, -PADDING_BYTES, os.SEEK_CUR)
-        else:
-            _write_all(self._file, data)
+            self._add_padding()
+        _write_all(self._file, data)
         self.syncing.set()
         if self._is_synced:
             _sync(self._file)
         self._size += len(data)
         self._padding_bytes = max(self._padding_bytes - len(data), 0)
+
+    def _add_padding(self) -> None:
+        """The padding has its own sync. Otherwise, a power failure could leave zeros after a torn frame."""
+        if shutil.disk_usage(self._folder).free < FREE_BYTES_MIN:
+            return
+        with suppress(OSError):  # the frame may still fit, for example into a quota
+            end = self._size + self._padding_bytes
+            self._padding_bytes += os.pwrite(self._file, frames.PADDING * PADDING_BYTES, end)
+        _sync(self._file)
 
     def _remove_padding(self) -> None:
         """Only the last segment may have padding, so this must be on the disk before another one exists."""

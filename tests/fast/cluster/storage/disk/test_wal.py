@@ -1,5 +1,6 @@
 """The write-ahead log repairs the effects of a crash and rejects any other damage."""
 
+import errno
 import os
 from pathlib import Path
 
@@ -23,11 +24,20 @@ def entries(first: int, payloads: list[bytes], term: int = 1) -> list[Entry]:
     return [Entry(term, first + at, payload) for at, payload in enumerate(payloads)]
 
 
-def write(folder: Path, batches: list[list[bytes]]) -> None:
+def write_with_padding(folder: Path, batches: list[list[bytes]]) -> tuple[Path, bytes]:
+    """Returns the last segment and its content."""
     log, _ = opened(folder)
     for batch in batches:
         log.append(entries(log.next_index, batch), None)
     log.close()
+    segment = max(folder.glob("*.wal"))
+    return segment, segment.read_bytes()
+
+
+def write(folder: Path, batches: list[list[bytes]]) -> None:
+    """Leaves a log without padding, like one whose frames are large."""
+    segment, padded = write_with_padding(folder, batches)
+    segment.write_bytes(padded.rstrip(frames.PADDING))
 
 
 def read(folder: Path, after: int = 0) -> list[tuple[int, bytes]]:
@@ -71,17 +81,6 @@ def test_damage_before_the_last_frame_is_reported_with_its_position(tmp_path: Pa
             read(tmp_path)
 
 
-def write_until_a_crash(folder: Path, batches: list[list[bytes]]) -> tuple[Path, bytes]:
-    """Returns the segment, and its content before the log was closed."""
-    log, _ = opened(folder)
-    for batch in batches:
-        log.append(entries(log.next_index, batch), None)
-    (segment,) = folder.glob("*.wal")
-    content = segment.read_bytes()
-    log.close()
-    return segment, content
-
-
 @pytest.mark.parametrize(("entry_bytes", "sizes_max"), [(100, 1), (1000, 2), (10_000, 20)])
 def test_few_small_frames_change_the_size_of_the_file(tmp_path: Path, entry_bytes: int, sizes_max: int) -> None:
     log, _ = opened(tmp_path)
@@ -97,31 +96,49 @@ def test_few_small_frames_change_the_size_of_the_file(tmp_path: Path, entry_byte
 
 def test_frames_of_all_sizes_follow_each_other(tmp_path: Path) -> None:
     sizes = [1, wal.PADDING_BYTES - 200, 500, wal.SMALL_FRAME_BYTES, 2 * wal.PADDING_BYTES, wal.SMALL_FRAME_BYTES, 0, 1]
-    segment, padded = write_until_a_crash(tmp_path, [[b"x" * size] for size in sizes])
-    closed = segment.read_bytes()
-    assert closed.endswith(b"x") and padded.endswith(b"\0") and padded.rstrip(b"\0") == closed
-    segment.write_bytes(padded)
+    segment, padded = write_with_padding(tmp_path, [[b"x" * size] for size in sizes])
+    assert padded.endswith(frames.PADDING)
     assert [len(data) for _, data in read(tmp_path)] == sizes
-    assert segment.read_bytes() == closed
+    assert segment.read_bytes() == padded.rstrip(frames.PADDING)
 
 
 def test_torn_frame_before_the_padding_is_cut_off(tmp_path: Path) -> None:
     """The disk may have written the beginning or the end of the frame."""
-    segment, padded = write_until_a_crash(tmp_path, BATCHES)
-    start, end = padded.rindex(frames.MAGIC), segment.stat().st_size
+    segment, padded = write_with_padding(tmp_path, BATCHES)
+    start, end = padded.rindex(frames.MAGIC), len(padded.rstrip(frames.PADDING))
     for cut in range(start + 1, end):
         for first, last in ((start, cut), (cut, end)):
-            segment.write_bytes(padded[:first] + bytes(last - first) + padded[last:])
+            segment.write_bytes(padded[:first] + frames.PADDING * (last - first) + padded[last:])
             assert read(tmp_path) == ALL[:4], (first, last)
             assert segment.read_bytes() == padded[:start]
 
 
+def test_torn_padding_is_cut_off(tmp_path: Path) -> None:
+    segment, padded = write_with_padding(tmp_path, BATCHES)
+    for torn in (padded + bytes(4096), padded.rstrip(frames.PADDING) + bytes(4096) + frames.PADDING):
+        segment.write_bytes(torn)
+        assert read(tmp_path) == ALL
+
+
 def test_padding_does_not_hide_damage_before_the_last_frame(tmp_path: Path) -> None:
-    segment, padded = write_until_a_crash(tmp_path, BATCHES)
-    for flipped in range(padded.rindex(frames.MAGIC)):
-        segment.write_bytes(padded[:flipped] + bytes([padded[flipped] ^ 0xFF]) + padded[flipped + 1 :])
+    segment, padded = write_with_padding(tmp_path, BATCHES)
+    start, end = padded.rindex(frames.MAGIC), len(padded.rstrip(frames.PADDING))
+    flipped = [padded[:at] + bytes([padded[at] ^ 0xFF]) + padded[at + 1 :] for at in range(start)]
+    within = padded.index(b"c" * 100)
+    zeroed = padded[:within] + bytes(end - within) + padded[end:]
+    for damaged in (*flipped, zeroed):
+        segment.write_bytes(damaged)
         with pytest.raises(WalError, match=str(segment)):
             read(tmp_path)
+
+
+def test_frames_are_written_if_the_padding_does_not_fit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> int:
+        raise OSError(errno.EDQUOT, "Disk quota exceeded")
+
+    monkeypatch.setattr(os, "pwrite", refuse)
+    write_with_padding(tmp_path, BATCHES)
+    assert read(tmp_path) == ALL
 
 
 def test_append_after_a_repaired_end(tmp_path: Path) -> None:
@@ -238,9 +255,7 @@ def test_torn_frame_that_contains_a_copy_of_a_log_is_cut_off(tmp_path: Path) -> 
     (segment,) = tmp_path.glob("*.wal")
     copy = segment.read_bytes()
     before = segment.stat().st_size
-    log, _ = opened(tmp_path)
-    log.append(entries(6, [copy * 2 + b"the end"]), None)
-    log.close()
+    write(tmp_path, [[copy * 2 + b"the end"]])
     whole = segment.read_bytes()
     for torn in (
         whole[:-1],
