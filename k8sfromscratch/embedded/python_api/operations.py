@@ -84,6 +84,7 @@ class AsyncCluster:
         """
         if patch_type not in get_args(PatchType):
             raise ValueError(f"patch_type must be one of {', '.join(get_args(PatchType))}, not {patch_type!r}")
+        _check_shape(patch, patch_type)
         resource, name = await self._resolve(target)
         if subresource is None and "status" in resource.subresources and _has_status(patch):
             raise ValueError(f"the apiserver ignores the status in a patch of {target}; use `patch_status`")
@@ -320,6 +321,14 @@ def _read_status(resource: Resource, obj: Object) -> Object | None:
 def _is_blank(value: object) -> bool:
     """Returns whether a value has only empty fields. Generators such as controller-gen write such a status."""
     return all(map(_is_blank, value.values())) if isinstance(value, Mapping) else not value
+
+
+def _check_shape(patch: object, patch_type: PatchType) -> None:
+    if patch_type == "json":
+        if not isinstance(patch, list | tuple) or not all(isinstance(step, Mapping) for step in patch):
+            raise ValueError(f"a patch of the type json must be a list of dicts, not {patch!r}")
+    elif not isinstance(patch, Mapping):
+        raise ValueError(f'a patch must be a dict, or a list with patch_type="json", not {patch!r}')
 
 
 def _has_status(patch: Object | Sequence[Object]) -> bool:

@@ -53,6 +53,15 @@ def test_an_unknown_patch_type_is_rejected(cluster):
         cluster.patch("namespace/default", {}, patch_type="foo")
 
 
+@pytest.mark.parametrize(
+    ("patch", "patch_type"),
+    [('{"spec": {}}', "merge"), ([{"op": "remove"}], "strategic"), ("[]", "json"), (["remove"], "json"), ({}, "json")],
+)
+def test_a_patch_of_the_wrong_shape_is_rejected(cluster, patch, patch_type):
+    with pytest.raises(ValueError, match=r"must be a (dict|list)"):
+        cluster.patch("namespace/default", patch, patch_type=patch_type)
+
+
 def test_a_patch_with_an_unknown_field_is_rejected(cluster):
     with pytest.raises(ApiError, match='unknown field "spce"'):
         cluster.patch("namespace/default", {"spce": {}})
