@@ -152,8 +152,8 @@ class LabCluster(ManagedCluster):
         console = pyinfra.console
         existing = self.provider.names()
         console.print(
-            f"Lab {spec.name!r}: {spec.masters} masters, {len(spec.machines) - spec.masters} workers,"
-            f" {spec.provider} machines, {spec.runtime}"
+            f"Lab {spec.name!r}: {spec.provider} machines with {spec.runtime};"
+            f" masters: {spec.masters}, workers: {len(spec.machines) - spec.masters}"
         )
         for warning in self.list_warnings():
             console.print(f"Warning: {warning}", markup=False)
