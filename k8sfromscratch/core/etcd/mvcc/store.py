@@ -141,6 +141,11 @@ class MvccStore:
             self._pages.put((op.range_end, at), (op.key, count), len(op.key))
         return wanted, count
 
+    def read_key(self, key: bytes, revision: int) -> KeyValue | None:
+        """Returns one key at a revision, of which 0 is the latest one. Raises Compacted or FutureRevision."""
+        self._check_revision(revision)
+        return self.at(key, revision if revision > 0 else self.revision)
+
     def read_values(self, revisions: Sequence[Revision]) -> Sequence[KeyValue]:
         """Returns the values of revisions that `find_page` has just returned, in their order."""
         return self._backend.get_all(revisions) if revisions else ()

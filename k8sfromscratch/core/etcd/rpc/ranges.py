@@ -29,8 +29,12 @@ class RangeEncoder:
 
     def encode(self, store: MvccStore, op: RangeOp, header: bytes) -> bytes:
         """Returns the RangeResponse. Raises Compacted or FutureRevision."""
-        if not op.range_end or op.keys_only or op.count_only or not op.is_plain:
+        if op.keys_only or op.count_only or not op.is_plain:
             return range_response(store.range(op), header)
+        if not op.range_end:  # not kept: clients seldom read the same revision of one key again
+            kv = store.read_key(op.key, op.revision)
+            fields = [range_field(kv)] if kv else []
+            return join_range_response(header, fields, len(fields), has_more=False)
         revisions, count = store.find_page(op)
         return join_range_response(header, self._find_fields(store, revisions), count, has_more=len(revisions) < count)
 

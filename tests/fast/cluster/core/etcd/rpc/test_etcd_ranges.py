@@ -12,6 +12,7 @@ from k8sfromscratch.core.etcd.mvcc.store import MemoryBackend, MvccStore
 from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, KeyValue, PutOp, RangeOp, TxnOp
 from k8sfromscratch.core.etcd.rpc.ranges import CACHE_BYTES, RangeEncoder
 from k8sfromscratch.core.etcd.rpc.responses import range_response
+from tests.support.checks.instructions import count_instructions
 
 HEADER = b"\x08\x01"
 KEYS = st.sampled_from([b"a", b"b", b"c", b"d"])
@@ -75,3 +76,10 @@ def test_known_keys_do_not_hide_a_compacted_or_future_revision() -> None:
         encoder.encode(store, earlier, HEADER)
     with pytest.raises(FutureRevision):
         encoder.encode(store, SMALL._replace(revision=store.revision + 1), HEADER)
+
+
+def test_one_key_needs_less_work_than_the_general_way() -> None:
+    store, encoder, op = MvccStore(), RangeEncoder(), RangeOp(b"small/0")
+    fill(store, SMALL.key, 1)
+    general = count_instructions(lambda: range_response(store.range(op), HEADER))
+    assert count_instructions(lambda: encoder.encode(store, op, HEADER)) < general
