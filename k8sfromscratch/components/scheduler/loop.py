@@ -234,13 +234,14 @@ class Scheduler:
         self.queue.remove(key)
         self._volumes.cancel(key)
         self.assumed.pop(key, None)
-        is_counted = key in self.cluster.pod_row
+        row = self.cluster.pod_row.get(key)
         self.nominations.remove(key)
         self._unpark(key)
         self.cluster.remove_pod(key)
-        if is_counted:
+        if row is not None:
             self.cluster.remove_unused_resources()
             self._move("node-freed")
+            self.queue.skip_backoff(self.nominations.list_without_victims(row), self._now())
 
     def _park(self, pod: PodInfo, node: str) -> None:
         """Keeps a pod until its node is known."""

@@ -193,6 +193,13 @@ class Queue:
             if key in self.unschedulable and not entry.plugins.isdisjoint(HELPS.get(change, FILTERS)):
                 self._release(key, now)
 
+    def skip_backoff(self, keys: Iterable[str], now: float) -> None:
+        """Makes those of the pods active that wait only for the end of their backoff."""
+        for key in keys:
+            if key in self.backoff:
+                self.backoff.remove(key)
+                self._activate(self.waiting[key], now)
+
     def next_wake(self) -> float | None:
         """Returns the time from which `pop` may return a pod without a new event, or None."""
         self._drop_stale_ends()

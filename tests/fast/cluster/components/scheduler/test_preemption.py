@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+import pytest
+
 from k8sfromscratch.api.registry import EVENTS, NODES, POD_DISRUPTION_BUDGETS, PODS, PRIORITY_CLASSES, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
@@ -119,5 +121,33 @@ def test_a_preempted_pod_has_the_condition_disruption_target() -> None:
                     await asyncio.sleep(0.1)
             (condition,) = [c for c in victim["status"]["conditions"] if c["type"] == "DisruptionTarget"]
             assert (condition["status"], condition["reason"]) == ("True", "PreemptionByScheduler")
+
+    run_virtual(main)
+
+
+@pytest.mark.parametrize("other_count", [0, 12])
+def test_a_pod_needs_no_backoff_after_its_last_victim_has_ended(other_count: int) -> None:
+    """Each other pod that ends causes an attempt, which doubles the backoff. The node has no kubelet."""
+
+    async def read_node(client: Client) -> str | None:
+        await asyncio.sleep(0.1)
+        return (await client.get(PODS, "urgent", "default"))["spec"].get("nodeName")
+
+    async def main(env: Env) -> None:
+        async with full_cluster(env, 0) as client:
+            capacity = {"cpu": "4", "memory": "1Gi", "pods": "110"}
+            await client.create(NODES, {"metadata": {"name": "n"}, "status": {"allocatable": capacity}})
+            for name in ("victim-0", "victim-1"):
+                await client.create(PODS, a_pod(name, "2", nodeName="n"))
+            await asyncio.sleep(1)
+            await client.create(PODS, a_pod("urgent", "4", priorityClassName="urgent"))
+            for _ in range(other_count):
+                await client.create(PODS, a_pod("other", "0", nodeName="n"))
+                await asyncio.sleep(1)
+                await client.delete(PODS, "other", "default", grace_period_s=0)
+            for name in ("victim-0", "victim-1"):
+                assert await read_node(client) is None
+                await client.delete(PODS, name, "default", grace_period_s=0)
+            assert await read_node(client) == "n"
 
     run_virtual(main)
