@@ -241,7 +241,7 @@ class Scheduler:
         if row is not None:
             self.cluster.remove_unused_resources()
             self._move("node-freed")
-            self.queue.skip_backoff(self.nominations.list_without_victims(row), self._now())
+            self.queue.skip_backoff(self.nominations.list_on_node(row), self._now())  # it may have been their victim
 
     def _park(self, pod: PodInfo, node: str) -> None:
         """Keeps a pod until its node is known."""

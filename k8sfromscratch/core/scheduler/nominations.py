@@ -67,10 +67,9 @@ class Nominations:
             if nominated_node == node:
                 self._cluster.add_pod(pod, node)
 
-    def list_without_victims(self, row: int) -> list[str]:
-        """Returns the keys of the pods that are nominated to this node, and wait for no terminating pod there."""
-        pods = self._cluster.pods_on[row]
-        return [key for key, pod in pods.items() if key in self._nominated and not self._has_victims(pod, row)]
+    def list_on_node(self, row: int) -> list[str]:
+        """Returns the keys of the pods that are nominated to this node."""
+        return [key for key in self._cluster.pods_on[row] if key in self._nominated]
 
     def decide(
         self, pod: PodInfo, *, tie: Callable[[int], int], soft_spread: Sequence[SpreadConstraint] = ()
@@ -124,9 +123,6 @@ class Nominations:
         row = self._cluster.row_of.get(node)
         if row is None or not failure.resolvable(self._cluster)[row]:
             return False
-        return self._has_victims(pod, row)
-
-    def _has_victims(self, pod: PodInfo, row: int) -> bool:
         return any(other.is_deleting and other.priority < pod.priority for other in self._cluster.pods_on[row].values())
 
     @contextmanager

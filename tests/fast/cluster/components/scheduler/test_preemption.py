@@ -127,7 +127,9 @@ def test_a_preempted_pod_has_the_condition_disruption_target() -> None:
 
 @pytest.mark.parametrize("other_count", [0, 12])
 def test_a_pod_needs_no_backoff_after_its_last_victim_has_ended(other_count: int) -> None:
-    """Each other pod that ends causes an attempt, which doubles the backoff. The node has no kubelet."""
+    """Each other pod that ends causes an attempt, which doubles the backoff. The node has no kubelet, so the pod
+    `unrelated` never ends.
+    """
 
     async def read_node(client: Client) -> str | None:
         await asyncio.sleep(0.1)
@@ -139,6 +141,8 @@ def test_a_pod_needs_no_backoff_after_its_last_victim_has_ended(other_count: int
             await client.create(NODES, {"metadata": {"name": "n"}, "status": {"allocatable": capacity}})
             for name in ("victim-0", "victim-1"):
                 await client.create(PODS, a_pod(name, "2", nodeName="n"))
+            await client.create(PODS, a_pod("unrelated", "0", nodeName="n"))
+            await client.delete(PODS, "unrelated", "default")
             await asyncio.sleep(1)
             await client.create(PODS, a_pod("urgent", "4", priorityClassName="urgent"))
             for _ in range(other_count):
