@@ -202,7 +202,7 @@ conformance: $(FOR_TESTS) ## run upstream's end-to-end tests on the lab, and wri
 
 # Only the plots need matplotlib, so it stays outside of the environment that is measured.
 bench: $(FOR_TESTS) $(call parts,browser) clients ## measure what this commit has no results for, or ONLY="etcd dns", and write docs/benchmarks.md; needs root
-	@[ -n "$(IS_ROOT)" ] || { echo "The benchmarks need root for their labs. Run: sudo make bench" >&2; exit 1; }
+	@[ -n "$(IS_ROOT)" ] || { echo "The benchmarks need root for their labs. Run: sudo env \"PATH=\$$PATH\" make bench" >&2; exit 1; }
 	@tools/system-packages $(BENCH_PACKAGES)
 	@$(INSTALL) --target .cache/plots matplotlib==3.11.2
 	@PYTHONPATH=$(CURDIR):$(CURDIR)/benchmarks $(BIN)/python -m reporting.run $(ONLY); status=$$?; \
