@@ -66,16 +66,17 @@ def test_a_range_reads_only_the_keys_that_have_changed_also_after_a_large_list()
     assert backend.read_count == 2
 
 
-def test_known_keys_do_not_hide_a_compacted_or_future_revision() -> None:
+@pytest.mark.parametrize("op", [SMALL, RangeOp(b"small/0")], ids=["range", "one key"])
+def test_known_keys_do_not_hide_a_compacted_or_future_revision(op: RangeOp) -> None:
     store, encoder = MvccStore(), RangeEncoder()
     fill(store, SMALL.key, 3)
-    earlier = SMALL._replace(revision=store.revision - 1)
+    earlier = op._replace(revision=store.revision - 1)
     encoder.encode(store, earlier, HEADER)
     store.compact(store.revision)
     with pytest.raises(Compacted):
         encoder.encode(store, earlier, HEADER)
     with pytest.raises(FutureRevision):
-        encoder.encode(store, SMALL._replace(revision=store.revision + 1), HEADER)
+        encoder.encode(store, op._replace(revision=store.revision + 1), HEADER)
 
 
 def test_one_key_needs_less_work_than_the_general_way() -> None:
