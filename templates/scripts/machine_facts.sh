@@ -77,8 +77,10 @@ command -v ss >/dev/null || cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | while
 done
 ss -H -l -t -n -p 2>/dev/null | while read -r _ _ _ where _ who; do
     # A child that a service has just forked has its sockets too, and can be the first of the list.
-    for pid in $(echo "$who" | grep -o 'pid=[0-9]*'); do
-        case $ours in *"/proc/${pid#pid=}/"*) continue 2 ;; esac
+    rest=$who
+    while [ "$rest" != "${rest#*pid=}" ]; do
+        rest=${rest#*pid=}
+        case $ours in *"/proc/${rest%%[!0-9]*}/"*) continue 2 ;; esac
     done
     echo "port=${where##*:} ${who}"
 done

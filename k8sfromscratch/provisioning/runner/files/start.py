@@ -11,7 +11,7 @@ import sys
 from functools import partial
 from importlib import import_module, metadata
 
-gc.set_threshold(100_000)  # the imports create many objects, and almost no garbage
+gc.set_threshold(1_000_000)  # until `callbacks.attach`: the imports create many objects, and almost no garbage
 installed = metadata.entry_points()
 vars(metadata)["entry_points"] = installed.select
 main = next(iter(installed.select(group="console_scripts", name="pyinfra"))).load()

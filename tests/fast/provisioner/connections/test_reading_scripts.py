@@ -77,6 +77,19 @@ def test_a_bug_report_has_secrets_only_in_the_part_that_removes_them(machine: Fo
     assert [name for name, text in parts.items() if "SECRET" in text] == []
 
 
+def test_a_port_is_ours_if_any_of_its_processes_is(machine: FolderMachine) -> None:
+    owners = {
+        6443: '("sh",pid=9,fd=3),("python",pid=71,fd=3)',
+        2379: '("etcd",pid=7,fd=3),("etcd",pid=710,fd=3)',
+        10250: '("python",pid=71,fd=4)',
+    }
+    lines = [f"LISTEN 0 128 0.0.0.0:{port} 0.0.0.0:* users:({users})\n" for port, users in owners.items()]
+    for program, output in {"uname": "", "findmnt": "", "systemd-detect-virt": "", "ss": "".join(lines)}.items():
+        machine.replace_program(program, output)
+    machine.write("/proc/71/cmdline", f"{machine.root}/opt/k8sfromscratch/bin/python")
+    assert machine.remote.read_facts([]).ports == {2379: "etcd"}
+
+
 def test_the_preflight_reads_the_system_and_changes_nothing(machine: FolderMachine) -> None:
     outputs = {
         "uname": "x86_64\n",
