@@ -89,10 +89,23 @@ CONTAINER_FILES = {
     "/etc/tmpfiles.d/lab-devices.conf": "c /dev/fuse 0666 - - - 10:229\nc /dev/loop-control 0660 - disk - 10:237\n"
     + "".join(f"b /dev/loop{number} 0660 - disk - 7:{number}\n" for number in range(LOOP_DEVICES)),
 }
-# systemd delays all mounts for a second after several changes, and only then finds that a container skips these.
+UNUSED_UNITS = (
+    # systemd delays all mounts for a second after several changes, and only then finds that a container skips these.
+    *("sys-fs-fuse-connections.mount", "sys-kernel-config.mount"),
+    # The kernel, with its modules and its command line, belongs to the host.
+    *("modprobe@.service", "systemd-modules-load.service", "systemd-network-generator.service"),
+    # A container has no fstab and no DHCP server, and a later unit creates its devices.
+    "systemd-remount-fs.service",
+    "systemd-networkd-persistent-storage.service",
+    "systemd-tmpfiles-setup-dev-early.service",
+)
+UNUSED_GENERATORS = ("debug", "getty", "gpt-auto", "hibernate-resume", "run", "ssh", "system-update", "tpm2")
+"""They concern the hardware or the kernel's command line. Each unit and generator delays each boot of a container."""
 INSTALL = f"""{debian_root.INSTALL}set -- /
 {SETUP}
-systemctl --quiet mask sys-fs-fuse-connections.mount sys-kernel-config.mount
+systemctl --quiet mask {" ".join(UNUSED_UNITS)}
+mkdir -p /etc/systemd/system-generators
+for name in {" ".join(UNUSED_GENERATORS)}; do ln -s /dev/null /etc/systemd/system-generators/systemd-$name-generator; done
 """
 BUILDING = "Building the image of the machines"
 

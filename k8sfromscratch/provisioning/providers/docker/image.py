@@ -31,9 +31,9 @@ INSTALL = f"""
 # Docker mounts this file, so it could not be removed.
 umount /etc/hostname
 {node_image.INSTALL}
-# Docker configures the network, `boot` the cgroups, and the host loads modules.
+# Docker configures the network, and `boot` the cgroups.
 systemctl --quiet disable systemd-networkd.service lab-writable-cgroups.service
-systemctl --quiet mask modprobe@.service systemd-modules-load.service systemd-binfmt.service systemd-networkd.socket
+systemctl --quiet mask systemd-binfmt.service systemd-networkd.socket
 """
 
 

@@ -32,10 +32,8 @@ def inside(needs: Callable[..., None]) -> Iterator[Callable[..., str]]:
 def start(inside: Callable[..., str]) -> str:
     """Runs the unit's commands before its start. Returns the rules."""
     unit = render_unit("flanneld").replace("\\\n", " ")
-    commands = re.findall(r"^ExecStartPre=-(.*)$", unit, re.MULTILINE)
-    assert len(commands) == 2
-    for command in commands:
-        inside(*shlex.split(command))
+    (command,) = re.findall(r"^ExecStartPre=-\+(.*)$", unit, re.MULTILINE)
+    inside(*shlex.split(command.replace("$$", "$")))
     return inside("nft", "list", "ruleset")
 
 
