@@ -5,6 +5,7 @@ JournalLog      GET …/nodes/NAME/proxy/logs/?query=UNIT             once a sec
 """
 
 import asyncio
+import math
 import sys
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from dataclasses import dataclass, field
@@ -77,6 +78,7 @@ class ContainerLog:
     restarts: int = 0
     """The number of restarts before the run that was read last."""
     _since: str = ""
+    _has_tail: bool = False
     _cursor: Cursor = field(default_factory=Cursor)
 
     async def read(self, extent: Extent) -> AsyncIterator[Line]:
@@ -84,11 +86,12 @@ class ContainerLog:
         started yet.
         """
         self._since = extent.since
-        if self.restarts and extent.tail_lines is None:
+        self._has_tail = extent.tail_lines is not None
+        if self.restarts and not self._has_tail:
             async for line in self._read_previous_run():
                 yield line
         try:
-            async for line in self._request([], extent.tail_lines):
+            async for line in self._read_current_run([], extent.tail_lines):
                 yield line
         except BadRequest:
             return
@@ -105,7 +108,7 @@ class ContainerLog:
                 restarts = find_container_status(pod, self.container).get("restartCount", 0)
                 async for line in self._read_ended_run(restarts):
                     yield line
-                async for line in self._request([] if has_ended else [("follow", "true")]):
+                async for line in self._read_current_run([] if has_ended else [("follow", "true")]):
                     yield line
                 # Only now, because a kubelet that has just started does not know the previous run either.
                 self.restarts = restarts
@@ -135,20 +138,37 @@ class ContainerLog:
         async for line in self._read_previous_run():
             yield line
 
-    async def _read_previous_run(self) -> AsyncIterator[Line]:
+    async def _read_current_run(
+        self, options: Iterable[tuple[str, str]], tail_lines: int | None = None
+    ) -> AsyncIterator[Line]:
+        """Yields the lines that are new. The pod's status reports a restart later than the kubelet serves the new run.
+        So if the first line is unknown, the rest of the previous run comes before it.
+        """
+        is_first = True
+        async for line in self._request(options, tail_lines):
+            wants_earlier = self._cursor.latest_ns or not self._has_tail
+            if is_first and wants_earlier and line.time_ns > self._cursor.latest_ns:
+                async for earlier in self._read_previous_run(before_ns=line.time_ns):
+                    yield earlier
+            is_first = False
+            if self._cursor.accept(line):
+                yield line
+
+    async def _read_previous_run(self, before_ns: float = math.inf) -> AsyncIterator[Line]:
         try:
             async for line in self._request([("previous", "true")]):
-                yield line
+                if line.time_ns < before_ns and self._cursor.accept(line):
+                    yield line
         except ApiError:
-            return  # the node has deleted the log of the previous run
+            return  # there is no previous run, or the node has deleted its log
 
     async def _request(self, options: Iterable[tuple[str, str]], tail_lines: int | None = None) -> AsyncIterator[Line]:
-        """Yields the lines that are new."""
+        """Yields the lines of one response. It begins with some that the cursor knows."""
         query = [("container", self.container), ("timestamps", "true"), *options]
         query += _build_extent(self._cursor, self._since, tail_lines)
         async for raw in self.client.stream_lines(PODS.path(self.namespace, self.pod, "log"), query=query):
             line = parse_container_line(raw)
-            if line is not None and self._cursor.accept(line):
+            if line is not None:
                 yield line
 
 

@@ -4,7 +4,7 @@ import asyncio
 import re
 import subprocess
 import sys
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, AsyncIterator
 from typing import Any
 
 import pytest
@@ -12,6 +12,7 @@ import pytest
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.cli.main import main
 from k8sfromscratch.client import Client
+from k8sfromscratch.core.telemetry.log_lines import Line
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.tools.inspection import log_sources
 
@@ -196,3 +197,50 @@ def test_a_kubelet_that_does_not_know_its_pods_yet_does_not_end_a_log(monkeypatc
         return [line.text async for line in source.follow()]
 
     assert asyncio.run(follow()) == ["old", "new"]
+
+
+class LateStatus(Client):
+    """The kubelet has the lines `previous` and `current`, each at its second. The pod's status has no restart yet."""
+
+    def __init__(self, previous: list[int], current: list[int]) -> None:
+        self.previous = previous
+        self.current = current
+
+    async def get(self, *_: Any, **__: Any) -> dict:
+        status = {"phase": "Failed", "containerStatuses": [{"name": "c", "restartCount": 0}]}
+        return {"metadata": {"uid": "1"}, "status": status}
+
+    async def stream_lines(self, path: str, *, query: Any = ()) -> AsyncGenerator[bytes]:
+        for second in self.previous if ("previous", "true") in query else self.current:
+            time = f"2026-12-24T00:00:{second:02}Z"
+            if time >= dict(query).get("sinceTime", ""):
+                yield f"{time} {second}".encode()
+
+
+async def collect(lines: AsyncIterator[Line]) -> list[int]:
+    return [int(line.text) async for line in lines]
+
+
+@pytest.mark.parametrize(
+    ("previous", "tail_lines", "expected"),
+    [
+        pytest.param([1, 2], None, [1, 2, 10, 20], id="restarted before the request"),
+        pytest.param([10, 20], None, [10, 20], id="restarted during the request"),
+        pytest.param([1, 2], 5, [10, 20], id="only the last lines"),
+    ],
+)
+def test_a_restart_that_the_status_lacks_keeps_the_order(
+    previous: list[int], tail_lines: int | None, expected: list[int]
+) -> None:
+    source = log_sources.ContainerLog(LateStatus(previous, [10, 20]), "default", "web", "1", "c", "web/c")
+    assert asyncio.run(collect(source.read(log_sources.Extent(tail_lines=tail_lines)))) == expected
+
+
+@pytest.mark.parametrize("tail_lines", [None, 5])
+def test_a_restart_that_the_status_lacks_loses_no_followed_line(tail_lines: int | None) -> None:
+    kubelet = LateStatus([], [1, 2])
+    source = log_sources.ContainerLog(kubelet, "default", "web", "1", "c", "web/c")
+    assert asyncio.run(collect(source.read(log_sources.Extent(tail_lines=tail_lines)))) == [1, 2]
+    kubelet.previous = [1, 2, 3]
+    kubelet.current = [10]
+    assert asyncio.run(collect(source.follow())) == [3, 10]
