@@ -129,7 +129,8 @@ CASES: dict[str, tuple[int, Callable[[int], Work]]] = {
         200,
         lambda n: patch(finalizers(n), finalizers(n, key="$deleteFromPrimitiveList/finalizers")),
     ),
-    "patch retains keys": (1000, lambda n: patch(dict.fromkeys(words(n), 1), {"$retainKeys": words(n)})),
+    # With more keys, the page faults of the large tables take longer than the work.
+    "patch retains keys": (120, lambda n: patch(dict.fromkeys(words(n), 1), {"$retainKeys": words(n)})),
     "JSON patch moves a list": (100, move_often),
     "apply adds to a set": (200, lambda n: apply(finalizers(n), finalizers(n, "b"), [])),
     "apply adds items": (200, lambda n: apply(pod({"env": named(n)}), pod({"env": named(n, "b")}), [])),
