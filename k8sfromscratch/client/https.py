@@ -23,11 +23,12 @@ from pathlib import Path
 from typing import Any
 
 import aiohttp
+from aiohttp.abc import AbstractStreamWriter
 from multidict import CIMultiDict
 from yarl import URL
 
 from k8sfromscratch.client.credential_plugin import CredentialPlugin, CredentialPluginError, IssuedCredentials
-from k8sfromscratch.client.transport import NotConnected, Query, Reply, StreamReply, TransportError
+from k8sfromscratch.client.transport import NotConnected, Query, Reply, StreamReply, TransportError, send_check
 from k8sfromscratch.component_base.http.sockets import watch_peer
 from k8sfromscratch.component_base.tls.contexts import ReloadingContext, TlsError
 
@@ -64,6 +65,18 @@ class _PacedConnector(aiohttp.TCPConnector):
     async def connect(self, *arguments: Any, **keywords: Any) -> aiohttp.connector.Connection:
         async with self._turns:
             return await super().connect(*arguments, **keywords)
+
+
+class _CheckedBody(aiohttp.BytesPayload):
+    """A body that calls `check` before it is written. aiohttp sends the headers together with it."""
+
+    def __init__(self, body: bytes, check: Callable[[], None]) -> None:
+        super().__init__(body)
+        self._check = check
+
+    async def write_with_length(self, writer: AbstractStreamWriter, content_length: int | None) -> None:
+        self._check()
+        await super().write_with_length(writer, content_length)
 
 
 class HttpsTransport:
@@ -108,6 +121,8 @@ class HttpsTransport:
         timeout_s: float = 60.0,
     ) -> Reply:
         authorized = await self._authorize(headers)
+        check = send_check.get()
+        data = (body or None) if check is None else _CheckedBody(body, check)
         try:
             async with (
                 asyncio.timeout(timeout_s),
@@ -115,7 +130,7 @@ class HttpsTransport:
                     method,
                     self._url(path, query),
                     headers=authorized,
-                    data=body or None,
+                    data=data,
                     allow_redirects=False,
                     server_hostname=self._tls_server_name,
                 ) as response,

@@ -8,8 +8,13 @@ leader pass this fence:
     renewed longer ago                                the write waits until the elector has read and renewed the lease
     leadership lost                                   the write fails with NotLeading
 
-Known limit: if a hypervisor stops a virtual machine together with all its clocks, the machine cannot detect the pause.
-The elector then finds the new holder at its next renewal, at most one retry period later.
+A write may then wait for a token or a connection, so the transport checks the lease again just before it sends.
+
+Known limits:
+
+- uvloop passes data to the kernel at the end of a turn. A write is late if the pause begins in the turn of its check.
+- If a hypervisor stops a virtual machine together with all its clocks, the machine cannot detect the pause. The elector
+  then finds the new holder at its next renewal, at most one retry period later.
 """
 
 import asyncio
@@ -17,7 +22,7 @@ import math
 from collections.abc import Mapping
 from contextlib import AbstractAsyncContextManager
 
-from k8sfromscratch.client.transport import Query, Reply, StreamReply, Transport, TransportError
+from k8sfromscratch.client.transport import Query, Reply, StreamReply, Transport, TransportError, send_check
 from k8sfromscratch.component_base.clock import Clock
 
 _READS = ("GET", "HEAD")
@@ -53,9 +58,7 @@ class LeaseFence:
         self._renewed.set()
 
     def cut_writes(self) -> None:
-        """Cancels the running writes. After a pause, a write that was still connecting would reach the server too
-        late.
-        """
+        """Cancels the running writes. After a pause, the rest of a large body would reach the server too late."""
         now = asyncio.get_running_loop().time()
         for write in self._writes:
             if not write.expired():
@@ -78,6 +81,7 @@ class LeaseFence:
             self._renewed.clear()
             await self._renewed.wait()
         under_way = asyncio.timeout(None)
+        earlier_check = send_check.set(self._check_lease)
         try:
             async with under_way:
                 self._writes.add(under_way)
@@ -88,6 +92,11 @@ class LeaseFence:
             raise NotLeading(f"{method} {path}: canceled, because the lease was not renewed in time") from error
         finally:
             self._writes.discard(under_way)
+            send_check.reset(earlier_check)
+
+    def _check_lease(self) -> None:
+        if self.remaining_s <= 0:
+            raise NotLeading("not sent, because the lease was not renewed in time")
 
 
 class FencedTransport:

@@ -1,12 +1,19 @@
 """Interface between the client library and its transports: HTTPS, or a direct call in the same process."""
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
+from contextvars import ContextVar
 from typing import Protocol
 
 from k8sfromscratch.api.records import record
 
 Query = Sequence[tuple[str, str]]
+
+send_check: ContextVar[Callable[[], None] | None] = ContextVar("send_check", default=None)
+"""A function that raises TransportError if the current task's request must not be sent any more.
+
+A transport that waits before it sends, such as for a connection, calls it after its last wait.
+"""
 
 
 class TransportError(Exception):

@@ -13,6 +13,7 @@ import logging
 import os
 import signal
 import sys
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -97,6 +98,17 @@ async def manager(
         await server.close(0.1)
 
 
+def pause_between_turns(process: asyncio.subprocess.Process) -> None:
+    """Pauses a process when its event loop waits. No fence can hold back the writes of a turn that has begun.
+
+    It blocks the apiserver meanwhile, so that no response starts another turn.
+    """
+    status, deadline_s = Path(f"/proc/{process.pid}/status"), time.monotonic() + WAIT_S
+    while "State:\tS" not in status.read_text():
+        assert time.monotonic() < deadline_s, "the manager never waits"
+    process.send_signal(signal.SIGSTOP)
+
+
 def leads(sent: Sent) -> bool:
     """Returns whether the manager renews the lease, which only the leader does."""
     return any(method != "GET" and path.startswith(LEASES) for method, path in sent)
@@ -128,7 +140,7 @@ def test_a_paused_leader_writes_nothing_after_it_lost_the_lease(tmp_path: Path, 
                 creating.set()
                 await stopped.wait()
             elif creating.is_set() and request.path.startswith(LEASES) and not stopped.is_set():
-                first.send_signal(signal.SIGSTOP)
+                pause_between_turns(first)
                 stopped.set()
 
         async with manager(tmp_path, apiserver, "first", words, stop_when_both_wait) as (first, of_first):
