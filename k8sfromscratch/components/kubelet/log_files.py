@@ -11,6 +11,7 @@ would then return that file to each user with permission to read logs. So `linux
 import asyncio
 import errno
 import os
+import re
 import stat
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -27,6 +28,8 @@ CHUNK_BYTES = 16 * 1024
 
 _POD, _LOG = 1, 3
 """How many names of a path are below LOG_ROOT: those of a pod's directory, and those of a log."""
+_POD_DIRECTORY = re.compile(r"[^_]+_[^_]+_(?P<uid>[0-9a-f-]{32,36})")
+"""NAMESPACE_POD_UID. The UID of a static pod has no hyphens."""
 
 
 async def read_log(path: Path, options: LogOptions, running: Callable[[], bool]) -> AsyncIterator[bytes]:
@@ -114,6 +117,13 @@ def rotate(path: Path, *, keep_files: int, stamp: str, size_max_bytes: int = 0) 
 def make_log_directory(pod_directory: Path, container: str = "") -> None:
     with Directory.at(_root(pod_directory, _POD), make_mode=0o755) as root:
         root.make_directory(f"{_below(pod_directory, _POD)}/{container}", 0o755).close()
+
+
+def list_pod_logs(log_root: Path) -> dict[Path, str]:
+    """Returns the directories with the logs of pods, each with the UID of its pod. Raises OSError."""
+    with Directory.at(log_root, make_mode=0o755) as root:
+        matches = [_POD_DIRECTORY.fullmatch(name) for name in root.entries()]
+    return {log_root / match.string: match["uid"] for match in matches if match}
 
 
 def delete_logs(pod_directory: Path) -> None:

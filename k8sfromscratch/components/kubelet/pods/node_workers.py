@@ -19,6 +19,7 @@ from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod, is_static_pod
 from k8sfromscratch.component_base.supervision import run_supervised
+from k8sfromscratch.components.kubelet.log_files import delete_logs, list_pod_logs
 from k8sfromscratch.components.kubelet.log_links import remove_lost_links
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods
 from k8sfromscratch.components.kubelet.pods.context import Context
@@ -279,7 +280,7 @@ class Pods:
         self._seen = current
 
     async def _release_orphans(self) -> None:
-        """Deletes the files of pods that neither the API nor the manifests nor the runtime contain.
+        """Deletes the files and logs of pods that neither the API nor the manifests nor the runtime contain.
 
         Their processors, memory and devices become available to others.
         """
@@ -287,19 +288,32 @@ class Pods:
             await asyncio.sleep(HOUSEKEEPING_S)
             if not self._knows_all_pods():
                 continue
-            for uid in self._context.resources.list_pods() - self._workers.keys() - self._seen.keys():
+            for uid in filter(self._is_orphan, self._context.resources.list_pods()):
                 self._context.resources.release(uid)
-            for uid in self._context.volumes.known_pods():
-                if uid not in self._workers and uid not in self._seen:
-                    try:
-                        await self._context.volumes.remove_pod(uid)
-                    except OSError as error:
-                        log.warning("cannot remove the files of deleted pod %s: %s", uid, error)
-            if (links := self._context.log_links) is not None:
+            for uid in filter(self._is_orphan, self._context.volumes.known_pods()):
                 try:
-                    await asyncio.to_thread(remove_lost_links, links, Path(self._context.facts.log_root))
+                    await self._context.volumes.remove_pod(uid)
                 except OSError as error:
-                    log.warning("cannot remove old links in %s: %s", links, error)
+                    log.warning("cannot remove the files of deleted pod %s: %s", uid, error)
+            try:
+                await self._remove_orphaned_logs(Path(self._context.facts.log_root))
+            except OSError as error:
+                log.warning("cannot find the logs and links of deleted pods: %s", error)
+
+    async def _remove_orphaned_logs(self, log_root: Path) -> None:
+        """Removes the logs of orphans, and the links to them. Raises OSError."""
+        pod_logs = await asyncio.to_thread(list_pod_logs, log_root)
+        for directory, uid in pod_logs.items():
+            if self._is_orphan(uid):
+                try:
+                    await asyncio.to_thread(delete_logs, directory)
+                except OSError as error:
+                    log.warning("cannot remove the logs of deleted pod %s: %s", uid, error)
+        if (links := self._context.log_links) is not None:
+            await asyncio.to_thread(remove_lost_links, links, log_root)
+
+    def _is_orphan(self, uid: str) -> bool:
+        return uid not in self._workers and uid not in self._seen
 
 
 def _summarize(runtime: PodRuntime) -> frozenset[tuple[str, object]]:

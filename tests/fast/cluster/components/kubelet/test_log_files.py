@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.components.kubelet import log_files
-from k8sfromscratch.components.kubelet.log_files import read_log, rotate
+from k8sfromscratch.components.kubelet.log_files import list_pod_logs, read_log, rotate
 from k8sfromscratch.core.kubelet.logs import LogOptions
 from tests.support.faults.virtual import EPOCH, run_virtual
 
@@ -89,3 +89,11 @@ def test_the_last_records_do_not_depend_on_the_chunks(tmp_path, monkeypatch, chu
     path.write_bytes(b"".join(map(record, "abc")) + record("incomplete")[:-1])
     found = [asyncio.run(whole(path, LogOptions(tail_lines=lines))) for lines in range(5)]
     assert found == [b"", b"c\n", b"b\nc\n", b"a\nb\nc\n", b"a\nb\nc\n"]
+
+
+def test_only_directories_that_are_named_after_a_pod_are_listed(tmp_path: Path) -> None:
+    uids = ["0a1b2c3d-0a1b-4c3d-8a1b-0a1b2c3d4e5f", "0a1b2c3d" * 4]
+    pods = {tmp_path / f"default_web.1_{uid}": uid for uid in uids}
+    for directory in (*pods, tmp_path / "lost+found", tmp_path / "my_old_logs"):
+        directory.mkdir()
+    assert list_pod_logs(tmp_path) == pods

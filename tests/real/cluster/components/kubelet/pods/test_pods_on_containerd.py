@@ -216,6 +216,30 @@ def test_a_restarted_kubelet_continues_with_running_pods(run_story):
     run_story(story)
 
 
+def test_the_next_kubelet_removes_logs_of_a_pod_that_the_runtime_no_longer_has(run_story, monkeypatch):
+    monkeypatch.setattr(node_workers, "HOUSEKEEPING_S", 0.1)
+
+    async def story(cluster):
+        for name in ("stays", "goes"):
+            await cluster.create(name)
+            await cluster.running(name)
+        await cluster.stop_kubelet()
+        await cluster.client.delete(PODS, "goes", "default", grace_period_s=0)
+        (sandbox,) = [sandbox for owner, sandbox in await cluster.runtime.list_sandboxes() if owner.name == "goes"]
+        await cluster.runtime.stop_sandbox(sandbox.id)
+        await cluster.runtime.remove_sandbox(sandbox.id)
+        await cluster.start_kubelet()
+
+        async def has_one_link() -> bool:
+            return len(list(cluster.options.log_links.iterdir())) == 1
+
+        await cluster.until(has_one_link)
+        (logs,) = cluster.options.log_root.iterdir()
+        assert logs.name.startswith("default_stays_")
+
+    run_story(story)
+
+
 def test_a_pod_that_does_not_fit_is_rejected_unless_it_runs(run_story):
     async def story(cluster):
         port = [{"containerPort": 80, "hostPort": 18080}]
