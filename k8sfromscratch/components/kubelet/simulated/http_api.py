@@ -91,7 +91,7 @@ class SimulatedKubelet:
         start = 0 if options.tail_lines is None else tail_offset(log, options.tail_lines)
         if not options.follow or is_previous:
             return Response(200, printed.feed(log[start:]), TEXT)
-        return Response(200, self._follow(pod, container, printed, start), TEXT)
+        return Response(200, self._follow(pod, container, printed, log[:start].count(b"\n")), TEXT)
 
     async def _get_pod(self, name: str, namespace: str) -> Object:
         pod = await self._client.get(PODS, name, namespace)
@@ -100,8 +100,8 @@ class SimulatedKubelet:
             raise ServiceUnavailable(f'the node "{node}" is disconnected')
         return pod
 
-    async def _follow(self, pod: Object, container: str, printed: LogFilter, start: int) -> AsyncIterator[bytes]:
-        """Yields the log from the byte `start` on, and what a changed annotation adds, until the run ends."""
+    async def _follow(self, pod: Object, container: str, printed: LogFilter, skipped: int) -> AsyncIterator[bytes]:
+        """Yields the log after `skipped` lines, and the lines that a changed annotation adds, until the run ends."""
         meta, attempt = pod["metadata"], find_container_status(pod, container).get("restartCount")
         async with aclosing(observe(self._client, PODS, meta["name"], meta["namespace"])) as states:
             async for present in states:
@@ -111,9 +111,10 @@ class SimulatedKubelet:
                 if status.get("restartCount") != attempt:
                     return
                 log = read_run(present, container, _behavior(present, container)) or b""
-                if out := printed.feed(log[start:]):
+                lines = log.splitlines(keepends=True)
+                if out := printed.feed(b"".join(lines[skipped:])):
                     yield out
-                start = max(start, len(log))
+                skipped = max(skipped, len(lines))
                 if printed.exhausted or "running" not in status["state"]:
                     return
 

@@ -10,10 +10,12 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.errors import NotFound
+from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.cli.main import main
 from k8sfromscratch.client import Client
+from k8sfromscratch.client.kubeconfig import client_from_kubeconfig
 from k8sfromscratch.core.telemetry.log_lines import Line
-from k8sfromscratch.embedded.python_api import BlockingCluster
+from k8sfromscratch.embedded.python_api import AsyncCluster, BlockingCluster
 from k8sfromscratch.tools.inspection import log_sources
 
 NAMESPACE = "printed"
@@ -163,12 +165,31 @@ def test_following_shows_new_lines_new_pods_and_restarts(cluster: BlockingCluste
             assert [next(lines) for _ in range(2)] == ["new-0/c  run\n"] * 2  # before and after its restart
             # A StatefulSet also replaces a pod by one of the same name.
             cluster.delete("pod/new-0", namespace=namespace)
+            cluster.wait_for("pod/new-0", "deleted", namespace=namespace)
             cluster.apply(pod("new-0", "replaced"), namespace=namespace)
             assert next(lines) == "new-0/c  replaced\n"
             cluster.apply(pod("new-0", "replaced\nlast"), namespace=namespace)
             assert next(lines) == "new-0/c  last\n"
         finally:
             process.terminate()
+
+
+def test_a_simulated_log_continues_after_its_earlier_lines_were_changed(cluster: BlockingCluster) -> None:
+    cluster.apply(pod("changed", "a"))
+    cluster.wait_for("pod/changed", "Ready")
+
+    async def follow(inner: AsyncCluster) -> list[bytes]:
+        client = client_from_kubeconfig(inner.kubeconfig)
+        log = client.stream_lines(PODS.path("default", "changed", "log"), query=[("follow", "true")])
+        try:
+            first = await anext(log)
+            await inner.apply(pod("changed", "a longer line\nb"))
+            return [first, await anext(log)]
+        finally:
+            await log.aclose()
+            await client.close()
+
+    assert cluster.call(follow) == [b"a", b"b"]
 
 
 class RestartedKubelet(Client):
