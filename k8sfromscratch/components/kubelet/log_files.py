@@ -28,7 +28,7 @@ CHUNK_BYTES = 16 * 1024
 
 _POD, _LOG = 1, 3
 """How many names of a path are below LOG_ROOT: those of a pod's directory, and those of a log."""
-_POD_DIRECTORY = re.compile(r"[^_]+_[^_]+_(?P<uid>[0-9a-f-]{32,36})")
+_POD_DIRECTORY = re.compile(r"[^_]+_[^_]+_(?P<uid>[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32})")
 """NAMESPACE_POD_UID. The UID of a static pod has no hyphens."""
 
 
@@ -122,8 +122,13 @@ def make_log_directory(pod_directory: Path, container: str = "") -> None:
 def list_pod_logs(log_root: Path) -> dict[Path, str]:
     """Returns the directories with the logs of pods, each with the UID of its pod. Raises OSError."""
     with Directory.at(log_root, make_mode=0o755) as root:
-        matches = [_POD_DIRECTORY.fullmatch(name) for name in root.entries()]
+        matches = [_POD_DIRECTORY.fullmatch(name) for name in root.entries() if _is_directory(root, name)]
     return {log_root / match.string: match["uid"] for match in matches if match}
+
+
+def _is_directory(parent: Directory, name: str) -> bool:
+    status = parent.status(name)
+    return status is not None and stat.S_ISDIR(status.st_mode)
 
 
 def delete_logs(pod_directory: Path) -> None:

@@ -305,6 +305,7 @@ class Pods:
         pod_logs = await asyncio.to_thread(list_pod_logs, log_root)
         for directory, uid in pod_logs.items():
             if self._is_orphan(uid):
+                log.info("removing %s, because its pod no longer exists", directory)
                 try:
                     await asyncio.to_thread(delete_logs, directory)
                 except OSError as error:

@@ -94,6 +94,8 @@ def test_the_last_records_do_not_depend_on_the_chunks(tmp_path, monkeypatch, chu
 def test_only_directories_that_are_named_after_a_pod_are_listed(tmp_path: Path) -> None:
     uids = ["0a1b2c3d-0a1b-4c3d-8a1b-0a1b2c3d4e5f", "0a1b2c3d" * 4]
     pods = {tmp_path / f"default_web.1_{uid}": uid for uid in uids}
-    for directory in (*pods, tmp_path / "lost+found", tmp_path / "my_old_logs"):
+    for directory in (*pods, tmp_path / "lost+found", tmp_path / f"my_notes_{'-' * 32}"):
         directory.mkdir()
+    (tmp_path / f"default_file_{uids[0]}").touch()
+    (tmp_path / f"default_link_{uids[0]}").symlink_to("lost+found")
     assert list_pod_logs(tmp_path) == pods
