@@ -1,5 +1,7 @@
 """Starts the kubelet as a process with flags."""
 
+import logging
+
 from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.client import Client, KubeconfigError, load_kubeconfig
@@ -22,6 +24,8 @@ from k8sfromscratch.components.kubelet.options import options_from
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.kubelet.images.credential_providers import InvalidProviderConfig
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
+
+log = logging.getLogger(__name__)
 
 
 async def run(flags: KubeletFlags, env: Env) -> None:
@@ -47,6 +51,7 @@ async def run(flags: KubeletFlags, env: Env) -> None:
                 host=flags.healthz_bind_address,
                 port=flags.healthz_port,
             )
+        log.info("starting on node %s", options.node.name)
         await run_kubelet(client, env, runtime, options, registry)
     except TlsError as error:
         raise StartError(str(error)) from error

@@ -61,5 +61,7 @@ def test_the_journals_of_all_nodes(lab: Lab) -> None:
     assert sources == {f"{machine.name}/kubelet" for machine in lab.spec.machines} | {
         f"{master}/kube-apiserver" for master in lab.masters
     }
+    query = f"/api/v1/nodes/{lab.masters[0]}/proxy/logs/?query=kubelet&pattern=starting"
+    assert f"starting on node {lab.masters[0]}" in lab.kubectl("get", "--raw", query)
     query = f"/api/v1/nodes/{lab.workers[0]}/proxy/logs/?query=containerd&pattern=starting&tailLines=1"
     assert re.match(r"\w{3} \d\d [\d:.]+ \S+ containerd\[\d+\]: .*starting", lab.kubectl("get", "--raw", query))
