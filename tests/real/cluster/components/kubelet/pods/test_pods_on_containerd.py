@@ -5,6 +5,7 @@ import contextlib
 
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.components.kubelet.pods import node_workers, pod_actions
+from k8sfromscratch.core.kubelet.runtime_state import ContainerState
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
 FOREVER = "trap 'exit 0' TERM; sleep 1000 & wait"
@@ -275,12 +276,21 @@ def test_a_container_that_ended_without_a_kubelet_is_restarted(run_story):
             "web",
             {"name": "app", "command": ["sh", "-c", "touch /tmp/x; echo up; while [ -e /tmp/x ]; do sleep 0.05; done"]},
         )
-        await cluster.running("web")
+        uid = (await cluster.running("web"))["metadata"]["uid"]
         await cluster.logged("web", "up\n")
         await cluster.stop_kubelet()
         await cluster.exec("web", "rm", "/tmp/x")
+
+        async def has_ended() -> bool:
+            ((_, container),) = await cluster.runtime.list_containers(uid)
+            return container.state is ContainerState.EXITED
+
+        while not await has_ended():
+            await asyncio.sleep(0.05)
         await cluster.start_kubelet()
-        await cluster.pod_where("web", lambda s: state(s)["restartCount"] == 1 and state(s)["ready"])
+        pod = await cluster.pod_where("web", lambda s: state(s)["restartCount"] > 0 and state(s)["ready"])
+        assert state(pod["status"])["restartCount"] == 1
+        assert state(pod["status"])["lastState"]["terminated"]["exitCode"] == 0
 
     run_story(story)
 
