@@ -56,3 +56,11 @@ def controller_of(obj: Mapping[str, Any]) -> Object | None:
 def controller_uid_of(obj: Mapping[str, Any]) -> str:
     """Returns the uid of the object that controls this one, or an empty string."""
     return (controller_of(obj) or {}).get("uid", "")
+
+
+def is_newer(obj: Object, other: Object) -> bool:
+    """Returns whether `obj` is a later version of the same stored object. Resource versions increase (KEP-5504)."""
+    ours, theirs = metadata_of(obj), metadata_of(other)
+    if ours.get("uid") != theirs.get("uid"):
+        return False
+    return int(ours.get("resourceVersion") or 0) > int(theirs.get("resourceVersion") or 0)

@@ -26,7 +26,7 @@ from contextlib import aclosing
 from typing import Any, TypeVar
 
 from k8sfromscratch.api.errors import ApiError, Forbidden, Gone, NotFound
-from k8sfromscratch.api.objects import Object, key_of
+from k8sfromscratch.api.objects import Object, is_newer, key_of
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.shapes import API_RESOURCE_LIST
 from k8sfromscratch.client.rest import Client
@@ -102,6 +102,8 @@ class Informer:
         self._unread: deque[tuple[Callable[[Object], Any], Object, Callable[[Any], None]]] = deque()
         """The postponed calls of `read_sized`."""
         self._is_notifying = False
+        self._written: dict[str, Object] = {}
+        """The results of own writes that the watch has not reported yet, by key."""
         self._synced = asyncio.Event()
         self.resource_version = ""
         """The store contains all changes up to this version."""
@@ -118,6 +120,18 @@ class Informer:
         self._handlers.append(on_change)
         for obj in self.store.list():
             self._call(on_change, None, obj)
+
+    def note_write(self, answer: Object) -> None:
+        """Keeps the apiserver's response to a write for `find_latest`, until the watch reports it."""
+        known = self.find_latest(key_of(answer))
+        if known is not None and is_newer(answer, known):
+            self._written[key_of(answer)] = self._prepare(answer)
+
+    def find_latest(self, key: str) -> Object | None:
+        """Returns the object with all writes of `note_write`. A writer that reads the store instead can undo its own
+        last write, or repeat it with another time.
+        """
+        return self._written.get(key) or self.store.get(key)
 
     def read_sized(self, read: Callable[[Object], T], obj: Object, use: Callable[[T], None]) -> None:
         """Calls `use(read(obj))` for a handler. `read` must be pure.
@@ -197,6 +211,7 @@ class Informer:
             transform=self._prepare_listed,
         )
         fresh, pace = set(), Pace()
+        self._written.clear()
         for item in listed["items"]:
             fresh.add(key_of(item))
             self._put(item)
@@ -263,6 +278,9 @@ class Informer:
     def _notify(self, old: Object | None, new: Object | None) -> None:
         if old is None and new is None:
             return
+        written = self._written.get(key_of(new or old or {})) if self._written else None
+        if written is not None and (new is None or not is_newer(written, new)):
+            del self._written[key_of(written)]
         self._is_notifying = True
         for handler in self._handlers:
             self._call(handler, old, new)

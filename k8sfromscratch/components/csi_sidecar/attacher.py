@@ -10,7 +10,7 @@ from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, stat
 from k8sfromscratch.api.registry import CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client.finalizers import add_finalizer, remove_finalizer
-from k8sfromscratch.components.csi_sidecar.context import Context, create_worker
+from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
 from k8sfromscratch.core.volumes import csi
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
@@ -38,7 +38,7 @@ class Attacher:
 
     def _on_attachment(self, old: Object | None, new: Object | None) -> None:
         if new is not None and new["spec"]["attacher"] == self._context.features.name:
-            if self._context.node_name in ("", new["spec"]["nodeName"]):
+            if self._context.node_name in ("", new["spec"]["nodeName"]) and has_new_request(old, new, "attached"):
                 self._worker.queue.add(f"attachment/{new['metadata']['name']}")
         elif old is not None and new is None:
             self._worker.queue.add(f"volume/{old['spec']['source'].get('persistentVolumeName', '')}")
@@ -52,7 +52,7 @@ class Attacher:
         if kind == "volume":
             await self._release_volume(name)
             return
-        attachment = self._attachments.store.get(name)
+        attachment = self._attachments.find_latest(name)
         if attachment is None:
             return
         is_attached = status_of(attachment).get("attached")
@@ -140,4 +140,5 @@ class Attacher:
     async def _write_status(self, attachment: Object, status: Object) -> None:
         status = {"attached": False, **status_of(attachment), **status}
         name = attachment["metadata"]["name"]
-        await self._context.client.patch(VOLUME_ATTACHMENTS, name, {"status": status}, subresource="status")
+        written = await self._context.client.patch(VOLUME_ATTACHMENTS, name, {"status": status}, subresource="status")
+        self._attachments.note_write(written)

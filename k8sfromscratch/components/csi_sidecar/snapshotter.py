@@ -96,11 +96,11 @@ class Snapshotter:
             await self._release_claim(name)
             return
         if kind == "content":
-            content = self._contents.store.get(name)
+            content = self._contents.find_latest(name)
             if content is not None:
                 await self._sync_content(content)
             return
-        snapshot = self._snapshots.store.get(name)
+        snapshot = self._snapshots.find_latest(name)
         if snapshot is not None and is_deleting(snapshot):
             await self._release(snapshot)
         elif snapshot is not None:
@@ -264,9 +264,10 @@ class Snapshotter:
     async def _patch(self, resource: Resource, obj: Object, patch: Object) -> None:
         """Changes the status."""
         metadata = obj["metadata"]
-        await self._context.client.patch(
+        written = await self._context.client.patch(
             resource, metadata["name"], patch, metadata.get("namespace"), subresource="status"
         )
+        self._informers.get(resource).note_write(written)
 
 
 def _is_protected(claim: Object) -> bool:

@@ -5,7 +5,7 @@ import contextlib
 import logging
 from collections.abc import Mapping, Sequence
 
-from k8sfromscratch.api.errors import ApiError, NotFound
+from k8sfromscratch.api.errors import ApiError, Conflict, NotFound
 from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.api.registry import INGRESSES
 from k8sfromscratch.client import Client, EventRecorder
@@ -83,8 +83,9 @@ class IngressReporter:
             wanted = [] if is_rejected else self._addresses
             present = (status_of(ingress).get("loadBalancer") or {}).get("ingress") or []
             if present != wanted:
-                meta, patch = ingress["metadata"], {"status": {"loadBalancer": {"ingress": wanted or None}}}
-                with contextlib.suppress(NotFound):  # the Ingress was deleted
+                meta, status = ingress["metadata"], {"loadBalancer": {"ingress": wanted or None}}
+                patch = {"metadata": {"resourceVersion": meta["resourceVersion"]}, "status": status}
+                with contextlib.suppress(NotFound, Conflict):  # the watch reports the change, and this runs again
                     await client.patch(INGRESSES, meta["name"], patch, meta["namespace"], subresource="status")
 
 

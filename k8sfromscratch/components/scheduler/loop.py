@@ -489,7 +489,7 @@ class Scheduler:
 
     async def _report_unscheduled(self, pod: PodInfo, problem: Mapping[str, str]) -> None:
         """Updates the pod's condition and its nominated node."""
-        shown = self._pods.store.get(pod.key)
+        shown = self._pods.find_latest(pod.key)
         if shown is None:
             return
         condition = build_pod_condition(shown, "PodScheduled", "False", self._env.clock.now(), **problem)
@@ -498,9 +498,10 @@ class Scheduler:
         if node or status_of(shown).get("nominatedNodeName"):
             status["nominatedNodeName"] = node or None
         try:
-            await self._client.patch(
+            written = await self._client.patch(
                 PODS, pod.name, {"status": status}, pod.namespace, patch_type="strategic", subresource="status"
             )
+            self._pods.note_write(written)
         except NotFound:
             log.debug("%s is gone already", pod.key)
         except (ApiError, TransportError) as error:
@@ -508,16 +509,17 @@ class Scheduler:
 
     async def _evict(self, victim: PodInfo, pod: PodInfo, node: str) -> None:
         log.info("preempting %s on %s for %s", victim.key, node, pod.key)
-        shown = self._pods.store.get(victim.key) or {"metadata": {}}
+        shown = self._pods.find_latest(victim.key) or {"metadata": {}}
         message = f"{pod.profile.name}: preempting to accommodate a higher priority pod"
         condition = build_pod_condition(
             shown, "DisruptionTarget", "True", self._env.clock.now(), reason="PreemptionByScheduler", message=message
         )
         patch = {"metadata": {"uid": victim.uid}, "status": {"conditions": [condition]}}
         try:
-            await self._client.patch(
+            written = await self._client.patch(
                 PODS, victim.name, patch, victim.namespace, patch_type="strategic", subresource="status"
             )
+            self._pods.note_write(written)
             await self._client.delete(PODS, victim.name, victim.namespace, uid=victim.uid)
         except NotFound:
             log.debug("%s is gone already", victim.key)

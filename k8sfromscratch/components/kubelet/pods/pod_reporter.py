@@ -12,7 +12,7 @@ import logging
 from contextlib import suppress
 
 from k8sfromscratch.api.errors import ApiError, Conflict, NotFound
-from k8sfromscratch.api.objects import Object, is_deleting, key_of, status_of
+from k8sfromscratch.api.objects import Object, is_deleting, is_newer, key_of, status_of
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.pods.context import Context
@@ -37,6 +37,7 @@ class PodReporter:
         self._context = context
         self._pod: Object = {}
         self._published: Object | None = None
+        """The response to the last patch. The watch can still report earlier versions of the pod."""
         self._status: Object | None = None
         self._final = False
         self._deleted_uid = ""
@@ -47,8 +48,10 @@ class PodReporter:
 
     def update(self, pod: Object) -> None:
         """Sets the pod as the API last returned it: for a static pod, its mirror pod."""
+        # A version goes back only if the store was restored from a backup.
+        if self._published is not None and (not is_newer(self._published, pod) or is_newer(self._pod, pod)):
+            self._published = None
         self._pod = pod
-        self._published = None
         self._wake.set()
 
     def report(self, status: Object, *, final: bool) -> None:
@@ -94,9 +97,11 @@ class PodReporter:
         try:
             if patch is not None:
                 patch["metadata"] = {"uid": meta["uid"]}
-                self._published = await self._context.client.patch(
+                written = await self._context.client.patch(
                     PODS, meta["name"], patch, meta["namespace"], patch_type="strategic", subresource="status"
                 )
+                is_current = self._pod["metadata"]["uid"] == meta["uid"] and not is_newer(self._pod, written)
+                self._published = written if is_current else None
             if self._final and is_deleting(pod) and meta["uid"] != self._deleted_uid:
                 await self._context.client.delete(
                     PODS, meta["name"], meta["namespace"], uid=meta["uid"], grace_period_s=0

@@ -52,7 +52,7 @@ from k8sfromscratch.core.kubelet.lifecycle.resize import (
     desired_resources,
     is_resizing,
 )
-from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
+from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status, with_own_status
 from k8sfromscratch.core.kubelet.runtime_state import Ending, PodRuntime, Waiting
 from k8sfromscratch.linux import cgroups
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
@@ -90,6 +90,8 @@ class PodWorker:
         self._observer = PodObserver(context, self._uid)
         self._links = LogLinks(context.log_links)
         self._reporter = PodReporter(context)
+        self._status: Object | None = None
+        """The last status that this worker has built."""
         self._is_static = is_static_pod(pod)
         if not self._is_static:
             self._reporter.update(pod)
@@ -161,6 +163,8 @@ class PodWorker:
         status = status_of(mirror)
         if status.get("startTime"):
             self._pod = {**self._pod, "status": status}
+            if status["startTime"] != (self._status or {}).get("startTime"):
+                self._status = None  # the mirror has the times from before the kubelet's restart
         self._reporter.update(mirror)
         self._wake.set()
 
@@ -342,14 +346,15 @@ class PodWorker:
             resize_error="; ".join(self._resize_errors.values()),
             device_health=self._context.claims.describe_health(self._pod),
         )
-        status = await run_sized(
-            measure_json(self._pod), build_pod_status, self._pod, report, self._context.env.clock.now()
-        )
+        pod = with_own_status(self._pod, self._status)
+        status = await run_sized(measure_json(pod), build_pod_status, pod, report, self._context.env.clock.now())
+        # A pod that has ended without containers gets no status of its own: the result only repeats that of the API.
+        self._status = status if status.get("containerStatuses") or self._ending is not None else None
         if self._is_starting and status["phase"] != "Pending":
             self._is_starting = False
             self._context.measurements.pod_start_s.observe(self._context.env.clock.monotonic() - self._since_s)
         if self._is_static:
-            # The apiserver may not be available, so the next status is built from this one.
+            # The apiserver may not be available, so the next plan reads this status.
             self._pod = {**self._pod, "status": status}
         return status
 

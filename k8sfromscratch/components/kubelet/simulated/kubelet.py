@@ -330,7 +330,7 @@ class SimulatedNodes:
     # Pods
 
     async def _sync_pod(self, key: str) -> None:
-        pod = self._pods.store.get(key)
+        pod = self._pods.find_latest(key)
         if pod is None:
             self._simulated.pop(key, None)
             return
@@ -410,9 +410,10 @@ class SimulatedNodes:
         meta = pod["metadata"]
         patch["metadata"] = {"uid": meta["uid"]}
         try:
-            await self._client.patch(
+            written = await self._client.patch(
                 PODS, meta["name"], patch, meta["namespace"], patch_type="strategic", subresource="status"
             )
+            self._pods.note_write(written)
         except NotFound:
             log.debug("simulated: %s/%s no longer exists", meta["namespace"], meta["name"])
 

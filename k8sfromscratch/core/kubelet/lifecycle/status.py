@@ -28,6 +28,23 @@ OWNED_CONDITIONS = ("PodReadyToStartContainers", "Initialized", "Ready", "Contai
 """The conditions that the kubelet sets, in the order of its reports."""
 
 
+def with_own_status(pod: Object, own: Object | None) -> Object:
+    """Returns the pod from which the kubelet builds its next status. `own` is the last status that it has built.
+
+    The API's status can be an outdated echo of an earlier write. Times taken from it would change back with each write.
+    It only contributes the conditions of other components, the start time, and a final phase.
+    """
+    if own is None:
+        return pod
+    stored = status_of(pod)
+    conditions = conditions_by_type(conditions_of(pod)) | conditions_by_type(own.get("conditions") or [])
+    status = {**stored, **own, "conditions": list(conditions.values())}
+    for name in ("startTime", "phase") if spec.is_terminal(pod) else ("startTime",):
+        if stored.get(name):
+            status[name] = stored[name]
+    return {**pod, "status": status}
+
+
 def build_pod_status(pod: Object, report: Report, now: datetime) -> Object:
     old = status_of(pod)
     if report.ending is not None and report.ending.rejected:

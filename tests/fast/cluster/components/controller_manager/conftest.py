@@ -180,6 +180,7 @@ def play(request: pytest.FixtureRequest) -> Callable[..., None]:
         seed: int = 0,
         wrap: Callable[[Transport, Env], Transport] = lambda inner, env: inner,
         extensions: Mapping[str, Handler] | None = None,
+        has_scheduler: bool = True,
     ) -> None:
         chosen = options or Options()
 
@@ -215,8 +216,10 @@ def play(request: pytest.FixtureRequest) -> Callable[..., None]:
                         registry=cluster.controller_metrics,
                         client_of=client_of,
                     )
-                    scheduling = run_scheduler(scheduler, env, registry=cluster.scheduler_metrics)
-                    parts = [tasks.create_task(controllers), tasks.create_task(scheduling)]
+                    parts = [tasks.create_task(controllers)]
+                    if has_scheduler:
+                        scheduling = run_scheduler(scheduler, env, registry=cluster.scheduler_metrics)
+                        parts.append(tasks.create_task(scheduling))
                     for number in range(1, nodes + 1):
                         cluster.power_on(f"n{number}")
                     await cluster.until(lambda: cluster.get(SERVICE_ACCOUNTS, "default"))
