@@ -9,11 +9,12 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.api.encoding import yaml_body, yaml_limits
+from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning import kubectl
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source
+from k8sfromscratch.provisioning.cluster.sections.manifests import KUSTOMIZATION_FILES, Source
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.manifests import secret_keys
 from k8sfromscratch.provisioning.shell import attempt
@@ -24,6 +25,8 @@ RELEASE = "HelmRelease"
 DEFINITION = "CustomResourceDefinition"
 _FIRST = ("Namespace", DEFINITION)
 """Other objects of the same entry need these kinds, wherever they stand in the files."""
+_TEXT_MAPS = ("labels", "annotations")
+_KUSTOMIZE = "kustomize.config.k8s.io/"
 
 
 @dataclass(frozen=True)
@@ -86,31 +89,77 @@ def run_program(
 def read_source(source: Source) -> list[Object]:
     """Returns the objects of a file, a directory or a kustomization, in the order of their creation. Raises ProvisioningError."""
     if source.is_kustomization:
-        objects = parse_objects(_render("kustomize", source.location), source.namespace)
+        objects = parse_objects(_kustomize(source.location), source.namespace)
     else:
-        objects = _decode(_render(*_CONVERT, "--recursive", f"--filename={source.path}"), source.namespace)
+        _refuse_other_formats(Path(source.path))
+        objects = _complete(_convert("--recursive", f"--filename={source.path}"), source.namespace)
+    if not objects:
+        raise CommandFailed("it has no objects: add one, or remove the entry from `manifests`")
     objects = [secret_keys.convert_string_data(manifest) for manifest in objects]
     return sorted(objects, key=lambda manifest: (*_FIRST, manifest["kind"]).index(manifest["kind"]))
 
 
+def _kustomize(location: str) -> str:
+    try:
+        return _render("kustomize", location)
+    except CommandFailed as error:
+        if "--enable-helm" not in str(error):
+            raise
+        raise CommandFailed(
+            "this kustomization or one of its bases has `helmCharts`, which is not supported: move each chart to its own"
+            " entry of `manifests`, with `chart`, `release`, `repository`, `version` and `values`"
+        ) from error
+
+
+def _refuse_other_formats(path: Path) -> None:
+    """kubectl would read the files of a kustomization or a chart below `path` as manifests."""
+    for file in sorted(path.rglob("*.y*ml")) if path.is_dir() else filter(Path.is_file, [path]):
+        if file.name == "Chart.yaml":
+            raise CommandFailed(
+                f"{file} belongs to a Helm chart: list {file.parent} in its own entry, with `chart` and `release`, and"
+                " the other files in further entries"
+            )
+        if file.name in KUSTOMIZATION_FILES and _is_kustomization(file):
+            raise CommandFailed(
+                f"{file} is a kustomization: list the directory {file.parent} as its own entry of `manifests`, and the"
+                " other files in further entries"
+            )
+
+
+def _is_kustomization(file: Path) -> bool:
+    """Flux has a kind of object with the same name, which is often in a file with this name."""
+    try:
+        document = yaml_body.parse(file.read_bytes())[0]
+    except (BadRequest, OSError):
+        return False  # kubectl reports it
+    return isinstance(document, dict) and str(document.get("apiVersion", _KUSTOMIZE)).startswith(_KUSTOMIZE)
+
+
 def parse_objects(text: str, namespace: str) -> list[Object]:
     """Returns the objects in YAML documents. Those without a namespace get `namespace`. Raises ProvisioningError."""
-    return _decode(_render(*_CONVERT, "--filename=-", stdin=text), namespace)
+    return _complete(parse_documents(text), namespace)
 
 
-_CONVERT = ("annotate", "--local", "--kubeconfig=/dev/null", "--output=json", "k8sfromscratch.io/none-")
-"""Removes an annotation that does not exist. kubectl thereby converts manifests to JSON without a cluster."""
+def parse_documents(text: str) -> list[Object]:
+    """Returns the objects as they are, also those without a name, such as some hooks. Raises ProvisioningError."""
+    return _convert("--filename=-", stdin=text)
+
+
+def _convert(*inputs: str, stdin: str = "") -> list[Object]:
+    """Lets kubectl read manifests without a cluster. An empty patch is the only command that changes no field."""
+    words = ("patch", "--local", "--kubeconfig=/dev/null", "--output=json", "--type=merge", "--patch={}")
+    try:
+        return list(_split(_render(*words, *inputs, stdin=stdin)))
+    except CommandFailed as error:
+        if str(error).endswith("no objects passed to patch"):
+            return []
+        raise
 
 
 @cache
 def _render(*words: str, stdin: str = "") -> str:
     """Runs kubectl once in each run, so that the plan and its execution have the same objects."""
     return run_program("kubectl", *words, stdin=stdin)
-
-
-def parse_documents(text: str) -> list[Object]:
-    """Returns the objects as they are, also those without a name, such as some hooks. Raises ProvisioningError."""
-    return list(_split(_render(*_CONVERT, "--filename=-", stdin=text)))
 
 
 def _split(text: str) -> Iterator[Object]:
@@ -121,17 +170,30 @@ def _split(text: str) -> Iterator[Object]:
         yield manifest
 
 
-def _decode(text: str, namespace: str) -> list[Object]:
-    objects = []
-    for manifest in _split(text):
-        metadata = manifest.setdefault("metadata", {})
-        if not metadata.get("name") or not manifest.get("apiVersion"):
+def _complete(objects: list[Object], namespace: str) -> list[Object]:
+    for manifest in objects:
+        metadata = manifest.get("metadata")
+        if not isinstance(metadata, dict) or not metadata.get("name") or not manifest.get("apiVersion"):
             raise CommandFailed(f"a {manifest['kind']} lacks apiVersion or metadata.name: add it")
+        _check_texts(f"{manifest['kind']}/{metadata['name']}", metadata)
         metadata["namespace"] = metadata.get("namespace") or namespace
-        if not metadata.get("annotations"):
-            metadata.pop("annotations", None)
-        objects.append(manifest)
+        for name in _TEXT_MAPS:
+            # The apiserver stores an empty text for a key without a value.
+            if texts := metadata.pop(name, None):
+                metadata[name] = {key: value or "" for key, value in texts.items()}
     return objects
+
+
+def _check_texts(subject: str, metadata: Object) -> None:
+    """kubectl checks these types itself, except in the items of a List."""
+    values = {"name": metadata["name"]}
+    for name in _TEXT_MAPS:
+        if not isinstance(metadata.get(name), dict | None):
+            raise CommandFailed(f"{subject}: metadata.{name} must be a mapping of keys to texts")
+        values |= {f"{name}.{key}": value for key, value in (metadata.get(name) or {}).items()}
+    for name, value in values.items():
+        if not isinstance(value, str | None):
+            raise CommandFailed(f"{subject}: metadata.{name} must be a text: put its value in quotes")
 
 
 def apply_object(api: Api, manifest: Object, *, is_dry: bool = False, manager: str = MANAGER) -> Object | None:

@@ -1,0 +1,73 @@
+"""The objects that the real kubectl and helm read from the entries of `manifests`. No test needs a cluster."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from k8sfromscratch.provisioning.cluster.sections.manifests import Source
+from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.manifests.objects import parse_objects, read_source
+
+MAP = "{apiVersion: v1, kind: ConfigMap, metadata: {name: web, %s}}"
+ALONE, IN_LIST = "---\n%s\n", "apiVersion: v1\nkind: List\nitems: [%s]\n"
+
+
+@pytest.fixture
+def write(needs: Callable[..., None], tmp_path: Path) -> Callable[[str, str], str]:
+    needs("kubectl")
+
+    def write(name: str, text: str) -> str:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+        return str(tmp_path / name)
+
+    return write
+
+
+@pytest.mark.parametrize("form", [ALONE, IN_LIST])
+def test_a_key_without_a_value_leaves_the_others(write, form: str) -> None:
+    path = write("a.yaml", form % (MAP % "labels: {a: b, c: }, annotations: {d: e, f: null}"))
+    (found,) = read_source(Source(path=path))
+    assert found["metadata"]["labels"] == {"a": "b", "c": ""}
+    assert found["metadata"]["annotations"] == {"d": "e", "f": ""}
+
+
+@pytest.mark.parametrize("form", [ALONE, IN_LIST])
+@pytest.mark.parametrize("field", ["annotations: {a: b, c: false}", "labels: {a: b, c: 1}"])
+def test_metadata_that_is_no_text_is_refused(write, form: str, field: str) -> None:
+    with pytest.raises(ProvisioningError, match=f"metadata.{field.partition(':')[0]}"):
+        read_source(Source(path=write("a.yaml", form % (MAP % field))))
+
+
+def test_only_a_chart_may_have_no_objects(write) -> None:
+    assert parse_objects("# nothing\n", "default") == []
+    with pytest.raises(ProvisioningError, match="it has no objects"):
+        read_source(Source(path=write("a.yaml", "# nothing\n")))
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "message"),
+    [
+        ("kustomization.yaml", "resources: [map.yaml]", "web/kustomization.yaml is a kustomization: list"),
+        ("Chart.yaml", "{apiVersion: v2, name: web}", "web/Chart.yaml belongs to a Helm chart: list"),
+    ],
+)
+def test_another_format_below_a_folder_is_named(write, tmp_path: Path, name: str, text: str, message: str) -> None:
+    write("web/map.yaml", ALONE % (MAP % ""))
+    write(f"web/{name}", text)
+    with pytest.raises(ProvisioningError, match=message):
+        read_source(Source(path=str(tmp_path)))
+
+
+def test_a_kustomization_of_flux_is_a_manifest(write, tmp_path: Path) -> None:
+    write(
+        "a/kustomization.yaml", "apiVersion: kustomize.toolkit.fluxcd.io/v1\nkind: Kustomization\nmetadata: {name: a}"
+    )
+    assert [found["kind"] for found in read_source(Source(path=str(tmp_path)))] == ["Kustomization"]
+
+
+def test_a_chart_in_a_kustomization_gets_advice(write, tmp_path: Path) -> None:
+    write("kustomization.yaml", "helmCharts: [{name: c, releaseName: r}]")
+    with pytest.raises(ProvisioningError, match="move each chart to its own entry"):
+        read_source(Source(path=str(tmp_path)))
