@@ -215,11 +215,11 @@ def write_version(seed: int, directory: Path, *, is_second: bool) -> list[Source
         namespace = own("namespace", *NAMESPACES)
         if text and entry.startswith("file"):
             (directory / f"{entry}.yaml").write_text(text)
-            sources.append(Source(path=str(directory / f"{entry}.yaml"), namespace=namespace))
+            sources.append(Source(path=str(directory / f"{entry}.yaml"), namespace=namespace, wait=False))
         elif text:
             (directory / entry / "templates").mkdir(parents=True)
             (directory / entry / "Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0}")
             (directory / entry / "templates" / "all.yaml").write_text(text)
             release = own("release", entry, f"{entry}-renamed")
-            sources.append(Source(chart=str(directory / entry), release=release, namespace=namespace))
+            sources.append(Source(chart=str(directory / entry), release=release, namespace=namespace, wait=False))
     return sources

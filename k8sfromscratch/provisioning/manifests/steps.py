@@ -1,13 +1,15 @@
 """Brings the cluster to the entries of `manifests`.
 
     record what the entries contain ─► `moves` ─► apply each entry, in order ─► remove what has left, in reverse ─► record
+    ─► wait for the workloads and claims
 
 The result equals that of a new cluster, apart from the data that `removal` protects. `updates` changes the objects of
 files, and `charts` those of releases. Without `prune`, nothing is deleted, so the entries end before the first one that
 must replace an object.
 
 The *record* is a ConfigMap that lists everything that any deployment has applied. It is written first, so a killed
-deployment leaves no object that the next one does not know.
+deployment leaves no object that the next one does not know. It also has a fingerprint of each workload that a
+deployment has seen ready. The next one waits for all others: those that it changes, and those that have failed before.
 """
 
 import json
@@ -23,7 +25,7 @@ from k8sfromscratch.machine_tool.nodes import MANIFESTS_RECORD
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
-from k8sfromscratch.provisioning.manifests import releases, updates
+from k8sfromscratch.provisioning.manifests import releases, updates, waiting
 from k8sfromscratch.provisioning.manifests.charts import Chart, Part
 from k8sfromscratch.provisioning.manifests.moves import Moves
 from k8sfromscratch.provisioning.manifests.objects import (
@@ -34,7 +36,6 @@ from k8sfromscratch.provisioning.manifests.objects import (
     index_objects,
     read_source,
     refer_to,
-    run_program,
 )
 from k8sfromscratch.provisioning.manifests.removal import VOLUMES, Removal
 from k8sfromscratch.provisioning.manifests.secret_keys import describe_removal
@@ -44,7 +45,8 @@ RECORD = Reference("", "ConfigMap", "kube-system", MANIFESTS_RECORD)
 UNKNOWN_KIND_S = 30
 """Longest wait for a kind or a namespace that an operator of an earlier entry may create. A typo fails after it."""
 GONE = "it does not exist"
-WORKLOADS = ("Deployment", "DaemonSet", "StatefulSet")
+READY = "ready"
+"""The key of the record with the fingerprints."""
 
 
 @dataclass(frozen=True)
@@ -118,19 +120,34 @@ class Manifests:
         """
         moves = self._read_moves()
         self._write_record([*self._read_record(), *list_contents(self._api, self._sources)])
-        waiting = self._apply_entries(moves, prune=prune)
+        blocking = self._apply_entries(moves, prune=prune)
         removal, changes = self._plan_removal(self._read_moves())
         deletions = [change.subject for change in changes if change.action == "delete"]
         if prune:
             for reference in deletions:
                 self._delete(reference, removal)
         self._write_record([*([] if prune else reversed(deletions)), *list_contents(self._api, self._sources)])
-        return [*waiting, *changes]
+        if not blocking:  # otherwise, workloads may lack what the remaining entries contain
+            self.wait()
+        return [*blocking, *changes]
 
     def wait(self) -> None:
-        """Waits for the workloads of the entries with `wait`, as `apply` does."""
+        """Waits for the claims, and for the workloads that no deployment has seen ready in their present form.
+
+        Entries with `wait: true` must be ready in each deployment.
+        """
         for source in self._sources:
             self._wait_for_entry(source)
+        limits_s: dict[Reference, int] = {}
+        for source in self._sources:
+            if source.wait is None:
+                limits_s |= self._list_awaited(source)
+        record = self._api.get(RECORD.build_stub())
+        proven = set(record["data"].get(READY, "").split()) if record else set()
+        ready = waiting.wait_until_ready(self._api, limits_s, proven)
+        if ready != proven:
+            patch = {"data": {READY: " ".join(sorted(ready))}}
+            self._api.request("PATCH", str(self._api.locate(RECORD.build_stub())), patch)
 
     # -- entries
 
@@ -179,11 +196,11 @@ class Manifests:
         for source in self._sources:
             try:
                 self._create_namespace(source)
-                waiting = self._apply_chart(source, moves, prune) if source.chart else self._apply_file(source, prune)
+                blocking = self._apply_chart(source, moves, prune) if source.chart else self._apply_file(source, prune)
             except (ApiFailure, ProvisioningError) as error:
                 raise CommandFailed(f"{source.location}: {error}") from error
-            if waiting:
-                return waiting
+            if blocking:
+                return blocking
         return []
 
     def _create_namespace(self, source: Source) -> None:
@@ -195,8 +212,8 @@ class Manifests:
         objects = index_objects(self._api, read_source(source))
         found = {reference: updates.compare(self._api, manifest) for reference, manifest in objects.items()}
         changes = [Change(update.action, reference, update.reason) for reference, update in found.items() if update]
-        if not prune and (waiting := [change for change in changes if change.needs_prune]):
-            return waiting
+        if not prune and (blocking := [change for change in changes if change.needs_prune]):
+            return blocking
         for reference, manifest in objects.items():
             if found[reference]:
                 self._write(manifest, source, prune)
@@ -211,12 +228,16 @@ class Manifests:
             if action == "update":
                 self._wait_for_definitions(chart.create_definitions(), source)
             parts = chart.list_parts({})
-            if not prune and (waiting := _list_replacements(parts)):
-                return waiting
+            if not prune and (blocking := _list_replacements(parts)):
+                return blocking
             self._protect_data(chart)
             # The objects of other entries matter only for a Namespace that leaves the chart.
             has_namespace = any(reference.kind == "Namespace" for reference in chart.installed)
-            chart.install(parts, {*list_contents(self._api, self._sources), *moves.wanted} if has_namespace else ())
+            wanted = {*list_contents(self._api, self._sources), *moves.wanted} if has_namespace else set()
+            try:
+                chart.install(parts, wanted)
+            except CommandFailed as error:
+                raise self._add_causes(error, source) from error
         chart = self._read_chart(source)
         self._wait_for_definitions(list(chart.installed.values()), source)
         for part in chart.list_arrivals():
@@ -224,11 +245,26 @@ class Manifests:
         releases.remove_old_keys(self._api, self._kubeconfig, source)
         return []
 
+    def _add_causes(self, error: CommandFailed, source: Source) -> CommandFailed:
+        """With `wait: true`, helm itself waits for a release before its last hooks. Its message names no cause."""
+        if source.wait:
+            try:
+                waiting.wait_until_ready(self._api, dict.fromkeys(self._list_awaited(source), 0))
+            except CommandFailed as causes:
+                return CommandFailed(f"{error}\n{causes}")
+        return CommandFailed(str(error))
+
     def _wait_for_entry(self, source: Source) -> None:
-        """helm itself waits for a release, and marks it as failed if it is not ready in time."""
-        if source.wait and not source.chart:
-            for manifest in read_source(source):
-                self._wait_for_workload(manifest, source.timeout_s)
+        if source.wait:
+            waiting.wait_until_ready(self._api, self._list_awaited(source))
+
+    def _list_awaited(self, source: Source) -> dict[Reference, int]:
+        """Returns the workloads and claims of an entry, each with its time limit."""
+        if source.chart:
+            objects = releases.read_installed(self._api, releases.refer_to_release(source))
+        else:
+            objects = index_objects(self._api, read_source(source))
+        return dict.fromkeys(filter(waiting.is_awaited, objects), source.timeout_s)
 
     def _write(self, manifest: Object, source: Source, prune: bool) -> None:
         """Repeats the request while a webhook or an API that an earlier entry has installed is still starting."""
@@ -275,31 +311,6 @@ class Manifests:
                     stub = Reference(spec["group"], spec["names"]["kind"], "", "", version).build_stub()
                     problem = f"the apiserver does not serve {stub['kind']} in {stub['apiVersion']}"
                     wait_until(lambda stub=stub: self._api.collection(stub), source.timeout_s, problem)  # type: ignore[misc]
-
-    def _wait_for_workload(self, manifest: Object, timeout_s: int) -> None:
-        reference = refer_to(self._api, manifest)
-        if reference.group == "apps" and reference.kind in WORKLOADS:
-            if (manifest["spec"].get("updateStrategy") or {}).get("type") == "OnDelete":
-                return  # such a workload has no rollout
-            words = ("rollout", "status")
-        elif (reference.group, reference.kind) == ("batch", "Job"):
-            words = ("wait", "--for=condition=Complete")
-        else:
-            return
-        options = (f"--namespace={reference.namespace}", f"--timeout={timeout_s}s")
-        try:
-            run_program(
-                "kubectl",
-                *words,
-                f"{reference.kind}/{reference.name}",
-                *options,
-                kubeconfig=self._kubeconfig,
-                timeout_s=2 * timeout_s + 30,
-            )
-        except CommandFailed as error:
-            raise CommandFailed(
-                f"{reference} is not ready after {timeout_s} s ({error})", code=Code.MANIFEST_TIMEOUT
-            ) from error
 
     def _protect_data(self, chart: Chart) -> None:
         """An upgrade deletes the objects that the chart no longer has, unless they have Helm's annotation."""

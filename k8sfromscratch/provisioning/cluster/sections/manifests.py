@@ -26,7 +26,13 @@ class Source(Section):
         max_length=63,
         description="namespace of the release, or of objects that name none; it is created if it is missing",
     )
-    wait: bool = Field(False, description="wait until the workloads are ready before the next entry is applied")
+    wait: bool | None = Field(
+        None,
+        description=(
+            "true waits for the workloads and claims before the next entry, and false never; by default, the deployment"
+            " waits for the changed ones after the last entry"
+        ),
+    )
     timeout_s: int = Field(300, ge=1, description="time limit for each wait of this entry")
     release: str = Field("", pattern=_NAME, max_length=53, description="name of the chart's release")
     repository: str = Field("", pattern=r"^(https?://\S+)?$", description="URL of the chart's repository")

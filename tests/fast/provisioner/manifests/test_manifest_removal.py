@@ -73,7 +73,7 @@ class Shop:
     def write(self, *manifests: Object) -> Source:
         file = self.directory / "objects.yaml"
         file.write_text(yaml.safe_dump_all(manifests))
-        return Source(path=str(file))
+        return Source(path=str(file), wait=False)
 
     def install_release(self, *manifests: Object) -> Source:
         """Creates the objects and the record that helm would."""
@@ -85,7 +85,9 @@ class Shop:
         secret = self.build("Secret", "release", stringData={"release": encoded})
         secret["metadata"]["labels"] = {"owner": "helm", "name": "shop", "version": "1"}
         self.create(secret)
-        return Source(chart="oci://registry.example.org/shop", version="1.0.0", release="shop", namespace=self.name)
+        return Source(
+            chart="oci://registry.example.org/shop", version="1.0.0", release="shop", namespace=self.name, wait=False
+        )
 
     def has(self, manifest: Object) -> bool:
         found = self.api.get(manifest)

@@ -62,14 +62,14 @@ class Site:
         self._count += 1
         file = self.directory / f"{self._count}.yaml"
         file.write_text(yaml.safe_dump_all(objects))
-        return Source(path=str(file), **fields)
+        return Source(path=str(file), **{"wait": False} | fields)
 
     def write_chart(self, *objects: Object, **fields: Any) -> Source:
         chart = self.directory / "chart"
         (chart / "templates").mkdir(parents=True, exist_ok=True)
         (chart / "Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0}")
         (chart / "templates" / "all.yaml").write_text(yaml.safe_dump_all(objects))
-        return Source(chart=str(chart), release="shop", namespace="shop", **fields)
+        return Source(chart=str(chart), release="shop", namespace="shop", **{"wait": False} | fields)
 
     def deploy(self, *sources: Source, prune: bool = False) -> list[str]:
         """Returns the plan. Afterwards, only the deletions that need `prune` may remain."""
