@@ -136,7 +136,11 @@ class MutatingPolicies:
                 node = self._find_schema(invocation.version, values["object"])
                 changed = mutating_policies.apply_mutation(invocation.policy, mutation, values, node)
                 if changed != values["object"]:
-                    request.obj = await self._targets.versions.convert_back(request, invocation.version, changed)
+                    # Only a JSON patch of a custom resource may add unknown fields, which are then pruned.
+                    is_pruned = mutation.is_patch and self._catalog.get(invocation.version).custom is not None
+                    request.obj = await self._targets.versions.convert_back(
+                        request, invocation.version, changed, "Ignore" if is_pruned else "Strict"
+                    )
             except CelEvaluationError as error:
                 failures.append(str(error))
             except errors.ApiError as error:

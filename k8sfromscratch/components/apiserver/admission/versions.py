@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.component_base.long_work import call_on_loop, run_sized
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.conversion import convert_to_stored, convert_version
@@ -11,6 +12,8 @@ from k8sfromscratch.core.apiserver.admission.cel.authorizer import Authorize, bu
 from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
 from k8sfromscratch.core.apiserver.admission.webhooks.review import ReviewObjects, build_condition_values, read_kind
 from k8sfromscratch.core.apiserver.verbs.scale import apply_scale, build_scale
+
+_SCALE = ("autoscaling/v1", "Scale")
 
 
 class Versions:
@@ -37,20 +40,27 @@ class Versions:
             **build_values(request, lambda attributes: call_on_loop(self._authorize, attributes)),
         }
 
-    async def convert_back(self, request: AdmissionRequest, version: Resource, changed: Object) -> Object:
+    async def convert_back(
+        self, request: AdmissionRequest, version: Resource, changed: Object, field_validation: schema.FieldValidation
+    ) -> Object:
         """Converts an object that a webhook or policy has changed for the verbs: with types and defaults.
 
-        Raises ApiError.
+        `field_validation` decides whether unknown fields are dropped or rejected. Raises ApiError.
         """
+        assert request.obj is not None
         if request.subresource == "scale":
-            assert request.obj is not None
-            return apply_scale(request.obj, changed)
-        if request.retype is None:
-            return changed
+            return apply_scale(request.obj, schema.check(_SCALE, changed, field_validation=field_validation)[0])
+        if request.retype is None:  # an object that is not stored, such as an Eviction or a TokenRequest
+            kind = (request.obj.get("apiVersion", ""), request.obj.get("kind", ""))
+            if schema.find_definition_name(*kind) is None:
+                return changed
+            return schema.check(kind, changed, field_validation=field_validation)[0]
         if version != (request.requested or request.resource):
+            if self._catalog.get(version).custom is None:
+                changed, _ = schema.check(version, changed, field_validation=field_validation, complete=True)
             changed = convert_to_stored(self._catalog.get(version), changed)
             changed = await convert_version(self._catalog.get(request.requested or request.resource), changed)
-        return await run_sized(request.size_bytes, request.retype, changed)
+        return await run_sized(request.size_bytes, request.retype, changed, field_validation)
 
     async def _convert_objects(
         self, request: AdmissionRequest, version: Resource

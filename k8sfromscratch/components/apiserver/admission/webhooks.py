@@ -193,7 +193,10 @@ class Webhooks:
     async def _apply_patch(
         self, webhook: Webhook, request: AdmissionRequest, sent: Resource, patch: list[Object]
     ) -> bool:
-        """Applies the patch of a webhook. Returns whether the object has changed. Raises InternalError."""
+        """Applies the patch of a webhook. Returns whether the object has changed. Raises InternalError.
+
+        Unknown fields are dropped without a warning, since a webhook can be made for a newer release.
+        """
         sent_object = (await self._versions.build_review_objects(request, sent)).obj
         if sent_object is None or request.obj is None:
             reason = (
@@ -207,7 +210,7 @@ class Webhooks:
                 raise errors.BadRequest("the result of the patch is not an object")
             if is_equal(patched, sent_object):
                 return False
-            changed = await self._versions.convert_back(request, sent, patched)
+            changed = await self._versions.convert_back(request, sent, patched, "Ignore")
         except errors.ApiError as error:
             causes = [cause["message"] for cause in error.details.get("causes", ())]
             raise errors.InternalError(
@@ -215,8 +218,8 @@ class Webhooks:
                 f" {', '.join(causes) or error.message}"
             ) from error
         _check_identity(webhook, changed, request.obj, is_new=request.operation == "CREATE")
-        request.obj = changed
-        return True
+        before, request.obj = request.obj, changed
+        return not is_equal(changed, before)
 
 
 def _check_identity(webhook: Webhook, changed: Object, before: Object, *, is_new: bool) -> None:

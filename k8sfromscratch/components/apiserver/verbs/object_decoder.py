@@ -110,6 +110,14 @@ class ObjectDecoder:
         self._warn(call, warnings_)
         return self._set_defaults(call, obj)
 
+    def complete_mutated(self, call: Call, value: Any, field_validation: schema.FieldValidation) -> Object:
+        """Converts an object that admission has changed to the stored version, with types and defaults.
+
+        The client's `fieldValidation` does not apply, because the client has not written these fields.
+        """
+        obj, _ = _check_types(call, value, field_validation)
+        return convert_to_stored(call.served, self._set_defaults(call, obj))
+
     def complete_patched(self, call: Call, value: Any, old: Object) -> Object:
         """Checks the types of a patched object and sets its defaults. An unchanged spec needs no check.
 

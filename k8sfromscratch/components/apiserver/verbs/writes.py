@@ -212,7 +212,7 @@ class Writes:
         request.verb, request.size_bytes = call.info.verb, call.work_bytes
         request.requested = call.served.resource
         request.options = partial(build_options, call, _OPTIONS[request.operation])
-        request.retype = lambda patched: self._decoder.convert_to_stored(call, self._decoder.complete(call, patched))
+        request.retype = partial(self._decoder.complete_mutated, call)
 
     # Update and patch
 

@@ -12,6 +12,7 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.schema.decode import FieldValidation
 from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.view import View
 
@@ -46,7 +47,7 @@ class AdmissionRequest:
     verb: str = ""
     requested: Resource | None = None
     options: Callable[[], Object] = dict
-    retype: Callable[[Object], Object] | None = None
+    retype: Callable[[Object, FieldValidation], Object] | None = None
     size_bytes: int = 0
     sent_spec: Object | None = None
 

@@ -187,3 +187,12 @@ def test_invalid_policies_are_rejected(with_api: RunWithApi, changes, field):
         assert field in [cause["field"] for cause in rejected["details"]["causes"]]
 
     with_api(main)
+
+
+def test_an_unknown_field_fails_a_mutation_whatever_the_client_requests(with_api: RunWithApi) -> None:
+    async def main(api: Api) -> None:
+        await configure(api, policy(patch('[JSONPatch{op: "add", path: "/newer", value: "2"}]')))
+        rejected = await api.json("POST", CONFIG_MAPS, api.config_map("a"), status=403, fieldValidation="Ignore")
+        assert 'unknown field "newer"' in rejected["message"]
+
+    with_api(main)

@@ -194,3 +194,24 @@ def test_empty_parts_of_a_webhook_path_are_removed(setting: Any) -> None:
         assert s.hooks.paths() == ["/check"]
 
     setting(test)
+
+
+@pytest.mark.parametrize("field_validation", ["Strict", "Warn"])
+def test_unknown_fields_of_a_patch_are_dropped_without_a_warning(setting: Any, field_validation: str) -> None:
+    account, pods = "/api/v1/namespaces/default/serviceaccounts/default", "/api/v1/namespaces/default/pods"
+    pod = {"metadata": {"name": "a"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+    unknown = [{"op": "add", "path": f"{parent}/newer", "value": 1} for parent in ("", "/metadata", "/spec")]
+    rule = {**test_webhooks.EVERYTHING, "resources": ["pods", "pods/status", "serviceaccounts/token"]}
+
+    async def test(s: Setting) -> None:
+        await s.configure("mutating", "m", s.webhook("new", lambda request: patching(*unknown), rules=[rule]))
+        for method, path, body in (
+            ("POST", pods, pod),
+            ("PUT", f"{pods}/a/status", pod),
+            ("POST", f"{account}/token", {"spec": {}}),
+        ):
+            reply = await s.api.request(method, path, body, fieldValidation=field_validation)
+            assert reply.status < 300 and b"newer" not in reply.body and "newer" not in str(reply.headers), reply
+        assert len(s.hooks.requests) == 3
+
+    setting(test)
