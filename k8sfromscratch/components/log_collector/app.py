@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from k8sfromscratch.components.log_collector.config import LogCollectorFlags
 
 BATCH_MAX = 2000
-"""About the number of records in one request. Loki accepts 4 MB."""
+"""About the number of records between two saved positions. `Store` divides them into requests."""
 IDLE_S = 0.5
 SCAN_S = 1.0
 

@@ -30,6 +30,8 @@ log = logging.getLogger(__name__)
 ANNOTATION = "k8sfromscratch.io/log-files"
 FILES_PER_POD_MAX = 200
 """Each file needs a descriptor, and one pod must not use those of all others."""
+_LINE_STEP_NS = 100
+"""Leaves room for the parts of a long line."""
 _CONTAINER_LOG = re.compile(r"(\d+)\.log(\..+)?")
 
 
@@ -108,16 +110,19 @@ class LogFiles:
 
 
 class PlainLines:
-    """Creates a record for each line of a file that an application writes. Its time is that of the reading."""
+    """Creates a record for each line of a file that an application writes. Its time is that of the reading.
+
+    No two lines get the same time, because Loki drops an equal line with the same time as a duplicate.
+    """
 
     is_complete = True
 
     def __init__(self, clock: Clock) -> None:
-        self._clock = clock
+        self._clock, self._time_ns = clock, 0
 
     def parse(self, line: bytes, origin: Origin) -> LogEntry | None:
-        time_ns = int(self._clock.now().timestamp() * 1e9)
-        return LogEntry(time_ns, line.decode(errors="replace"), origin) if line else None
+        self._time_ns = max(int(self._clock.now().timestamp() * 1e9), self._time_ns + _LINE_STEP_NS)
+        return LogEntry(self._time_ns, line.decode(errors="replace"), origin) if line else None
 
 
 def find_container_logs(pods: PodMetadata, root: Directory) -> Iterator[Found]:

@@ -11,7 +11,7 @@ from yarl import URL
 
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
-from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry
+from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, split_long_line
 
 log = logging.getLogger(__name__)
 
@@ -21,6 +21,15 @@ REFUSALS = frozenset({400, 413, 422})
 """Status codes for requests whose records the store will never accept. All others can have a cause outside the records,
 such as a wrong path or password, so the collector tries again.
 """
+REQUEST_BYTES_MAX = 1024 * 1024
+"""By default, Loki accepts 6 MiB at once and passes on 4 MiB, an OpenTelemetry collector accepts 20 MiB and its gRPC
+receivers 4 MiB, and nginx in front of them accepts 1 MiB.
+"""
+OVERLOADS = frozenset({429, 500})
+"""Loki also answers with these codes if a request exceeds its burst or its size of gRPC messages. It never accepts that
+request, so the collector divides it after `OVERLOADS_MAX` such answers.
+"""
+OVERLOADS_MAX = 3
 REPORT_S = 60.0
 """Shortest time between two reports of refused records.
 
@@ -51,7 +60,7 @@ class Store:
         request. For n records, this takes at most 2n - 1 requests. Loki stores the other records of a refused request,
         and recognizes them when they arrive again.
         """
-        waiting = [records]
+        waiting: list[Sequence[LogEntry]] = [[part for record in records for part in split_long_line(record)]]
         async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=None)) as session:
             while waiting:
                 part = waiting.pop()
@@ -73,15 +82,21 @@ class Store:
             self._unreported, self._report_at_s = 0, now_s + REPORT_S
 
     async def _deliver(self, session: aiohttp.ClientSession, records: Sequence[LogEntry]) -> tuple[int, str]:
-        """Repeats a request until the store answers. Returns the number of refused records, and the answer."""
-        body, delay_s = orjson.dumps(self._build(records)), RETRY_FIRST_S
+        """Repeats a request until the store answers. Returns the number of refused records, and the answer.
+
+        Several records count as refused if their request is too large, so that `send` divides them.
+        """
+        body, delay_s, overloads = orjson.dumps(self._build(records)), RETRY_FIRST_S, 0
+        if len(body) > REQUEST_BYTES_MAX and len(records) > 1:
+            return len(records), ""
         while True:
             status, text = await self._post(session, body)
             if 200 <= status < 300:
                 self.problem = ""
                 return min(count_rejected(text), len(records)), text
             description = f"status {status}: {text[:300].strip()}" if status else text
-            if status in REFUSALS:
+            overloads += status in OVERLOADS
+            if status in REFUSALS or (overloads >= OVERLOADS_MAX and len(records) > 1):
                 return len(records), description
             if not self.problem:
                 log.warning("%s does not accept logs, trying again: %s", self._name, description)

@@ -5,6 +5,9 @@ from typing import Any
 
 from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, Origin
 
+_LABEL_BYTES_MAX = 2048
+"""Loki rejects a stream with a longer value, such as a file's path or the name that a program uses in the journal."""
+
 
 def build_loki(records: Sequence[LogEntry]) -> dict[str, Any]:
     """Returns the body for /loki/api/v1/push. Records of the same origin are one stream."""
@@ -25,7 +28,7 @@ def _build_labels(origin: Origin) -> dict[str, str]:
         "app": origin.app,
         detail: origin.detail,
     }
-    return {name: value for name, value in labels.items() if value}
+    return {name: value.encode()[:_LABEL_BYTES_MAX].decode(errors="ignore") for name, value in labels.items() if value}
 
 
 def build_otlp(records: Sequence[LogEntry]) -> dict[str, Any]:

@@ -4,7 +4,7 @@ container log    2026-01-02T03:04:05.000000006Z stdout F listening      parts of
 journal          {"__REALTIME_TIMESTAMP": "1767323045000000", "MESSAGE": "listening", "_SYSTEMD_UNIT": …}
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from k8sfromscratch.core.telemetry.log_lines import parse_container_line
@@ -63,9 +63,32 @@ class ContainerLines:
         return LogEntry(parsed.time_ns, "".join(parts), origin._replace(detail=stream))
 
 
+def split_long_line(record: LogEntry) -> Iterator[LogEntry]:
+    """Yields the record, or its parts if its text has more bytes than Loki accepts. No part ends inside a character.
+
+    Each part is one nanosecond later than the previous one. That keeps their order, and Loki drops no equal part as a
+    duplicate.
+    """
+    text, time_ns = record.text.encode(), record.time_ns
+    start = 0
+    while len(text) - start > _LINE_BYTES_MAX:
+        part = text[start : start + _LINE_BYTES_MAX].decode(errors="ignore")
+        yield LogEntry(time_ns, part, record.origin)
+        start, time_ns = start + len(part.encode()), time_ns + 1
+    yield LogEntry(time_ns, text[start:].decode(), record.origin) if start else record
+
+
 def parse_journal_entry(entry: Mapping[str, Any], node: str) -> LogEntry:
-    """Converts an entry of `journalctl --output=json`. A message that is no text is a list of bytes."""
-    message = entry.get("MESSAGE") or ""
-    text = bytes(message).decode(errors="replace") if isinstance(message, list) else str(message)
-    unit = str(entry.get("_SYSTEMD_UNIT") or entry.get("SYSLOG_IDENTIFIER") or "")
+    """Converts an entry of `journalctl --output=json`."""
+    text = _read_journal_field(entry.get("MESSAGE"))
+    unit = _read_journal_field(entry.get("_SYSTEMD_UNIT") or entry.get("SYSLOG_IDENTIFIER"))
     return LogEntry(int(entry["__REALTIME_TIMESTAMP"]) * 1000, text, Origin("journal", node, detail=unit))
+
+
+def _read_journal_field(value: Any) -> str:
+    """A value that is no text is a list of bytes. A field that an entry has several times is a list of values."""
+    if not isinstance(value, list):
+        return str(value or "")
+    if all(isinstance(item, int) for item in value):
+        return bytes(value).decode(errors="replace")
+    return "\n".join(map(_read_journal_field, value))

@@ -109,3 +109,46 @@ def test_records_that_the_store_has_refused_in_part_are_counted() -> None:
         return Response(200, b'{"partialSuccess": {"rejectedLogRecords": "2", "errorMessage": "too old"}}')
 
     assert send(["a", "b", "c"], answer) == (1, 2)
+
+
+def send_to_loki(records: list[LogEntry], burst_bytes: int = 4 << 20) -> tuple[list[str], int]:
+    """Returns the lines that a store with Loki's default limits keeps, and the number of requests that it has refused."""
+    stored: dict[tuple[str, str], None] = {}
+    refused: list[int] = []
+
+    async def post(session: object, body: bytes) -> tuple[int, str]:
+        streams = json.loads(body)["streams"]
+        values = [tuple(value) for stream in streams for value in stream["values"]]
+        labels = [label for stream in streams for label in stream["stream"].values()]
+        if any(len(text.encode()) > 256 << 10 for _, text in values) or any(len(v.encode()) > 2048 for v in labels):
+            refused.append(400)
+        elif len(body) > burst_bytes:
+            refused.append(429)
+        else:
+            stored.update(dict.fromkeys(values))
+            return 204, ""
+        return refused[-1], "no"
+
+    async def main(env: Env) -> None:
+        target = Store("http://logs/push", CollectorRegistry(), is_otlp=False)
+        target._post = post
+        await asyncio.wait_for(target.send(records), 3600)
+
+    run_virtual(main)
+    return [text for _, text in stored], len(refused)
+
+
+@pytest.mark.parametrize(
+    ("texts", "unit"),
+    [(["x" * 4000] * 2100, "a"), (["€" * 400_000], "a"), (["x" * (1 << 20)], "a"), (["line"], "ü" * 2000)],
+    ids=["long batch", "long line of wide characters", "equal parts", "long label"],
+)
+def test_requests_keep_the_default_limits_of_loki(texts: list[str], unit: str) -> None:
+    origin = Origin("journal", "n1", detail=unit)
+    lines, refused = send_to_loki([LogEntry(number, text, origin) for number, text in enumerate(texts)])
+    assert refused == 0 and sum(map(len, lines)) == sum(map(len, texts)) and set("".join(lines)) == set(texts[0])
+
+
+def test_a_batch_above_a_lower_limit_is_divided() -> None:
+    records = [LogEntry(number, f"{number:1000}", Origin("pods", "n1")) for number in range(100)]
+    assert send_to_loki(records, burst_bytes=20_000)[0] == [record.text for record in records]
