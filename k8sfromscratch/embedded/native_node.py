@@ -43,6 +43,7 @@ from k8sfromscratch.embedded.system_workloads import DNS_ADDRESS, build_service,
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.command import CommandError, run_command
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.native_runtime.cluster_lock import InUse, hold_cluster_lock
 from k8sfromscratch.native_runtime.control_group import ControlGroup
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
@@ -171,7 +172,7 @@ def unmount_left_volumes(containers: Path, volumes: Path) -> None:
     if left != volumes and left.is_dir():
         with Directory.at(left) as directory:
             mounts.unmount_below(directory)
-    record.write_text(str(volumes))
+    replace_file(record, bytes(volumes))
 
 
 async def create_native_objects(client: Client) -> None:

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+from k8sfromscratch.linux.durable_files import replace_file
+
 FILE = "nodes"
 
 
@@ -14,4 +16,4 @@ def read_node_count(data_dir: Path) -> int:
 
 
 def write_node_count(data_dir: Path, count: int) -> None:
-    (data_dir / FILE).write_text(f"{count}\n")
+    replace_file(data_dir / FILE, f"{count}\n".encode())

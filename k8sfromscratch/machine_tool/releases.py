@@ -21,6 +21,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.machine_tool.errors import ToolError
 
 ROOT = Path("/")
@@ -87,19 +88,13 @@ def list_differences(one: Path, other: Path, *, with_inputs: bool = True) -> lis
 def copy(source: Path, target: Path) -> None:
     """Replaces a file atomically, with the mode and owner of `source`."""
     target.parent.mkdir(parents=True, exist_ok=True)
-    fresh = target.with_name(target.name + ".new")
-    found = source.stat()
-    fresh.write_bytes(source.read_bytes())
-    os.chown(fresh, found.st_uid, found.st_gid)
-    fresh.chmod(found.st_mode)
-    fresh.replace(target)
+    found, draft = source.stat(), target.with_name(target.name + ".new")
+    replace_file(target, source.read_bytes(), found.st_mode, owner=(found.st_uid, found.st_gid), draft=draft)
 
 
 def write(target: Path, text: str) -> None:
     target.parent.mkdir(parents=True, exist_ok=True)
-    fresh = target.with_name(target.name + ".new")
-    fresh.write_text(text)
-    fresh.replace(target)
+    replace_file(target, text.encode(), draft=target.with_name(target.name + ".new"))
 
 
 def remove(directory: Path) -> None:

@@ -24,6 +24,7 @@ from typing import IO, Any
 
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.linux.beneath import Directory
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.native_runtime.documents import (
     SIZE_BYTES_MAX,
     Digest,
@@ -117,7 +118,7 @@ class ImageStore:
         text = json.dumps(config)
         if len(text) <= INLINE_BYTES_MAX:
             return config
-        _replace_file(self._config_path(image_id), text)
+        replace_file(self._config_path(image_id), text.encode())
         return {"User": (config.get("User") or "")[:INLINE_BYTES_MAX]}
 
     def load_archive(self, path: Path, name: str = "", *, is_pinned: bool = True) -> list[StoredImage]:
@@ -258,7 +259,7 @@ class ImageStore:
             layers.delete(name)
 
     def _write(self, image: StoredImage) -> None:
-        _replace_file(self._images / f"{image.id.removeprefix('sha256:')}.json", json.dumps(asdict(image)))
+        replace_file(self._images / f"{image.id.removeprefix('sha256:')}.json", json.dumps(asdict(image)).encode())
 
     @contextmanager
     def _locked(self) -> Iterator[None]:
@@ -266,12 +267,6 @@ class ImageStore:
         with (self._images / ".lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             yield
-
-
-def _replace_file(path: Path, text: str) -> None:
-    fresh = path.with_suffix(".new")
-    fresh.write_text(text)
-    fresh.replace(path)
 
 
 def _read(path: Path) -> StoredImage:

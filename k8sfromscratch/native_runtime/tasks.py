@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.linux.beneath import Directory
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.native_runtime import namespaces, program, root
 from k8sfromscratch.native_runtime.child import start_child
@@ -87,9 +88,7 @@ def read_exit(directory: Path) -> Exit | None:
 
 def write_file(path: Path, content: Any) -> None:
     """Replaces a file, so that no process reads a part of it."""
-    fresh = path.with_name(f".{path.name}")
-    fresh.write_text(content if isinstance(content, str) else json.dumps(content))
-    fresh.replace(path)
+    replace_file(path, (content if isinstance(content, str) else json.dumps(content)).encode())
 
 
 def serve_request(client: socket.socket) -> None:

@@ -12,8 +12,6 @@ This module works under gevent, because it uses only plain files and the CPU.
 """
 
 import ipaddress
-import os
-import tempfile
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Literal
@@ -26,6 +24,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from k8sfromscratch.api.records import record
 from k8sfromscratch.core.lifecycle.key_format import encode_key
+from k8sfromscratch.linux.durable_files import replace_file
 
 Usage = Literal["server", "client"]
 Algorithm = Literal["ec", "rsa"]
@@ -227,18 +226,7 @@ def write(path: Path, data: bytes, mode: int, *, durable: bool = True) -> None:
     created with mode 0755. If `durable` is false, the file can be lost with the machine's power.
     """
     path.parent.mkdir(parents=True, exist_ok=True)
-    handle, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
-    try:
-        with os.fdopen(handle, "wb") as file:
-            file.write(data)
-            file.flush()
-            os.fchmod(file.fileno(), mode)
-            if durable:
-                os.fsync(file.fileno())
-        os.replace(temporary, path)
-    except BaseException:
-        Path(temporary).unlink(missing_ok=True)
-        raise
+    replace_file(path, data, mode, durable=durable)
 
 
 def _read(path: Path) -> bytes | None:

@@ -11,7 +11,6 @@
 shortened file is detected. It does not prove the author: a public key is enough to write a backup.
 """
 
-import os
 import re
 import shutil
 import tarfile
@@ -27,7 +26,7 @@ import pyrage
 from pydantic import AwareDatetime, BaseModel, ValidationError
 
 from k8sfromscratch.component_base.errors import Fatal
-from k8sfromscratch.storage.disk.folders import sync_folders
+from k8sfromscratch.linux.durable_files import open_replacement
 
 FORMAT = 1
 MANIFEST, SNAPSHOT, ENCRYPTION, KEYS, CLUSTER_FILE = (
@@ -128,17 +127,8 @@ def has_passphrase(file: Path) -> bool:
 @contextmanager
 def create_file(file: Path) -> Iterator[IO[bytes]]:
     """Provides a private file that gets its name only when it is complete and on the disk. Raises OSError."""
-    partial = file.with_name(f".{file.name}.partial")
-    partial.unlink(missing_ok=True)
-    try:
-        with open(partial, "xb", opener=lambda path, flags: os.open(path, flags, 0o600)) as stream:
-            yield stream
-            stream.flush()
-            os.fsync(stream.fileno())
-        partial.replace(file)
-        sync_folders(file.parent)
-    finally:
-        partial.unlink(missing_ok=True)
+    with open_replacement(file, 0o600, draft=file.with_name(f".{file.name}.partial")) as stream:
+        yield stream
 
 
 class _CheckedOutput:

@@ -20,6 +20,7 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.client.kubeconfig import KubeconfigError, client_from_kubeconfig
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.linux.durable_files import replace_file
 
 KUBECONFIG = "/etc/kubernetes/kubelet.kubeconfig"
 PUBLISH_S = 20
@@ -68,7 +69,7 @@ def main(node: str, schedule: str) -> None:
         print(f"backup: the node {node} does not show the result: {error!r}", file=sys.stderr)
     try:
         file.parent.mkdir(exist_ok=True)
-        file.write_text(text or "")
+        replace_file(file, (text or "").encode())
     except OSError as error:
         sys.exit(f"backup: {file}: {error.strerror}")
 

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from k8sfromscratch.component_base.flags import FlagError, Flags, flag
 from k8sfromscratch.components.etcd.initial import Urls, check_own_part, cluster_id, member_id, parse_initial_cluster
-from k8sfromscratch.storage.disk.folders import sync_folders
+from k8sfromscratch.linux.durable_files import sync_folders
 from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend
 from k8sfromscratch.storage.engine.engine import QUOTA_BYTES
 from k8sfromscratch.storage.engine.group import MemberInfo

@@ -12,7 +12,6 @@ A pass starts about 15 programs. So the regular check runs one only if the kerne
 import asyncio
 import contextlib
 import logging
-import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -41,6 +40,7 @@ from k8sfromscratch.core.network.overlay import entries as overlay
 from k8sfromscratch.core.network.overlay.chained_plugins import merge_plugins
 from k8sfromscratch.core.network.overlay.subnet import build_subnet_file
 from k8sfromscratch.linux.command import CommandError, run_command
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.linux.host_routes import HostRoutes
 from k8sfromscratch.linux.network_changes import NetworkChanges, has_legacy_filter
 from k8sfromscratch.linux.vxlan import VxlanDevice
@@ -220,9 +220,7 @@ class Flannel:
         self._files[path] = text
         if _read_text(path) != text:
             path.parent.mkdir(parents=True, exist_ok=True)
-            draft = path.with_name(f".{path.name}.new")
-            draft.write_text(text)
-            os.replace(draft, path)
+            replace_file(path, text.encode())
             log.info("wrote %s", path)
 
     def _log_once(self, about: str, text: str) -> None:

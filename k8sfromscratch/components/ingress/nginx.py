@@ -28,6 +28,7 @@ from k8sfromscratch.core.network.ingress.nginx_config import (
 )
 from k8sfromscratch.core.network.ingress.routes import Routing
 from k8sfromscratch.linux.command import run_command
+from k8sfromscratch.linux.durable_files import replace_file
 
 log = logging.getLogger(__name__)
 
@@ -188,7 +189,4 @@ def _write(directory: Path, files: Mapping[str, bytes]) -> None:
         if path.is_file() and path.name not in files and path.name not in KEPT:
             path.unlink()
     for name, content in files.items():
-        draft = directory / ".new"
-        with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-            file.write(content)
-        draft.replace(directory / name)
+        replace_file(directory / name, content, 0o600, durable=False)  # each start writes all files again

@@ -2,8 +2,9 @@
 
 import json
 import logging
-import os
 from pathlib import Path
+
+from k8sfromscratch.linux.durable_files import replace_file
 
 log = logging.getLogger(__name__)
 
@@ -43,10 +44,5 @@ class Positions:
         if content == self._saved:
             return
         self._file.parent.mkdir(parents=True, exist_ok=True)
-        fresh = self._file.with_suffix(".new")
-        with fresh.open("wb") as stream:
-            stream.write(content)
-            stream.flush()
-            os.fsync(stream.fileno())
-        fresh.replace(self._file)
+        replace_file(self._file, content)
         self._saved = content

@@ -11,7 +11,6 @@ import asyncio
 import base64
 import json
 import logging
-import os
 import stat
 import subprocess
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -37,6 +36,7 @@ from k8sfromscratch.core.controllers.identity import certificates
 from k8sfromscratch.core.controllers.identity.kubelet_certificates import RequestRefused, signed_certificate
 from k8sfromscratch.core.lifecycle import renewal
 from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, PREVIOUS, parse_key_set
+from k8sfromscratch.linux.durable_files import replace_file
 
 log = logging.getLogger(__name__)
 
@@ -224,10 +224,8 @@ def _install(directory: Path, name: str, held: x509.Certificate, renewed: x509.C
     text, status = file.read_text(), file.stat()
     if renewal.find_certificate(text) != held:
         return
-    fresh = file.with_name(f".{file.name}.renewed")
-    pki.write(fresh, renewal.replace_certificate(text, renewed).encode(), stat.S_IMODE(status.st_mode))
-    os.chown(fresh, status.st_uid, status.st_gid)
-    fresh.replace(file)
+    content = renewal.replace_certificate(text, renewed).encode()
+    replace_file(file, content, stat.S_IMODE(status.st_mode), owner=(status.st_uid, status.st_gid))
     log.info("renewed %s until %s", file, format_time(renewed.not_valid_after_utc))
     if name in RESTARTS:
         subprocess.run(["systemctl", "try-restart", "--no-block", RESTARTS[name]], check=False)

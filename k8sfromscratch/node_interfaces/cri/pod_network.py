@@ -20,6 +20,7 @@ from grpc import StatusCode
 
 from k8sfromscratch.component_base.grpc.server import Rejected
 from k8sfromscratch.core.network.bandwidth import read_bandwidth
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.linux.network_namespaces import entered
 from k8sfromscratch.node_interfaces.cni_plugin import Fields, PluginFailed, read_network, run_plugin
 from k8sfromscratch.node_interfaces.cri.cri_messages import PROTOCOLS
@@ -119,9 +120,7 @@ class PodNetwork:
 def _write(path: Path, content: Fields) -> None:
     """Replaces the file, so that flanneld never reads a part of it."""
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-    fresh = path.with_name(f".{path.name}")
-    fresh.write_text(json.dumps(content))
-    fresh.replace(path)
+    replace_file(path, json.dumps(content).encode())
 
 
 def build_resolv_conf(dns: Any) -> str:

@@ -27,7 +27,7 @@ from k8sfromscratch.core.etcd.mvcc.lease import LeaseTime
 from k8sfromscratch.core.etcd.mvcc.types import KeyValue
 from k8sfromscratch.core.etcd.raft.raftpb import decode_conf_state, encode_conf_state
 from k8sfromscratch.core.etcd.raft.types import ConfState
-from k8sfromscratch.storage.disk.folders import sync_folders
+from k8sfromscratch.linux.durable_files import sync_folders
 from k8sfromscratch.storage.disk.reserve import Reserve
 from k8sfromscratch.storage.interface import StorageError
 

@@ -26,8 +26,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, HardState
+from k8sfromscratch.linux.durable_files import sync_folders
 from k8sfromscratch.storage.disk import frames
-from k8sfromscratch.storage.disk.folders import sync_folders
 from k8sfromscratch.storage.disk.frames import HEADER, RECORD, WalError
 from k8sfromscratch.storage.disk.reserve import Reserve
 

@@ -21,7 +21,7 @@ import lmdb
 from k8sfromscratch.core.etcd.mvcc.store import MvccStore
 from k8sfromscratch.core.etcd.raft.node import Start
 from k8sfromscratch.core.etcd.raft.types import NONE, ConfState, HardState
-from k8sfromscratch.storage.disk.folders import sync_folders
+from k8sfromscratch.linux.durable_files import sync_folders
 from k8sfromscratch.storage.disk.frames import WalError
 from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend, Meta, read_identity
 from k8sfromscratch.storage.disk.wal import Found, Wal

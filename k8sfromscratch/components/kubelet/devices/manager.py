@@ -34,6 +34,7 @@ from k8sfromscratch.core.kubelet.devices.allocations import (
 )
 from k8sfromscratch.core.kubelet.devices.checkpoint import InvalidCheckpoint, decode_checkpoint, encode_checkpoint
 from k8sfromscratch.core.kubelet.node_resources.hints import Nodes
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.node_interfaces.device_plugins.messages import VERSION, messages
 
 log = logging.getLogger(__name__)
@@ -150,10 +151,8 @@ class DeviceManager:
 
     def _save(self) -> None:
         path = self._directory / CHECKPOINT
-        new = path.with_suffix(".new")
         try:
-            new.write_bytes(encode_checkpoint(self._table, self._saved_boot_id))
-            new.replace(path)
+            replace_file(path, encode_checkpoint(self._table, self._saved_boot_id))
         except OSError as error:
             log.error("cannot write %s: %s", path, error)
 

@@ -32,6 +32,7 @@ from k8sfromscratch.core.dra.claims import (
 )
 from k8sfromscratch.core.dra.extended import find_extended_claim
 from k8sfromscratch.core.dra.prepared_claims import InvalidCheckpoint, PreparedClaim, PreparedDevice
+from k8sfromscratch.linux.durable_files import replace_file
 
 log = logging.getLogger(__name__)
 
@@ -185,9 +186,7 @@ class DraClaims:
         return entries
 
     def _save(self) -> None:
-        new = self._path.with_suffix(".new")
         try:
-            new.write_bytes(prepared_claims.encode_claims(self._claims.values()))
-            new.replace(self._path)
+            replace_file(self._path, prepared_claims.encode_claims(self._claims.values()))
         except OSError as error:
             raise ClaimFailed(f"checkpoint ResourceClaim state: {error}") from error

@@ -9,6 +9,7 @@ from pathlib import Path
 import orjson
 
 from k8sfromscratch.core.kubelet.images.access import ImageAccess
+from k8sfromscratch.linux.durable_files import replace_file
 
 log = logging.getLogger(__name__)
 
@@ -30,10 +31,8 @@ class ImageRecords:
 
     def save(self, access: ImageAccess) -> None:
         """Replaces the file. A failure is only logged, because the image itself is usable."""
-        new = self._path.with_suffix(".new")
         try:
             self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            new.write_bytes(orjson.dumps({image: sorted(hashes) for image, hashes in access.records.items()}))
-            new.replace(self._path)
+            replace_file(self._path, orjson.dumps({image: sorted(hashes) for image, hashes in access.records.items()}))
         except OSError as error:
             log.error("cannot write %s: %s", self._path, error)

@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.core.kubelet.node_resources.errors import InvalidState
+from k8sfromscratch.linux.durable_files import replace_file
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -21,10 +22,16 @@ class StateFile:
     def read(self, decode: Callable[[bytes], T]) -> T | None:
         """Returns the decoded content, or None without a file.
 
+        An empty file counts as missing. A power failure leaves one of a file that was not synced, and ends all containers.
+
         Raises StartError if the file cannot be read, or if `decode` raises InvalidState.
         """
         try:
-            return decode(self._path.read_bytes())
+            content = self._path.read_bytes()
+            if not content.strip(b"\0"):
+                log.warning("%s is empty after a power failure, so the allocations start anew", self._path)
+                return None
+            return decode(content)
         except FileNotFoundError:
             return None
         except (OSError, InvalidState) as error:
@@ -35,9 +42,7 @@ class StateFile:
 
     def write(self, content: bytes) -> None:
         """Replaces the content. A failure is only logged: containers keep what they have."""
-        new = self._path.with_suffix(".new")
         try:
-            new.write_bytes(content)
-            new.replace(self._path)
+            replace_file(self._path, content)
         except OSError as error:
             log.error("cannot write %s: %s", self._path, error)

@@ -17,7 +17,6 @@ kubelet therefore knows all volumes that it must release. Containers can write o
 """
 
 import json
-import os
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -25,6 +24,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from k8sfromscratch.core.volumes import csi
+from k8sfromscratch.linux.durable_files import replace_file
 
 _RECORD = "vol_data.json"
 _PLUGIN = csi.PLUGIN.replace("/", "~")
@@ -166,12 +166,7 @@ class CsiLayout:
         }
         if volume.is_attached:
             record["attachmentID"] = csi.attachment_name(volume.driver, volume.handle, self._node_name)
-        new = path.with_suffix(".new")
-        with new.open("w") as stream:
-            json.dump(record, stream)
-            stream.flush()
-            os.fsync(stream.fileno())
-        new.replace(path)
+        replace_file(path, json.dumps(record).encode())
 
 
 def _read(path: Path, *, is_block: bool) -> CsiVolume | None:

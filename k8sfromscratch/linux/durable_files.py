@@ -1,0 +1,72 @@
+"""Replaces files so that a reader, a crash or a power failure finds the old or the new content, never a part of it.
+
+    write a draft next to the file ─► sync the draft ─► rename it ─► sync the directory
+
+Without the first sync, a power failure can leave an empty file. Without the second, it can bring back the old one.
+The machine tool contains this module, so it imports only the standard library.
+"""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import IO
+
+
+def replace_file(
+    path: Path,
+    content: bytes,
+    mode: int | None = None,
+    *,
+    owner: tuple[int, int] | None = None,
+    durable: bool = True,
+    draft: Path | None = None,
+) -> None:
+    """Creates or replaces a file with this content. `open_replacement` describes the arguments. Raises OSError."""
+    with open_replacement(path, mode, owner=owner, durable=durable, draft=draft) as stream:
+        stream.write(content)
+
+
+@contextmanager
+def open_replacement(
+    path: Path,
+    mode: int | None,
+    *,
+    owner: tuple[int, int] | None = None,
+    durable: bool = True,
+    draft: Path | None = None,
+) -> Iterator[IO[bytes]]:
+    """Provides a stream whose content becomes the file if the block ends without an exception. Raises OSError.
+
+    Without a `mode`, the umask applies. `owner` contains the IDs of a user and a group. If `durable` is false, a power
+    failure can destroy the file. By default, each call has its own `draft`, so that several writers can replace one file.
+    """
+    draft = draft or path.with_name(f".{os.urandom(8).hex()}.partial")
+    draft.unlink(missing_ok=True)
+    first_mode = 0o666 if mode is None else 0o600
+    try:
+        with open(draft, "xb", opener=lambda name, flags: os.open(name, flags, first_mode)) as stream:
+            yield stream
+            stream.flush()
+            if owner is not None:
+                os.chown(draft, *owner)
+            if mode is not None:
+                draft.chmod(mode)
+            if durable:
+                os.fsync(stream.fileno())
+        draft.replace(path)
+    except BaseException:
+        draft.unlink(missing_ok=True)
+        raise
+    if durable:
+        sync_folders(path.parent)
+
+
+def sync_folders(*folders: Path) -> None:
+    """Syncs directories, so that created, renamed and removed entries survive a power failure. Raises OSError."""
+    for each in folders:
+        descriptor = os.open(each, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
