@@ -7,7 +7,6 @@ import contextlib
 import http.client
 import json
 import os
-import ssl
 import tempfile
 import time
 import urllib.parse
@@ -18,6 +17,7 @@ from typing import Any
 
 import yaml
 
+from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 
@@ -43,7 +43,7 @@ class Api:
         cluster = config["clusters"][0]["cluster"]
         user = config["users"][0]["user"]
         server = urllib.parse.urlsplit(url or cluster["server"])
-        tls = ssl.create_default_context(cadata=_decode(cluster["certificate-authority-data"]))
+        tls = create_default_context(cadata=_decode(cluster["certificate-authority-data"]))
         self._headers = {"Authorization": f"Bearer {user['token']}"} if "token" in user else {}
         if not self._headers:
             with tempfile.NamedTemporaryFile("w") as pair:

@@ -13,6 +13,7 @@ SHARED = (
     "api/data/descriptors.py",
     "api/heavy_writer.py",
     "api/pods/problems.py",
+    "component_base/tls/lenient.py",
     "components/backup/etcd_tool.py",
     "core/backoff.py",
     "core/etcd/rpc/messages.py",

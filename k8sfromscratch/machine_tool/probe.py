@@ -63,13 +63,15 @@ def get(url: str, tls: Any, timeout_s: float) -> tuple[int, bytes]:
 def answers(url: str, ca: str = "", *client: str) -> Check:
     import ssl
 
+    from k8sfromscratch.component_base.tls.lenient import create_default_context
+
     tls = None
     if ca == "-":
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         tls.check_hostname = False
         tls.verify_mode = ssl.CERT_NONE
     elif ca:
-        tls = ssl.create_default_context(cafile=ca)
+        tls = create_default_context(cafile=ca)
     if tls and client:
         tls.load_cert_chain(*client)
 

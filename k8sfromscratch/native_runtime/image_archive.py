@@ -28,6 +28,8 @@ from k8sfromscratch.native_runtime.documents import (
     parse_configuration,
 )
 
+_SUBJECT = "io.containerd.manifest.subject"
+"""Marks an attestation or a signature of an image. Docker 29.1 lists these next to the images."""
 _MANIFEST, _CONFIG = "application/vnd.oci.image.manifest.v1+json", "application/vnd.oci.image.config.v1+json"
 _LAYER = "application/vnd.oci.image.layer.v1.tar"
 _NAMES = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
@@ -141,6 +143,8 @@ class _Reader:
     def _from_index(self, index: Any) -> Iterator[ArchivedImage]:
         for descriptor in index["manifests"]:
             names = descriptor.get("annotations") or {}
+            if _SUBJECT in names:
+                continue
             name = self._name or next((names[key] for key in _NAMES if names.get(key)), "")
             manifest = self._find_manifest(descriptor)
             if manifest is None:
@@ -158,6 +162,8 @@ class _Reader:
         platform = descriptor.get("platform") or {}
         if platform and (platform.get("os"), platform.get("architecture")) != ("linux", self._architecture):
             return None
+        if (descriptor.get("annotations") or {}).get("vnd.docker.reference.type") == "attestation-manifest":
+            return None
         member = self._blob(descriptor["digest"])
         self._part(member, descriptor["digest"])
         with _open(self._archive, member) as stream:
@@ -167,6 +173,8 @@ class _Reader:
                 raise self._error(f"it has more than {INDEX_DEPTH_MAX} levels of indexes")
             found = (self._find_manifest(inner, depth + 1) for inner in json.loads(content)["manifests"])
             return next((manifest for manifest in found if manifest is not None), None)
+        if json.loads(content).get("subject"):  # OCI's own mark of a signature or another artifact about an image
+            return None
         return Blob(descriptor.get("mediaType") or _MANIFEST, content)
 
     def _from_docker(self, entry: Any) -> Iterator[ArchivedImage]:

@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple
 from urllib.parse import SplitResult, urlencode, urlsplit
 
+from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.core.kubelet.images.names import ImageName, parse_image_name
 from k8sfromscratch.native_runtime.documents import (
     INDEX_DEPTH_MAX,
@@ -47,6 +48,10 @@ DOCUMENT_BYTES_MAX = 16 << 20
 _MANIFESTS = ("application/vnd.oci.image.manifest.v1+json", "application/vnd.docker.distribution.manifest.v2+json")
 _PARAMETER = re.compile(r'\b(\w+)="([^"]*)"')
 """Without the boundary, the search would begin again at each letter of a long word."""
+Origin = tuple[str, str]
+"""The scheme of a URL, and its host with the port."""
+CHALLENGES_MAX = 3
+"""The number of servers in one chain of redirects that can ask for a token."""
 
 
 class Credentials(NamedTuple):
@@ -94,13 +99,24 @@ def _parse_url(text: str, field: str, schemes: Collection[str] = ("https", "http
     raise InvalidDocument(f"{field} must be a URL with {' or '.join(schemes)} and a host, not {text!r:.100}")
 
 
+def _find_origin(url: str) -> Origin:
+    return urlsplit(url)[:2]
+
+
 class _Redirects(urllib.request.HTTPRedirectHandler):
     """urllib's own handler also follows redirects to FTP, and reads their bodies of any size into memory."""
+
+    def __init__(self) -> None:
+        self.authorizations: dict[Origin, str] = {}
+        """What the targets of redirects have asked for. No header follows a redirect from one server to another."""
 
     def redirect_request(self, req: Any, fp: Any, code: int, msg: str, headers: Any, newurl: str) -> Any:
         fp.close()
         _parse_url(newurl, "the target of a redirect")
-        return super().redirect_request(req, fp, code, msg, headers, newurl)
+        request = super().redirect_request(req, fp, code, msg, headers, newurl)
+        if request is not None and (authorization := self.authorizations.get(_find_origin(newurl))):
+            request.add_unredirected_header("Authorization", authorization)
+        return request
 
 
 class _Registry:
@@ -112,16 +128,17 @@ class _Registry:
         self._url = f"{server.url}/{image.path}"
         self._query = f"?ns={image.host}" if server.is_mirror else ""
         """A mirror can have images of several registries. The parameter `ns` selects one."""
+        self._redirects = _Redirects()
         self._opener = urllib.request.OpenerDirector()
         """Has no handlers for files and FTP, unlike urllib's default."""
         for handler in (
             urllib.request.ProxyHandler({} if server.url.startswith("http:") else None),
             urllib.request.HTTPHandler(),
-            urllib.request.HTTPSHandler(context=server.context),
+            urllib.request.HTTPSHandler(context=server.context or create_default_context()),
             urllib.request.UnknownHandler(),
             urllib.request.HTTPDefaultErrorHandler(),
             urllib.request.HTTPErrorProcessor(),
-            _Redirects(),
+            self._redirects,
         ):
             self._opener.add_handler(handler)
 
@@ -167,19 +184,28 @@ class _Registry:
     def _get(self, url: str) -> Iterator[Any]:
         """Yields the response. Sends the request again with credentials if the registry requires them."""
         try:
-            try:
-                response = self._open(url, self._authorization)
-            except urllib.error.HTTPError as error:
-                # A server to which the registry redirects must not choose the receiver of the password.
-                if error.code != 401 or urlsplit(error.url)[:2] != urlsplit(url)[:2]:
-                    raise
-                error.close()
-                self._authorization = self._authorize(error.headers.get("WWW-Authenticate", ""))
-                response = self._open(url, self._authorization)
-            with response:
+            with self._open_authorized(url) as response:
                 yield response
         except (OSError, HTTPException) as error:
             raise self._convert(url, error) from error
+
+    def _open_authorized(self, url: str) -> Any:
+        """Answers one challenge of the registry, and one of each target of its redirects."""
+        answered: set[str | Origin] = set()
+        while True:
+            try:
+                return self._open(url, self._authorization)
+            except urllib.error.HTTPError as error:
+                asker = url if error.url == url else _find_origin(error.url)
+                if error.code != 401 or asker in answered or len(answered) == CHALLENGES_MAX:
+                    raise
+                error.close()
+                answered.add(asker)
+                authorization = self._authorize(error.headers.get("WWW-Authenticate", ""), error.url)
+                if isinstance(asker, str):
+                    self._authorization = authorization
+                else:
+                    self._redirects.authorizations[asker] = authorization
 
     def _open(self, url: str, authorization: str) -> Any:
         request = urllib.request.Request(url, headers={"Accept": ", ".join((*_MANIFESTS, *INDEX_TYPES))})
@@ -188,18 +214,26 @@ class _Registry:
             request.add_unredirected_header("Authorization", authorization)
         return self._opener.open(request, timeout=TIMEOUT_S)
 
-    def _authorize(self, challenge: str) -> str:
+    def _authorize(self, challenge: str, asker: str = "") -> str:
+        """Returns the header Authorization for the URL `asker`, by default for the registry.
+
+        Another server gets only an anonymous token, because it must not choose the receiver of the password.
+        """
         method, _, rest = challenge.partition(" ")
+        is_registry = _find_origin(asker or self._url) == _find_origin(self._url)
         basic = ""
-        if self._credentials is not None:
+        if self._credentials is not None and is_registry:
             basic = "Basic " + base64.b64encode(":".join(self._credentials).encode()).decode()
         if method.lower() != "bearer":
             return basic
         parameters: Mapping[str, str] = dict(_PARAMETER.findall(rest))
         # The registry receives the token. With plain HTTP, it could read that of any service that the node reaches.
-        schemes = ("https",) if self._url.startswith("https:") else ("https", "http")
+        schemes = ("https",) if self._url.startswith("https:") or asker.startswith("https:") else ("https", "http")
         realm = _parse_url(parameters.get("realm", ""), "the realm of the token", schemes)
-        wanted = urlencode({"service": parameters.get("service", ""), "scope": f"repository:{self._name.path}:pull"})
+        scope = f"repository:{self._name.path}:pull"
+        if not is_registry:  # the image can have another path there
+            scope = parameters.get("scope", scope)
+        wanted = urlencode({"service": parameters.get("service", ""), "scope": scope})
         url = realm._replace(query=f"{realm.query}&{wanted}".lstrip("&"), fragment="").geturl()
         with self._open(url, basic) as response:
             content = _read_document(response)

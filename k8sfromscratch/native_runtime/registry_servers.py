@@ -7,6 +7,7 @@ import ssl
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.core.kubelet.images.registry_hosts import (
     DEFAULT,
     InvalidRegistryHosts,
@@ -67,7 +68,7 @@ def _build_server(host: RegistryHost, settings: Path, *, is_mirror: bool = False
         raise InvalidRegistryHosts(f"{host.url}: only containerd supports {', '.join(host.other_fields)}")
     context = None
     if host.ca_files or not host.is_verified:
-        context = ssl.create_default_context()
+        context = create_default_context()
         for file in host.ca_files:
             context.load_verify_locations(settings / file)
         if not host.is_verified:

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 
 import orjson
 
+from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.core.telemetry.tracing.otlp import Span, build_export
 
 log = logging.getLogger(__name__)
@@ -24,6 +25,7 @@ TIMEOUT_S = 10.0
 class SpanExporter:
     def __init__(self, url: str) -> None:
         self._url = url
+        self._tls = create_default_context() if url.startswith("https:") else True
         self._queue: deque[Span] = deque(maxlen=QUEUE_MAX)
         self._is_failing = False
 
@@ -51,7 +53,10 @@ class SpanExporter:
                 asyncio.timeout(TIMEOUT_S),
                 aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=None)) as session,
                 session.post(
-                    self._url, data=orjson.dumps(build_export(spans)), headers={"Content-Type": "application/json"}
+                    self._url,
+                    data=orjson.dumps(build_export(spans)),
+                    headers={"Content-Type": "application/json"},
+                    ssl=self._tls,
                 ) as response,
             ):
                 if response.status >= 300:

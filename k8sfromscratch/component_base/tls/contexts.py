@@ -12,6 +12,7 @@ from typing import Any, Self
 
 from k8sfromscratch.api.records import record
 from k8sfromscratch.component_base.errors import TlsError as TlsError
+from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.component_base.tls.protocol import TlsProtocol, Version
 
 log = logging.getLogger(__name__)
@@ -74,7 +75,7 @@ def client_context(
 ) -> ssl.SSLContext:
     """Creates a client's context. It trusts the given CA, or the system's CAs if none is given."""
     needs_system_cas = not (ca_file or ca_data or insecure)  # loading them takes up to 0.1 s
-    context = ssl.create_default_context() if needs_system_cas else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = create_default_context() if needs_system_cas else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.verify_flags |= _ANY_ANCHOR
     if ca_file:

@@ -62,6 +62,7 @@ class Bucket:
         self._url = url
         bucket, _, prefix = url.removeprefix(S3).partition("/")
         config: Any = {"region": region, **({"endpoint": endpoint} if endpoint else {})}
+        config["disable_bulk_delete"] = True  # some compatible services lack the call for many objects
         config |= read_credentials(Path(credentials_file)) if credentials_file else {}
         client: Any = {"allow_http": endpoint.startswith("http://"), "timeout": REQUEST_TIMEOUT}
         client |= {"root_certificate": Path(ca_file).read_bytes()} if ca_file else {}

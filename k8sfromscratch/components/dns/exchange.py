@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.core.dns.forwarding import Upstream
 
 IDLE_S = 10.0
@@ -86,7 +87,7 @@ async def _exchange_by_stream(connection: Connection, packet: bytes) -> bytes:
 
 def build_tls_context(files: tuple[str, ...]) -> ssl.SSLContext:
     """Returns the context for the arguments of `tls`: none, CA, certificate and key, or all three. Raises OSError."""
-    context = ssl.create_default_context(cafile=files[-1] if len(files) in (1, 3) else None)
+    context = create_default_context(cafile=files[-1] if len(files) in (1, 3) else None)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     if len(files) > 1:
         context.load_cert_chain(files[0], files[1])

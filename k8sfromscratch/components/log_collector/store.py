@@ -9,6 +9,7 @@ import orjson
 from prometheus_client import CollectorRegistry, Counter
 from yarl import URL
 
+from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
 from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, split_long_line
@@ -40,6 +41,7 @@ The collector sends its own log too. A store that refuses everything also refuse
 class Store:
     def __init__(self, url: str, registry: CollectorRegistry, *, is_otlp: bool) -> None:
         self._url, self._build = url, build_otlp if is_otlp else build_loki
+        self._tls = create_default_context() if url.startswith("https:") else True
         self._name = str(URL(url).with_user(None))
         """The URL without its password. The log must not contain it, because it is sent too."""
         self._sent = Counter("log_collector_records", "Records that the store has accepted", registry=registry)
@@ -110,7 +112,11 @@ class Store:
             async with (
                 asyncio.timeout(TIMEOUT_S),
                 session.post(
-                    self._url, data=body, headers={"Content-Type": "application/json"}, allow_redirects=False
+                    self._url,
+                    data=body,
+                    headers={"Content-Type": "application/json"},
+                    allow_redirects=False,
+                    ssl=self._tls,
                 ) as response,
             ):
                 return response.status, (await response.read()).decode(errors="replace")

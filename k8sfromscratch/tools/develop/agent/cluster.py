@@ -84,6 +84,7 @@ class ServiceAccess:
             request.method, request.data = "PATCH", json.dumps(patch).encode()
             request.add_header("Content-Type", "application/merge-patch+json")
         tls = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")
+        tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Go's clients accept more certificates
         with urllib.request.urlopen(request, timeout=REQUEST_TIMEOUT_S, context=tls) as response:
             service: Object = json.load(response)
         return service

@@ -55,7 +55,7 @@ def test_a_disk_that_fills_during_the_last_bytes_is_an_error(tmp_path: Path) -> 
 
 @pytest.fixture
 def service() -> Iterator[tuple[str, list[str]]]:
-    """The URL of a server that accepts uploads, and the head of each request."""
+    """The URL of a server that accepts uploads and single deletions, and the head of each request."""
     requests = []
 
     class Handler(BaseHTTPRequestHandler):
@@ -64,6 +64,11 @@ def service() -> Iterator[tuple[str, list[str]]]:
             self.rfile.read(int(self.headers["Content-Length"]))
             self.send_response(200)
             self.send_header("ETag", "1")
+            self.end_headers()
+
+        def do_DELETE(self) -> None:
+            requests.append(f"DELETE {self.path}")
+            self.send_response(204)
             self.end_headers()
 
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
@@ -88,3 +93,10 @@ def test_the_shell_provides_only_credentials_that_the_cluster_file_lacks(
     assert request.startswith("/backups/a\n")
     assert (request.count("of-the-file"), request.count("of-the-shell")) == ((1, 0) if has_file else (0, 2))
     assert dict(os.environ) == before
+
+
+def test_a_backup_is_deleted_without_the_call_for_many_objects(service: tuple[str, list[str]], tmp_path: Path) -> None:
+    url, requests = service
+    (file := tmp_path / "credentials").write_text("aws_access_key_id = a\naws_secret_access_key = s\n")
+    Bucket("s3://backups/shop", endpoint=url, region="r", credentials_file=str(file)).delete("old")
+    assert requests == ["DELETE /backups/shop/old"]

@@ -176,3 +176,16 @@ def test_without_a_lab_the_command_explains_how_to_create_one(tmp_path):
         "kfs: no cluster with containers runs: start one with `make lab` or `sudo kfs up --runtime native`, or select"
         " one of `kfs cluster list` with --name\n",
     )
+
+
+@pytest.mark.parametrize("tag", ["", "app:1"])
+def test_attestations_next_to_the_image_are_skipped(make_archive, tmp_path, tag):
+    def add_attestation(name, content):
+        if name != "index.json":
+            return content
+        index = json.loads(content)
+        annotations = {"io.containerd.manifest.subject": index["manifests"][0]["digest"]}
+        index["manifests"].append({"digest": "sha256:" + "0" * 64, "annotations": annotations})
+        return json.dumps(index).encode()
+
+    assert len(find_images([str(rewrite(make_archive("a"), add_attestation))], tmp_path, tag=tag)) == 1

@@ -41,6 +41,8 @@ class Registry(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.realm, self.storage = (f"http://127.0.0.1:{self.server_port}/{path}" for path in ("token", "storage"))
         self.token, self.paths = b'{"token": "t"}', list[str]()
+        self.passwords: list[str | None] = []
+        """The header Authorization of each request for a token."""
         self.publish()
 
     def publish(self, config_fields: Any = None, layer_fields: Any = None, **manifest_fields: Any) -> None:
@@ -74,6 +76,7 @@ class Handler(BaseHTTPRequestHandler):
         self.server.paths.append(self.path)
         name = self.path.rpartition("/")[2]
         if self.path.startswith("/token?"):
+            self.server.passwords.append(authorization)
             is_known = authorization == f"Basic {b64encode(b'reader:word').decode()}"
             assert "scope=repository%3Ateam%2Fapp%3Apull" in self.path
             return self.answer(200 if is_known else 401, self.server.token)
@@ -193,7 +196,7 @@ def test_the_target_of_a_redirect_cannot_ask_for_the_password(registry: Registry
     registry.storage = f"http://localhost:{registry.server_port}/other"
     with pytest.raises(ImageError, match="401 Unauthorized"):
         pull(registry, tmp_path)
-    assert sum(path.startswith("/token") for path in registry.paths) == 1
+    assert [bool(header) for header in registry.passwords] == [True, False]
 
 
 @pytest.mark.parametrize("answer", [b"private", b'["private"]', b"{}", b'{"token": "private\\n"}'])
