@@ -17,7 +17,7 @@ from tests.support.programs import libvirtd
 
 @pytest.fixture(scope="session")
 def built_box(needs: Callable[..., None]) -> Box:
-    needs("mmdebstrap", "mke2fs", "qemu-img", "qemu-system-x86_64", root=True)
+    needs("mke2fs", "qemu-img", "qemu-system-x86_64", root=True)
     return box.ensure()
 
 
@@ -45,6 +45,6 @@ def pyinfra() -> Callable[..., str]:
 @pytest.fixture(scope="module")
 def image_host(needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Runs libvirt on a host that can build and boot `plain_images`."""
-    needs("libvirtd", "virsh", "mmdebstrap", "sfdisk", "mcopy", "qemu-system-aarch64", root=True)
+    needs("libvirtd", "virsh", "sfdisk", "mcopy", "qemu-system-aarch64", root=True)
     with libvirtd.running(tmp_path_factory.mktemp("libvirt")):
         yield

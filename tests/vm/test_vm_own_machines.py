@@ -89,7 +89,7 @@ def documented(directory: Path) -> str:
 
 @pytest.fixture(scope="module")
 def own(needs: Callable[..., None], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Own]:
-    needs("systemd-nspawn", "mmdebstrap", "ssh", root=True)
+    needs("systemd-nspawn", "ssh", root=True)
     directory = tmp_path_factory.mktemp("own")
     environment = {
         **os.environ,

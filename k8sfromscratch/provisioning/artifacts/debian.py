@@ -3,23 +3,20 @@
     images/keys/*.asc ─signs─► InRelease ─SHA-256─► Packages.xz ─SHA-256─► NAME.deb
 
 This is the chain of trust that apt uses, so neither the mirror nor the network must be trusted. Security updates are
-included. `mirror` selects the mirror, and `http_proxy` applies.
+included. The signature also shows which of the mirrors in `mirror` works.
 """
 
 import hashlib
+import logging
 import lzma
-import ssl
 import sys
 import threading
 import time
-import urllib.request
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import suppress
 from email.utils import parsedate_to_datetime
-from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
 from k8sfromscratch.machine_tool.packages import DebianPackage
@@ -34,27 +31,26 @@ from k8sfromscratch.provisioning.artifacts.debian_formats import (
     unpack,
 )
 from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARIABLE
-from k8sfromscratch.provisioning.artifacts.mirror import find_mirror
+from k8sfromscratch.provisioning.artifacts.mirror import list_main_urls, list_security_urls
 from k8sfromscratch.provisioning.artifacts.tree import Tree
 from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.downloads import CONNECTIONS, open_download
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.long_steps import LongStep, track
 from k8sfromscratch.provisioning.parallel import raise_if_canceled
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
+from k8sfromscratch.provisioning.plan import hide_secrets
 from k8sfromscratch.provisioning.shell import attempt
 
-if TYPE_CHECKING:
-    import requests
+log = logging.getLogger(__name__)
 
 SUITE = "trixie"
 """The release of the node bundle and of our images."""
 RELEASES = {"bookworm": "12", "trixie": "13"}
 KEYS = PACKAGE / "images" / "keys"
 """Debian's public keys, from its package debian-archive-keyring."""
-TIMEOUT_S = 60
 ATTEMPTS = 3
-PARALLEL_DOWNLOADS = 4
-CHUNK_BYTES = 1 << 18
+"""For a transfer that breaks off. `downloads` repeats the requests that get no content."""
 FILE_BYTES_MAX = 1 << 30
 """Limits the memory for a mirror's response. Our largest package has 32 MB."""
 
@@ -68,6 +64,8 @@ class Archive:
         self.date = ""
         """The day of the newest index that it has read, such as `2027-01-02`."""
         self._index: Index | None = None
+        self._mirrors: dict[str, str] = {}
+        """The URL from which it has read each suite."""
         self._reading = threading.Lock()
 
     @property
@@ -76,16 +74,18 @@ class Archive:
         with self._reading:
             if self._index is None:
                 with track(f"Reading the list of Debian's packages for {self.architecture}"):
-                    self._index = Index(self._read_packages(url, suite) for url, suite in self._list_suites())
+                    self._index = Index(
+                        (
+                            self._read_suite(self.suite, list_main_urls()),
+                            self._read_suite(f"{self.suite}-security", list_security_urls()),
+                        )
+                    )
             return self._index
 
     @property
     def sources(self) -> str:
-        """The lines of apt's sources.list for this archive."""
-        return "".join(f"deb {url} {suite} main\n" for url, suite in self._list_suites())
-
-    def _list_suites(self) -> list[tuple[str, str]]:
-        return list(zip(find_mirror(), (self.suite, f"{self.suite}-security"), strict=True))
+        """The lines of apt's sources.list for the mirrors of `index`, which must have been read."""
+        return "".join(f"deb {url} {suite} main\n" for suite, url in self._mirrors.items())
 
     def list_required(self) -> list[str]:
         """Returns the packages that every Debian system has."""
@@ -98,7 +98,7 @@ class Archive:
     def download_packages(self, packages: Sequence[Fields]) -> list[Path]:
         total_bytes = sum(int(package.get("Size", 0)) for package in packages)
         text = f"Downloading {len(packages)} packages of Debian"
-        with track(text, total_bytes) as step, ThreadPoolExecutor(PARALLEL_DOWNLOADS) as pool:
+        with track(text, total_bytes) as step, ThreadPoolExecutor(CONNECTIONS) as pool:
             return list(pool.map(lambda fields: _fetch_checked(fields["Filename"], fields["SHA256"], step), packages))
 
     def extract(self, names: Iterable[str]) -> Tree:
@@ -114,6 +114,26 @@ class Archive:
 
     def build_url(self, package: DebianPackage) -> str:
         return package.build_url("debian", RELEASES[self.suite])
+
+    def _read_suite(self, suite: str, mirrors: Iterable[str]) -> str:
+        """Returns the list of packages from the first mirror that works. Otherwise raises the error of the first one."""
+        errors: dict[str, ProvisioningError] = {}
+        for mirror in mirrors:
+            if mirror in errors:
+                continue
+            try:
+                text = self._read_packages(mirror, suite)
+            except ProvisioningError as error:
+                raise_if_canceled()
+                errors[mirror] = error
+                continue
+            if errors:
+                log.warning(
+                    "%s", hide_secrets(f"Using {mirror} for {suite}, because {', '.join(errors)} cannot serve it")
+                )
+            self._mirrors[suite] = mirror
+            return text
+        raise next(iter(errors.values()))
 
     def _read_packages(self, mirror: str, suite: str) -> str:
         url = f"{mirror}/dists/{suite}"
@@ -208,9 +228,11 @@ def _fetch(url: str, step: LongStep | None = None) -> bytes:
     for _ in range(ATTEMPTS):
         raise_if_canceled()
         content = bytearray()
+        has_response = False
         try:
-            with closing(_read_chunks(url)) as chunks:
-                for chunk in chunks:
+            with open_download(url) as download:
+                has_response = True
+                for chunk in download.chunks:
                     raise_if_canceled()
                     content += chunk
                     step.done_bytes += len(chunk)
@@ -220,31 +242,12 @@ def _fetch(url: str, step: LongStep | None = None) -> bytes:
         except (OSError, ValueError) as error:
             step.done_bytes -= len(content)
             problem = error
+            if not has_response:
+                break
     raise ProvisioningError(
-        f"cannot download {url}: {problem}: check this host's network, set http_proxy or {MIRROR_VARIABLE}, or use a"
-        " bundle (`kfs cluster bundle`)",
+        hide_secrets(
+            f"cannot download {url}: {problem}: check this host's network, set http_proxy or {MIRROR_VARIABLE}, or use"
+            " a bundle (`kfs cluster bundle`)"
+        ),
         code=Code.DOWNLOAD_FAILED,
     ) from problem
-
-
-def _read_chunks(url: str) -> Generator[bytes, None, None]:
-    if url.startswith("file:"):
-        with urllib.request.urlopen(url) as file:
-            yield file.read()
-        return
-    with _open_session().get(url, stream=True, timeout=TIMEOUT_S) as response:
-        response.raise_for_status()
-        yield from response.iter_content(CHUNK_BYTES)
-
-
-@cache
-def _open_session() -> "requests.Session":
-    """All downloads share a few connections. Opening one takes longer than sending most packages."""
-    import requests  # loads slowly, and a filled cache does not need it
-
-    session = requests.Session()
-    trusted = ssl.get_default_verify_paths()
-    session.verify = trusted.cafile or trusted.capath or True  # requests would ignore the CAs of this host
-    for scheme in ("http://", "https://"):
-        session.mount(scheme, requests.adapters.HTTPAdapter(pool_maxsize=PARALLEL_DOWNLOADS, pool_block=True))
-    return session

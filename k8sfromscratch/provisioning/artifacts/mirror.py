@@ -1,25 +1,24 @@
-"""Finds the mirror for Debian's packages: KFS_DEBIAN_MIRROR, that of this host's apt, that of a machine or container, or
-Debian's public one.
+"""Lists the mirrors that may have Debian's packages. `debian.Archive` uses the first one that has a valid signature.
+
+    KFS_DEBIAN_MIRROR, or else: the mirror of this host's apt ─► that of a machine ─► Debian's public mirror
+
+Most mirrors have no security updates, so the server for these is chosen separately.
 """
 
 import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import cache
 from glob import glob
 from pathlib import Path
 from typing import NamedTuple
 
 VARIABLE = "KFS_DEBIAN_MIRROR"
-SOURCES = (
-    "/etc/apt/sources.list",
-    "/etc/apt/sources.list.d/*.list",
-    "/etc/apt/sources.list.d/*.sources",
-    "/etc/apt/mirrors/*.list",
-)
+SOURCES = ("/etc/apt/sources.list", "/etc/apt/sources.list.d/*.list", "/etc/apt/sources.list.d/*.sources")
 PRINT_SOURCES = f"cat {' '.join(SOURCES)} 2>/dev/null; true"
 """A shell command whose output `offer_sources` accepts."""
-RELEASES = "bullseye|bookworm|trixie|forky|sid"
+RELEASES = ("bullseye", "bookworm", "trixie", "forky", "duke", "oldstable", "stable", "testing")
+_ENTRY = re.compile(r"^[ \t]*deb[ \t]+(?:\[.*?\][ \t]*)?(\S+)[ \t]+(\S+)", re.MULTILINE)
 _offered: list[Callable[[], str]] = []
 
 
@@ -35,30 +34,64 @@ PUBLIC = Mirror("http://deb.debian.org/debian", "http://deb.debian.org/debian-se
 
 
 def parse_sources(text: str) -> Mirror | None:
-    """Returns Debian's mirror in apt's files of any format, or None.
+    """Returns Debian's mirror in apt's files of both formats, or None if they do not show it clearly.
 
-    Other vendors' repositories can also end with /debian, so one with security updates beside it is preferred, and then
-    one for a release of Debian. On Ubuntu, all others belong to such vendors.
+    Vendors name their repositories after Debian and its releases too. But they have no suites for updates.
     """
-    text = re.sub(r"#.*", "", text)
-    urls = [url.rstrip("/") for url in re.findall(r"\bhttps?://\S+", text)]
-    security = [url for url in urls if url.endswith("/debian-security")]
-    candidates = [url for url in urls if re.fullmatch(r"https?://[^/]+/debian", url) or f"{url}-security" in security]
-    likely = [url for url in candidates if f"{url}-security" in security]
-    likely += [url for url in candidates if re.search(rf"{re.escape(url)}/?\s+(Suites:\s*)?({RELEASES})\b", text)]
-    is_ubuntu = not security and any(url.endswith(("/ubuntu", "/ubuntu-ports")) for url in urls)
-    main = next(iter(likely if is_ubuntu else likely + candidates), None)
-    return Mirror(main, next(iter(security), f"{main}-security")) if main else None
+    entries = [(url.rstrip("/"), suite) for url, suite in _list_entries(text) if re.match("https?://", url)]
+
+    def list_urls(suite: str) -> list[str]:
+        return list(dict.fromkeys(url for url, other in entries if other == suite))
+
+    for release in RELEASES:
+        for security in list_urls(f"{release}-security"):
+            urls = list_urls(release)
+            mains = list_urls(f"{release}-updates") or [url for url in urls if f"{url}-security" == security]
+            if mains or len(urls) == 1:
+                return Mirror((mains or urls)[0], security)
+    return None
 
 
-def find_mirror() -> Mirror:
-    if url := os.environ.get(VARIABLE, "").rstrip("/"):
-        return Mirror(url, f"{url}-security")
-    files = [Path(name) for pattern in SOURCES for name in sorted(glob(pattern)) if os.access(name, os.R_OK)]
-    own = parse_sources("\n".join(file.read_text(errors="replace") for file in files))
-    return own or next(filter(None, (parse_sources(read()) for read in _offered)), PUBLIC)
+def _list_entries(text: str) -> Iterator[tuple[str, str]]:
+    """Yields each URL with each of its suites."""
+    text = re.sub(r"^#.*\n|#.*", "", text, flags=re.MULTILINE)
+    yield from _ENTRY.findall(text)
+    for paragraph in re.split(r"\n\s*\n|\n(?=Types:)", text):
+        fields = {name.lower(): value.split() for name, value in re.findall(r"^(\w+):(.*)", paragraph, re.MULTILINE)}
+        if fields.get("enabled") != ["no"]:
+            yield from ((url, suite) for url in fields.get("uris", ()) for suite in fields.get("suites", ()))
+
+
+def list_main_urls() -> Iterator[str]:
+    """A user who names a mirror gets no other one."""
+    if url := _read_setting():
+        yield url
+    else:
+        yield from (mirror.main for mirror in _list_known())
+
+
+def list_security_urls() -> Iterator[str]:
+    if url := _read_setting():
+        yield f"{url}-security"
+    yield from (mirror.security for mirror in _list_known())
 
 
 def offer_sources(read: Callable[[], str]) -> None:
-    """Lets this process use the mirror in another system's files. Calls `read` only if no other mirror is known."""
+    """Lets this process use the mirror in another system's files. Calls `read` only if no earlier mirror works."""
     _offered.append(cache(read))
+
+
+def _read_setting() -> str:
+    return os.environ.get(VARIABLE, "").strip().rstrip("/")
+
+
+def _list_known() -> Iterator[Mirror]:
+    for read in (_read_own_sources, *_offered):
+        if mirror := parse_sources(read()):
+            yield mirror
+    yield PUBLIC
+
+
+def _read_own_sources() -> str:
+    files = [Path(name) for pattern in SOURCES for name in sorted(glob(pattern)) if os.access(name, os.R_OK)]
+    return "\n\n".join(file.read_text(errors="replace") for file in files)

@@ -1,6 +1,6 @@
 """Builds the root file system of all machines: Debian with systemd and SSH, and some programs for debugging.
 
-That of containers needs no package manager on this host (`debian_root`). mmdebstrap builds that of virtual machines.
+The build needs no package manager on this host (`debian_root`).
 
 The image is cached under a hash of its recipe (the packages and files below), so it is built again only if the recipe
 changes. It contains no part of the cluster: the roles install that, as on any other machine.
@@ -8,7 +8,6 @@ changes. It contains no part of the cluster: the roles install that, as on any o
 
 import hashlib
 import json
-import os
 import platform
 import shutil
 from collections.abc import Mapping, Sequence
@@ -20,11 +19,8 @@ from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.errors import MissingTool
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR
-from k8sfromscratch.provisioning.providers import debian_root
-from k8sfromscratch.provisioning.shell import require_root, run_alone
-
-BUILD_S = 1800
-"""Limit for building a root file system. It takes 20 s, but 10 minutes if other programs use all processors."""
+from k8sfromscratch.provisioning.providers import debian_root, seed
+from k8sfromscratch.provisioning.shell import require_root
 
 PACKAGES = (
     *("systemd", "systemd-sysv", "dbus", "openssh-server", "kmod"),
@@ -158,12 +154,7 @@ def name_architecture(processor: str) -> str:
 
 
 def _build(debian: str, runtime: str, root: Path) -> None:
-    require_root("building the image of the machines")
-    shutil.rmtree(root, ignore_errors=True)
-    architecture = name_architecture(platform.machine())
-    with track(BUILDING):
-        bootstrap = debian_root.download(debian, architecture, list_packages(debian, runtime), CONTAINER_FILES)
-        debian_root.install_in_chroot(bootstrap, root, INSTALL)
+    _install(debian, root, list_packages(debian, runtime), CONTAINER_FILES, INSTALL)
 
 
 def make_root(
@@ -173,30 +164,16 @@ def make_root(
     the root as its argument. Another `architecture` than that of this host needs qemu-user. A kernel gets its initrd
     only from BUILD_INITRD.
     """
-    require_root("building a root file system (mmdebstrap)")
-    source = root.with_suffix(".files")
-    for leftover in (root, source):
-        shutil.rmtree(leftover, ignore_errors=True)
-    for name, text in files.items():
-        file = source / name.lstrip("/")
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(text)
+    script = f"export INITRD=No QEMU_CPU=cortex-a72\n{debian_root.INSTALL}set -- /\n{setup}"
+    # A machine that has no seed, such as Vagrant's, keeps these name servers.
+    _install(debian, root, packages, {"/etc/resolv.conf": seed.host_name_servers(), **files}, script, architecture)
+
+
+def _install(
+    debian: str, root: Path, packages: Sequence[str], files: Mapping[str, str], script: str, architecture: str = ""
+) -> None:
+    require_root("building the image of the machines")
+    shutil.rmtree(root, ignore_errors=True)
     with track(BUILDING):
-        run_alone(
-            [
-                "mmdebstrap",
-                "--quiet",
-                "--variant=minbase",
-                "--mode=root",
-                *([f"--architectures={architecture}", "--skip=check/qemu"] if architecture else []),
-                f"--include={','.join(packages)}",
-                '--aptopt=APT::Install-Recommends "false"',
-                f"--customize-hook=copy-in {' '.join(str(entry) for entry in sorted(source.iterdir()))} /",
-                f"--customize-hook={setup}",
-                debian,
-                root,
-            ],
-            timeout_s=BUILD_S,
-            env={**os.environ, "DEBIAN_FRONTEND": "noninteractive", "INITRD": "No", "QEMU_CPU": "cortex-a72"},
-        )
-    shutil.rmtree(source)
+        bootstrap = debian_root.download(debian, architecture or name_architecture(platform.machine()), packages, files)
+        debian_root.install_in_chroot(bootstrap, root, script)

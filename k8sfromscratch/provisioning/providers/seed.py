@@ -11,6 +11,7 @@ import io
 import json
 import tarfile
 from collections.abc import Mapping, Sequence
+from ipaddress import ip_address
 from pathlib import Path
 
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
@@ -172,12 +173,20 @@ uses.
 
 
 def host_name_servers(files: Sequence[Path] = RESOLV_CONFS) -> str:
-    """Returns this host's name servers as resolv.conf lines. Those on loopback addresses are left out, because machines
-    cannot reach them.
-    """
+    """Returns those of this host's name servers that machines can reach, as resolv.conf lines."""
     for file in files:
-        lines = [line.split() for line in file.read_text().splitlines()] if file.exists() else []
+        lines = [line.split() for line in file.read_text(errors="replace").splitlines()] if file.exists() else []
         servers = [words[1] for words in lines if words[:1] == ["nameserver"] and len(words) > 1]
-        if reached := [server for server in servers if not server.startswith(("127.", "::1"))]:
+        if reached := [server for server in servers if _is_reachable(server)]:
             return "".join(f"nameserver {server}\n" for server in reached)
     return ""
+
+
+def _is_reachable(server: str) -> bool:
+    """Returns False for an address that is valid only on this host or on one of its links, and for other texts."""
+    try:
+        address = ip_address(server)
+    except ValueError:
+        return False
+    is_on_link = address.version == 6 and (address.is_link_local or "%" in server)
+    return not (address.is_loopback or address.is_unspecified or is_on_link)

@@ -6,24 +6,17 @@ The content is that of `node_image`, for the processor of the Docker daemon. The
 """
 
 import hashlib
-import logging
 from contextlib import suppress
 
 from docker import DockerClient
 from docker.errors import NotFound
 
-from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.providers import debian_root, node_image
 from k8sfromscratch.provisioning.providers.docker import daemon
 
-log = logging.getLogger(__name__)
-
 REPOSITORY = "k8sfromscratch/machine"
-OFFICIAL = "debian:stable-slim"
-"""Only a host that knows no mirror needs this image."""
 BOOT_PACKAGES = ("nftables",)
 """`boot` needs them before any deployment."""
 
@@ -48,24 +41,6 @@ def ensure(client: DockerClient, debian: str, runtime: str) -> None:
         if not daemon.has_image(client, get_name(debian, runtime)):
             with track(node_image.BUILDING):
                 _build(client, debian, runtime)
-
-
-def read_sources(client: DockerClient) -> str:
-    """Returns the files of apt in Debian's official image, which Docker pulls. Warns and returns "" if that fails."""
-    try:
-        with daemon.explained(f"find Debian's mirror in the image {OFFICIAL}"):
-            output = client.containers.run(
-                OFFICIAL,
-                [mirror.PRINT_SOURCES],
-                entrypoint=["/bin/sh", "-c"],
-                remove=True,
-                network_mode="none",
-                log_config={"type": "json-file"},  # with other drivers, the library returns no output
-            )
-    except CommandFailed as error:
-        log.warning("%s. Using %s; %s selects another mirror.", error, mirror.PUBLIC.main, mirror.VARIABLE)
-        return ""
-    return str(output.decode())
 
 
 def _build(client: DockerClient, debian: str, runtime: str) -> None:

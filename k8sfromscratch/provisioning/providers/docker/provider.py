@@ -25,7 +25,6 @@ from docker.errors import NotFound
 from docker.types import IPAMConfig, IPAMPool, Mount
 
 from k8sfromscratch.machine_tool.layout import REGISTRY_PORT
-from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
@@ -83,7 +82,6 @@ class DockerProvider(Provider):
     ) -> None:
         super().__init__(spec, state_directory, variables)
         self._filter = {"label": f"{CLUSTER_LABEL}={spec.name}"}
-        mirror.offer_sources(lambda: image.read_sources(self.client))
 
     @cached_property
     def client(self) -> DockerClient:

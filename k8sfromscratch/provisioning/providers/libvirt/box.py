@@ -26,7 +26,7 @@ from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_dir
 from k8sfromscratch.provisioning.artifacts.project import read_project
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE
-from k8sfromscratch.provisioning.providers import image_store, node_image, seed
+from k8sfromscratch.provisioning.providers import debian_root, image_store, node_image, seed
 from k8sfromscratch.provisioning.providers.libvirt import emulation
 from k8sfromscratch.provisioning.providers.libvirt.host import Host
 from k8sfromscratch.provisioning.providers.libvirt.storage import Pool
@@ -130,7 +130,9 @@ def _hash(*inputs: object) -> str:
 
 
 def _hash_system(debian: str) -> str:
-    return _hash(debian, KEY_OPTIONS, node_image.PACKAGES, node_image.FILES, PACKAGES, FILES, SETUP)
+    return _hash(
+        debian, KEY_OPTIONS, debian_root.INSTALL, node_image.PACKAGES, node_image.FILES, PACKAGES, FILES, SETUP
+    )
 
 
 def name(debian: str = DEBIAN) -> str:

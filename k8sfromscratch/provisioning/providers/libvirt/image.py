@@ -12,12 +12,11 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from http.client import HTTPException
 from pathlib import Path
 from urllib.parse import urlsplit
-from urllib.request import urlopen
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
+from k8sfromscratch.provisioning.downloads import open_download
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR
@@ -27,8 +26,6 @@ from k8sfromscratch.provisioning.providers.pools import is_url
 from k8sfromscratch.provisioning.shell import run
 
 CONVERT_TIMEOUT_S = 600
-SILENCE_S = 60
-CHUNK_BYTES = 1 << 20
 
 
 @dataclass(frozen=True)
@@ -95,7 +92,7 @@ def check_file(image: str) -> None:
 def _converting_errors(image: str) -> Iterator[None]:
     try:
         yield
-    except (OSError, HTTPException, ValueError) as error:
+    except (OSError, ValueError) as error:
         reason = getattr(error, "strerror", None) or error
         raise SpecError(hide_secrets(f"image {image}: {reason}. Check the setting `image`")) from error
 
@@ -107,11 +104,13 @@ def _identify(file: Path) -> str:
 
 def _download(url: str, folder: Path) -> Path:
     file = folder / f"download{Path(urlsplit(url).path).suffix}"
-    with urlopen(url, timeout=SILENCE_S) as response, file.open("wb") as output:
-        size_bytes = int(response.headers.get("Content-Length", 0))
-        with track("Downloading the cloud image", size_bytes) as step:
-            while chunk := response.read(CHUNK_BYTES):
-                step.done_bytes += output.write(chunk)
+    with (
+        open_download(url) as download,
+        file.open("wb") as output,
+        track("Downloading the cloud image", download.size_bytes) as step,
+    ):
+        for chunk in download.chunks:
+            step.done_bytes += output.write(chunk)
     return file
 
 

@@ -21,7 +21,7 @@ from k8sfromscratch.provisioning.shell import require_programs
 
 BOOT_FILES = {"kernel": "vmlinuz", "initrd": "initrd.img"}
 """The file in our box for each setting of vagrant-libvirt."""
-BUILD_PROGRAMS = {"mmdebstrap": "mmdebstrap", "mke2fs": "e2fsprogs", "qemu-img": "qemu-utils"}
+BUILD_PROGRAMS = {"mke2fs": "e2fsprogs", "qemu-img": "qemu-utils"}
 NAME_ANOTHER = "name a box with Debian in `box` or LAB_BOX"
 
 

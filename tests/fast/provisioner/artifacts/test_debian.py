@@ -16,7 +16,9 @@ import pysequoia
 import pytest
 
 from k8sfromscratch.native_runtime.image_archive import read_images
+from k8sfromscratch.provisioning import downloads
 from k8sfromscratch.provisioning.artifacts import debian, debian_lock, images
+from k8sfromscratch.provisioning.artifacts import mirror as mirrors
 from k8sfromscratch.provisioning.artifacts.debian_formats import Index, compare_versions, unpack
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Recipe, build_base
@@ -76,6 +78,10 @@ def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Mirror:
     monkeypatch.setattr(debian, "KEYS", tmp_path)
     monkeypatch.setattr(debian, "CACHE_DIR", tmp_path / "cache")
     monkeypatch.setenv("KFS_DEBIAN_MIRROR", (tmp_path / "debian").as_uri())
+    monkeypatch.setattr(mirrors, "SOURCES", ())
+    monkeypatch.setattr(mirrors, "_offered", [])
+    public = mirrors.Mirror((tmp_path / "public").as_uri(), (tmp_path / "public-security").as_uri())
+    monkeypatch.setattr(mirrors, "PUBLIC", public)
     made.publish(
         "",
         {
@@ -179,6 +185,28 @@ def test_releases_that_are_expired_misplaced_or_signed_by_others_are_rejected(mi
     refuse(naming(Code.DOWNLOAD_FAILED, "`kfs cluster bundle`"))
 
 
+def test_a_mirror_without_security_updates_gets_them_from_the_next_server(mirror: Mirror, caplog) -> None:
+    (mirror.directory / "debian-security").rename(mirror.directory / "public-security")
+    archive = debian.Archive("trixie", "arm64")
+    assert archive.extract(["libc"]).entries["usr/lib/libc.so"].content == b"fixed"
+    assert archive.sources.splitlines() == [
+        f"deb {mirror.directory.as_uri()}/debian trixie main",
+        f"deb {mirror.directory.as_uri()}/public-security trixie-security main",
+    ]
+    assert "debian-security cannot serve it" in caplog.text
+
+
+def test_a_mirror_of_apt_that_does_not_work_is_passed_over(mirror: Mirror, monkeypatch: pytest.MonkeyPatch) -> None:
+    for suffix in ("", "-security"):
+        (mirror.directory / f"debian{suffix}").rename(mirror.directory / f"public{suffix}")
+    with pytest.raises(ProvisioningError, match=naming(Code.DOWNLOAD_FAILED, "/debian/dists")):
+        debian.Archive("trixie", "arm64").extract(["tool"])  # the user has named this mirror
+    gone = (mirror.directory / "gone").as_uri()
+    monkeypatch.delenv("KFS_DEBIAN_MIRROR")
+    monkeypatch.setattr(mirrors, "parse_sources", lambda _: mirrors.Mirror(gone, gone))
+    assert "usr/bin/tool" in debian.Archive("trixie", "arm64").extract(["tool"]).entries
+
+
 def test_a_damaged_file_in_the_cache_is_downloaded_again(mirror: Mirror) -> None:
     (file,) = debian.Archive("trixie", "arm64").download(["libc"])
     file.write_bytes(b"")
@@ -205,8 +233,8 @@ def test_downloads_share_their_connections(mirror: Mirror, monkeypatch: pytest.M
         def log_message(self, *_: object) -> None:
             ports.append(self.client_address[1])
 
-    monkeypatch.setattr(debian, "PARALLEL_DOWNLOADS", 1)
-    debian._open_session.cache_clear()
+    monkeypatch.setattr(debian, "CONNECTIONS", 1)
+    downloads.open_session.cache_clear()
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), partial(Files, directory=str(mirror.directory))) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         try:
@@ -216,8 +244,8 @@ def test_downloads_share_their_connections(mirror: Mirror, monkeypatch: pytest.M
             with pytest.raises(ProvisioningError, match=naming(Code.DOWNLOAD_FAILED, "404")):
                 debian.Archive("bookworm", "arm64").extract(["tool"])
         finally:
-            debian._open_session().close()
-            debian._open_session.cache_clear()
+            downloads.open_session().close()
+            downloads.open_session.cache_clear()
             server.shutdown()
 
 

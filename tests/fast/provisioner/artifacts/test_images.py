@@ -44,12 +44,7 @@ def test_a_user_without_root_gets_an_error_before_anything_is_built(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
-    monkeypatch.setattr(
-        node_image, "run_alone", lambda *_, **_more: pytest.fail("mmdebstrap's refusal names no remedy")
-    )
-    with pytest.raises(
-        MissingTool, match=r"building a root file system \(mmdebstrap\) needs root: run the command with sudo"
-    ):
+    with pytest.raises(MissingTool, match=r"building the image of the machines needs root: run the command with sudo"):
         node_image.make_root("bookworm", tmp_path / "root", (), {}, "")
     assert list(tmp_path.iterdir()) == []
 

@@ -21,7 +21,7 @@ FULL = OSError(28, "No space left on device", "/var/cache/wheels")
 
 @pytest.mark.parametrize(
     "error",
-    [MissingTool("the program 'mmdebstrap' is not installed"), CommandFailed("pip ended with 1: no network"), FULL],
+    [MissingTool("the program 'mke2fs' is not installed"), CommandFailed("pip ended with 1: no network"), FULL],
 )
 def test_errors_of_this_host_have_no_traceback(tmp_path: Path, error: Exception) -> None:
     """pyinfra prints a traceback for all other exceptions in a deploy file."""

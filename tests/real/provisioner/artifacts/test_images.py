@@ -1,6 +1,5 @@
 """Builds images from the recipes in images/."""
 
-import os
 import socket
 import subprocess
 from collections.abc import Callable
@@ -11,8 +10,9 @@ import pytest
 from k8sfromscratch.provisioning.artifacts.bytecode import compile_files, unpack_python
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.images import RECIPES, build_base, load_recipe
+from k8sfromscratch.provisioning.artifacts.tree import Tree
 from k8sfromscratch.provisioning.errors import CommandFailed
-from k8sfromscratch.provisioning.providers import node_image
+from k8sfromscratch.provisioning.providers import debian_root, node_image
 
 
 def test_busybox_has_all_its_programs_and_its_wget_takes_a_timeout(needs: Callable[..., None], tmp_path: Path) -> None:
@@ -44,13 +44,9 @@ def test_a_build_that_ends_early_leaves_no_mounts(
     host, root = tmp_path / "host", tmp_path / "root"
     host.mkdir()
     (host / "file").write_text("keep")
-    program = tmp_path / "bin" / "mmdebstrap"
-    program.parent.mkdir()
-    program.write_text(
-        f'#!/bin/sh\nfor root; do :; done\nmkdir -p "$root/dev"\nmount --bind {host} "$root/dev"\nexit 1\n'
-    )
-    program.chmod(0o755)
-    monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
+    failing = f'mkdir "$1/dev" && mount --bind {host} "$1/dev"; exit 1'
+    monkeypatch.setattr(debian_root, "_CHROOT", failing)
+    monkeypatch.setattr(debian_root, "download", lambda *_: debian_root.Bootstrap(Tree({}), {"/etc/a": (0o644, b"b")}))
     try:
         for _ in range(2):
             with pytest.raises(CommandFailed):
