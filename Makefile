@@ -3,14 +3,12 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
-# Ubuntu does not contain Debian's keys.
-IMAGE_PACKAGES := mmdebstrap debian-archive-keyring
 LAB_PACKAGES := e2fsprogs systemd-container iproute2 nftables openssh-client
 # Programs that the tests need: upstream's etcd, containerd, packet captures and others.
-TEST_PACKAGES := $(LAB_PACKAGES) $(IMAGE_PACKAGES) age etcd-server etcd-client containerd docker.io runc containernetworking-plugins iptables conntrack curl openssl tcpdump patch \
+TEST_PACKAGES := $(LAB_PACKAGES) mmdebstrap debian-archive-keyring age etcd-server etcd-client containerd docker.io runc containernetworking-plugins iptables conntrack curl openssl tcpdump patch \
 	busybox-static skopeo qemu-utils nginx libnginx-mod-http-lua libnginx-mod-stream chromium wireguard-tools wireguard-go
 BENCH_PACKAGES := $(LAB_PACKAGES) etcd-server nghttp2-client wrk conntrack nginx libnginx-mod-http-lua libnginx-mod-stream
-LIBVIRT_PACKAGES := $(IMAGE_PACKAGES) e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils libvirt-daemon-system libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables
+LIBVIRT_PACKAGES := e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils libvirt-daemon-system libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables
 VM_PACKAGES := $(LIBVIRT_PACKAGES) vagrant vagrant-libvirt
 VM_TEST_PACKAGES := $(VM_PACKAGES) qemu-system-arm qemu-efi-aarch64 ovmf
 CLUSTER_FILE := $(or $(KFS_LAB_FILE),inventories/lab.yaml)

@@ -23,13 +23,22 @@ def plan(driver: str) -> Parts:
     small = run_pytest("a small cluster from the wheel", 12, "tests/vm/test_vm_small.py")
     own = run_pytest("a cluster on Debian 13 over SSH", 5, "tests/vm/test_vm_own_machines.py")
     pools = run_pytest("pools, sizes and a snapshot on two hosts", 17, "tests/vm/test_vm_pools.py")
-    elsewhere = [*vagrant.paths, *small.paths, *own.paths, *pools.paths, *(file for file, _ in SLOW_FILES.values())]
+    host = run_pytest("README's lab on an ordinary host", 25, "tests/vm/test_vm_ordinary_host.py")
+    elsewhere = [
+        *host.paths,
+        *vagrant.paths,
+        *small.paths,
+        *own.paths,
+        *pools.paths,
+        *(file for file, _ in SLOW_FILES.values()),
+    ]
     others = run_pytest("roles and images", 14, "tests/vm", ignored=[*elsewhere, ENGINES])
     groups = (
         Group("pools", (pools,), {"LAB_NAME": "kfsa", "LAB_MACHINE_CIDR": "10.85.0.0/24"}, needs_libvirt=True),
         build_vagrant_group(driver, ROOT),
         Group("machines", (others,), needs_libvirt=True),
         Group("own-machines", (own,), needs_libvirt=True),
+        Group("ordinary-host", (host,)),
         Group("vagrant-small", (vagrant, small), needs_libvirt=True),
     )
     return {"all": groups}

@@ -20,6 +20,8 @@ from k8sfromscratch.provisioning.providers.libvirt.box import Box
 
 BOOT_TIMEOUT_S = 600
 PORTS = range(21600, 21700)
+HOST_ADDRESS = "10.0.2.2"
+"""The address at which a guest reaches the loopback address of this host."""
 ESCAPES = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 
 
@@ -45,7 +47,8 @@ def run_ssh(directory: Path, address: str, command: str) -> str:
 
 
 class VirtualMachine:
-    def __init__(self, made: Box, port: int, known_hosts: Path) -> None:
+    def __init__(self, made: Box, port: int, known_hosts: Path, process: subprocess.Popen[bytes]) -> None:
+        self._process = process
         self.key, self.port, self.known_hosts = made.key, port, known_hosts
 
     def environment(self) -> dict[str, str]:
@@ -75,12 +78,21 @@ class VirtualMachine:
             pytest.fail(f"{command} ended with {done.returncode}:\n{done.stderr}{done.stdout}", pytrace=False)
         return done.stdout
 
+    def shut_down(self) -> None:
+        """Reboots the machine, which ends QEMU."""
+        self.ssh("systemd-run --on-active=2 systemctl reboot")
+        self._process.wait(BOOT_TIMEOUT_S)
+
 
 @contextmanager
 def running(made: Box, directory: Path, memory_mb: int = 2048, options: Sequence[str] = ()) -> Iterator[VirtualMachine]:
-    """Runs a machine while the block runs, which starts when SSH responds. `options` are further ones of QEMU."""
+    """Runs a machine while the block runs, which starts when SSH responds. `options` are further ones of QEMU.
+
+    A later call with the same directory boots the same disk again.
+    """
     disk = directory / "disk.qcow2"
-    subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", "-F", "qcow2", "-b", made.disk, disk], check=True)
+    if not disk.exists():
+        subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", "-F", "qcow2", "-b", made.disk, disk], check=True)
     port = _free_port()
     argv = [
         *(
@@ -112,7 +124,7 @@ def running(made: Box, directory: Path, memory_mb: int = 2048, options: Sequence
                     f"the virtual machine did not come up; its console ends:\n{console.read_text()[-3000:]}",
                     pytrace=False,
                 )
-            yield VirtualMachine(made, port, directory / "known_hosts")
+            yield VirtualMachine(made, port, directory / "known_hosts", process)
         finally:
             process.send_signal(signal.SIGTERM)
             process.wait(30)

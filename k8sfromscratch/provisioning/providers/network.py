@@ -7,7 +7,8 @@
 Two details are important. An `accept` in our nftables chain is not final: if Docker has run, the policy of iptables'
 FORWARD chain is DROP, so that chain needs our rules, too. And with bridge-nf-call-iptables, the host's rules also apply
 to packets that only cross the bridge, including those of pods. All rules are in a table and a chain named after the
-lab, so that removing them changes nothing else.
+lab, so that removing them changes nothing else. firewalld has its own table too, so the bridge joins one of its zones.
+That lasts until the lab is removed or the host reboots.
 
 With IPv6, this host has an address on the bridge, too, but it does not forward IPv6 packets to other networks: a host
 that forwards them ignores router advertisements, and could lose its own connection.
@@ -19,8 +20,10 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.provisioning.cluster.decisions.routes import is_default_route
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
+from k8sfromscratch.provisioning.providers.host_kernel import read_sysctl, set_sysctl
 from k8sfromscratch.provisioning.providers.record import LabRecord, NetworkRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.shell import attempt, is_installed, run
@@ -28,12 +31,9 @@ from k8sfromscratch.provisioning.shell import attempt, is_installed, run
 IPTABLES = ("iptables", "ip6tables")
 FAST_ARP = {"retrans_time_ms": "100", "mcast_solicit": "30", "ucast_solicit": "30"}
 """By default, this host would find a booting machine up to a second late. It still gives up after 3 s."""
-INOTIFY_MINIMA = {
-    # Each machine's systemd, containerd and kubelet need some. The kernel's default, 128 per user, is for the whole
-    # host.
-    "fs/inotify/max_user_instances": 4096,
-    "fs/inotify/max_user_watches": 524288,
-}
+FIREWALLD = "firewall-cmd"
+FIREWALLD_ZONE = "--zone=trusted"
+"""firewalld accepts all packets from the interfaces of this zone."""
 
 
 def check_ranges(spec: ClusterSpec, leads_to_machines: Callable[[str | None], bool]) -> None:
@@ -51,6 +51,8 @@ def check_ranges(spec: ClusterSpec, leads_to_machines: Callable[[str | None], bo
         if route["dst"] == "default" or route.get("dev") == bridge:
             continue
         taken = ip_network(route["dst"])
+        if is_default_route(taken):
+            continue
         reaches_machines = leads_to_machines(route.get("dev"))
         fields = ("pod_cidr", "service_cidr") if reaches_machines else ("machine_cidr", "pod_cidr", "service_cidr")
         for field in fields:
@@ -99,22 +101,20 @@ def ensure(spec: ClusterSpec, state_directory: StateDirectory) -> None:
         if record.network is None:
             record.network = NetworkRecord(bridge=bridge_name(spec), nft_table=f"{spec.name}-lab")
         network = record.network
-        if network.sysctls.get("net/ipv4/ip_forward") is None and _read_sysctl("net/ipv4/ip_forward") != "1":
-            network.sysctls["net/ipv4/ip_forward"] = _read_sysctl("net/ipv4/ip_forward")
+        if network.sysctls.get("net/ipv4/ip_forward") is None and read_sysctl("net/ipv4/ip_forward") != "1":
+            network.sysctls["net/ipv4/ip_forward"] = read_sysctl("net/ipv4/ip_forward")
         programs = [program for program in IPTABLES if _is_forwarding_filtered(program)]
         if programs:
             network.iptables_chain = chain
     _ensure_bridge(spec)
     for key, value in FAST_ARP.items():
-        _set_sysctl(f"net/ipv4/neigh/{bridge_name(spec)}/{key}", value)
-    _set_sysctl("net/ipv4/ip_forward", "1")
-    for key, minimum in INOTIFY_MINIMA.items():
-        # These limits are not reset later, because other programs may rely on them by then.
-        if int(_read_sysctl(key)) < minimum:
-            _set_sysctl(key, str(minimum))
+        set_sysctl(f"net/ipv4/neigh/{bridge_name(spec)}/{key}", value)
+    set_sysctl("net/ipv4/ip_forward", "1")
     run(["nft", "-f", "-"], stdin=_nft_rules(spec, network.nft_table))
     for program in programs:
         _ensure_iptables(program, bridge_name(spec), chain)
+    if _has_firewalld():
+        run([FIREWALLD, FIREWALLD_ZONE, f"--change-interface={bridge_name(spec)}"])
 
 
 def find(spec: ClusterSpec) -> NetworkRecord | None:
@@ -137,12 +137,14 @@ def remove(state_directory: StateDirectory) -> None:
                 continue
             attempt([program, "-w", "-F", network.iptables_chain])
             attempt([program, "-w", "-X", network.iptables_chain])
+    if _has_firewalld():
+        attempt([FIREWALLD, FIREWALLD_ZONE, f"--remove-interface={network.bridge}"])
     # The kernel removes a machine's network namespace with a delay, and its end of the network cable with it.
     for link in _list_bridge_ports(network.bridge):
         attempt(["ip", "link", "delete", link])
     attempt(["ip", "link", "delete", network.bridge])
     for key, value in network.sysctls.items():
-        _set_sysctl(key, value)
+        set_sysctl(key, value)
     with LabRecord.locked(state_directory) as record:
         record.network = None
 
@@ -206,9 +208,5 @@ def _ensure_iptables(program: str, bridge: str, chain: str) -> None:
         run([program, "-w", "-I", "FORWARD", "1", "-j", chain])
 
 
-def _read_sysctl(key: str) -> str:
-    return Path("/proc/sys", key).read_text().strip()
-
-
-def _set_sysctl(key: str, value: str) -> None:
-    Path("/proc/sys", key).write_text(value)
+def _has_firewalld() -> bool:
+    return is_installed(FIREWALLD) and attempt([FIREWALLD, "--state"]).returncode == 0

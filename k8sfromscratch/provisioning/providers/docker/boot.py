@@ -4,7 +4,8 @@ The container is not privileged, so it has none of the host's devices, and it wo
 capability. It has the capabilities to prepare its own mounts.
 """
 
-from k8sfromscratch.provisioning.providers.network import INOTIFY_MINIMA
+from k8sfromscratch.provisioning.providers.host_kernel import INOTIFY_MINIMA, LOAD_MODULE
+from k8sfromscratch.provisioning.system import MODULES
 
 PATH = "/usr/local/sbin/lab-boot"
 SEED = "/lab-seed.tar"
@@ -45,8 +46,8 @@ for point in $(awk '$2 ~ "^/proc/" || ($2 ~ "^/sys/" && $2 !~ "^/sys/fs/cgroup")
 done
 /usr/local/sbin/lab-writable-cgroups
 
-# A request for a network device lets the kernel load the host's module with this name. Services need this one.
-[ -d /proc/sys/net/bridge ] || ip link show br_netfilter >/dev/null 2>&1 || true
+# The same as `host_kernel.prepare`. The kernel may be that of Docker Desktop's virtual machine.
+for module in {" ".join(MODULES)}; do {" ".join(LOAD_MODULE)} $module >/dev/null 2>&1 || true; done
 raise() {{ [ "$(cat /proc/sys/$1)" -ge $2 ] || echo $2 >/proc/sys/$1; }}
 {"; ".join(f"raise {key} {minimum}" for key, minimum in INOTIFY_MINIMA.items())}
 # Only the settings of the network belong to the machine. systemd would change the others for the whole host.

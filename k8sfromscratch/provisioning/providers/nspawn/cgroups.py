@@ -2,8 +2,10 @@
 
 On a host without systemd, nspawn machines would otherwise share all cgroups. One machine's `containerd.service` would
 then contain its neighbor's processes, and stopping it would kill the neighbor's pods. The launcher joins the cgroup
-before it becomes systemd-nspawn, whose cgroup namespace presents it to the machine as the root. This works with cgroup
-v1 and v2.
+before it becomes systemd-nspawn. The root of the machine's cgroup namespace is:
+
+    v1    LAB-MACHINE
+    v2    LAB-MACHINE/payload, which systemd-nspawn creates beside a group for its own process
 """
 
 import os
@@ -13,17 +15,23 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from k8sfromscratch.linux.cgroups import list_hierarchies, remove_group
+from k8sfromscratch.linux.cgroups import list_controllers, list_hierarchies, remove_group
 from k8sfromscratch.provisioning.errors import NotReady
 
 PROCESSOR_WEIGHTS = {"cpu.shares": 1024, "cpu.weight": 100}
 """Weight files of cgroup v1 and v2, with the default weight."""
+CONTROLLERS = ("cpu", "cpuset", "hugetlb", "io", "memory", "pids")
+"""The controllers that the kubelet and the runtimes use."""
 
 
 def create(name: str) -> list[Path]:
     """Creates the cgroup in each hierarchy. Returns the `cgroup.procs` files. To join the cgroup, a process writes its
     ID into them.
     """
+    for controller, (hierarchy, is_v2) in list_controllers().items():
+        # systemd enables only those that its own units need.
+        if is_v2 and controller in CONTROLLERS:
+            (hierarchy / "cgroup.subtree_control").write_text(f"+{controller}")
     joins = []
     for hierarchy in list_hierarchies():
         group = hierarchy / name
@@ -34,6 +42,23 @@ def create(name: str) -> list[Path]:
                 (group / item).write_text((hierarchy / item).read_text())
         joins.append(group / "cgroup.procs")
     return joins
+
+
+def show_memory_limit(name: str) -> bool:
+    """Copies the cgroup's limit to the root of the machine's namespace, from which the kubelet reads its capacity.
+
+    Returns False if systemd-nspawn has not created that group yet. It cannot exist earlier: with v2, a process cannot
+    join a group whose children have limits.
+    """
+    hierarchy, is_v2 = list_controllers()["memory"]
+    try:
+        if is_v2:
+            limit = (hierarchy / name / "memory.max").read_text()
+            with (hierarchy / name / "payload" / "memory.max").open("r+") as file:
+                file.write(limit)
+    except FileNotFoundError:
+        return False
+    return True
 
 
 def set_processor_weight(name: str, factor: int) -> None:

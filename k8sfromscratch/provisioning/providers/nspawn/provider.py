@@ -34,7 +34,15 @@ from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import MissingTool, ProvisioningError
 from k8sfromscratch.provisioning.paths import SHIPPED
-from k8sfromscratch.provisioning.providers import detection, fixed_fields, image_store, network, node_image, seed
+from k8sfromscratch.provisioning.providers import (
+    detection,
+    fixed_fields,
+    host_kernel,
+    image_store,
+    network,
+    node_image,
+    seed,
+)
 from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider
 from k8sfromscratch.provisioning.providers.nspawn import cgroups, disk
 from k8sfromscratch.provisioning.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
@@ -99,11 +107,14 @@ class NspawnProvider(Provider):
 
     def check_host(self) -> None:
         _require_root()
+        if detection.is_selinux_enforcing() and not self.has_state():
+            raise MissingTool(_advise("nspawn machines do not work while SELinux is enforcing"))
         self._refuse_another_lab()
         network.check_ranges(self.spec, self.leads_to_machines)
         network.check_bridge(self.spec, self.state_directory)
 
     def _prepare(self) -> None:
+        host_kernel.prepare(self.spec.backend)
         if self.needs_image_build():
             self.image()
         self._ensure_keys()
@@ -136,8 +147,17 @@ class NspawnProvider(Provider):
             self.launch(machine)
         weight = CONTROL_PLANE_WEIGHT if machine.role == "master" else 1
         cgroups.set_processor_weight(self.qualify(machine.name), weight)
-        self._wait_for_ssh(machine, BOOT_TIMEOUT_S, is_started=started)
+        self._show_memory_limit(machine)
+        self._wait_for_ssh(machine, BOOT_TIMEOUT_S * self.timeout_factor, is_started=started)
         return started
+
+    def _show_memory_limit(self, machine: MachineSpec) -> None:
+        """Waits for the first steps of systemd-nspawn, long before the kubelet starts. `_wait_for_ssh` reports a failure."""
+        deadline_s = time.monotonic() + BOOT_TIMEOUT_S * self.timeout_factor
+        while not cgroups.show_memory_limit(self.qualify(machine.name)):
+            if not self.is_running(machine.name) or time.monotonic() > deadline_s:
+                return
+            time.sleep(POLL_S)
 
     def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
         self._stop_machine(machine.name, power_off=power_off)
@@ -343,13 +363,14 @@ class NspawnProvider(Provider):
 
 
 def _require_root() -> None:
-    provider = detection.detect_provider()
-    if not provider:
-        raise MissingTool(detection.advise_installation())
-    if provider != "nspawn":
-        raise MissingTool(
-            f"nspawn machines need root on Linux: run the command with sudo, or set `provider: {provider}`"
-        )
+    if not detection.is_linux_root():
+        raise MissingTool(_advise("nspawn machines need root on Linux", "run the command with sudo, or "))
+
+
+def _advise(problem: str, first_choice: str = "") -> str:
+    if provider := detection.detect_provider():
+        return f"{problem}: {'' if detection.is_selinux_enforcing() else first_choice}set `provider: {provider}`"
+    return detection.advise_installation()
 
 
 def _make_directories_like(image: Path, upper: Path, directory: Path) -> None:

@@ -1,6 +1,7 @@
 """The address ranges and the firewall rules of the lab."""
 
 import json
+import subprocess
 
 import pytest
 
@@ -57,3 +58,31 @@ def test_only_packets_that_leave_the_lab_are_masqueraded() -> None:
         'ip saddr { 10.89.0.0/24, 10.244.0.0/16 } ip daddr != { 10.89.0.0/24, 10.244.0.0/16 } oifname != "kfs-br0"'
         " masquerade" in rules
     )
+
+
+@pytest.mark.parametrize("destination", ["0.0.0.0/1", "128.0.0.0/1", "0.0.0.0/2", "8.0.0.0/5", "::/1", "fc00::/7"])
+def test_the_parts_of_a_default_route_take_no_range(monkeypatch: pytest.MonkeyPatch, destination: str) -> None:
+    monkeypatch.setattr(network, "run", lambda _argv: json.dumps([{"dst": destination, "dev": "tun0"}]))
+    assert network.check_ranges(ClusterSpec(), lambda _: False) is None
+    monkeypatch.setattr(network, "run", lambda _argv: json.dumps([{"dst": "10.0.0.0/8", "dev": "tun0"}]))
+    with pytest.raises(SpecError, match="tun0"):
+        network.check_ranges(ClusterSpec(), lambda _: False)
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_firewalld_trusts_the_bridge_as_long_as_the_lab_exists(state_directory, monkeypatch, is_running: bool) -> None:
+    calls = []
+
+    def run(argv, **_):
+        calls.append(" ".join(argv))
+        return subprocess.CompletedProcess(argv, int(argv == ["firewall-cmd", "--state"] and not is_running), "", "")
+
+    for name in ("run", "attempt"):
+        monkeypatch.setattr(network, name, run)
+    monkeypatch.setattr(network, "is_installed", lambda program: program == "firewall-cmd")
+    monkeypatch.setattr(network, "read_sysctl", lambda _: "1")
+    monkeypatch.setattr(network, "set_sysctl", lambda *_: None)
+    network.ensure(ClusterSpec(), state_directory)
+    network.remove(state_directory)
+    changes = [f"firewall-cmd --zone=trusted --{verb}-interface=kfs-br0" for verb in ("change", "remove")]
+    assert [call for call in calls if "--zone" in call] == (changes if is_running else [])

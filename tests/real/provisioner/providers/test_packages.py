@@ -36,10 +36,8 @@ def test_a_lab_requires_no_packages_for_other_types_of_machines(needs: Callable[
         packages(needs, "lab", LAB_PROVIDER="libvirt"),
         packages(needs, "box"),
     )
-    assert "systemd-container" in nspawn and not any("libvirt" in name or name == "mmdebstrap" for name in nspawn)
-    assert {"mmdebstrap", "libvirt-daemon-system", "qemu-system-x86"} <= libvirt
+    assert "systemd-container" in nspawn and not any("libvirt" in name for name in nspawn)
+    assert {"libvirt-daemon-system", "qemu-system-x86"} <= libvirt
     assert "vagrant" not in libvirt, "not every release has it, and such a lab needs none"
     assert {"vagrant", "vagrant-libvirt"} <= box
-    assert all("debian-archive-keyring" in wanted for wanted in (libvirt, box)), (
-        "Ubuntu's apt trusts no Debian archive without it"
-    )
+    assert "mmdebstrap" not in {*nspawn, *libvirt, *box}, "it would use a mirror and keys of its own"
