@@ -17,14 +17,14 @@ from pyinfra.api import FactBase
 
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.core.network.overlay.entries import build_cni_config
-from k8sfromscratch.machine_tool.layout import CNI_PLUGINS, PYTHON, REGISTRY_PORT, RUNTIME, SERVICE_PATH
+from k8sfromscratch.machine_tool.layout import CNI_PLUGINS, PAUSE_IMAGE, PYTHON, REGISTRY_PORT, RUNTIME, SERVICE_PATH
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.cluster import http_proxy
 from k8sfromscratch.provisioning.cluster.decisions.containerd_places import USUAL, Containerd
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import select_checks
 from k8sfromscratch.provisioning.cluster.registries import convert_for_docker, read_registries
-from k8sfromscratch.provisioning.cluster.runtimes import manages_docker
+from k8sfromscratch.provisioning.cluster.runtimes import can_use_crun, manages_docker
 from k8sfromscratch.provisioning.cluster.sections.containerd import merge_config
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -45,7 +45,6 @@ from k8sfromscratch.provisioning.operations.units import (
 EARLIER_PLUGINS = "/usr/lib/cni"
 """Release 0.37.1 has linked to Debian's plugins here, and needs them again after a rollback."""
 CERTIFICATES = "/etc/containerd/certs.d"
-PAUSE_IMAGE = "registry.k8s.io/pause:3.10"
 
 
 @role("Runtime")
@@ -71,7 +70,7 @@ def _containerd(machine: Machine, place: Containerd, registries: Mapping[str, st
     is_bundled = settings.runtime == "containerd" and settings.containerd_program == "bundled"
     # Not through the link RUNTIME: a pod keeps these paths, also if an upgrade changes the link.
     programs = f"{machine.artifacts.environment.runtime.root}/bin"
-    uses_crun = is_bundled and _can_use_crun(machine)
+    uses_crun = is_bundled and can_use_crun(machine.facts, settings.cgroup_driver)
     text = render(
         "containerd/config.toml.j2",
         beside=place if place != USUAL else None,
@@ -99,13 +98,6 @@ def _containerd(machine: Machine, place: Containerd, registries: Mapping[str, st
     )
     services("containerd", replace(wanted, unit=place.unit))
     healthy("containerd is healthy", *select_checks(machine, "containerd"))
-
-
-def _can_use_crun(machine: Machine) -> bool:
-    """crun starts containers faster than runc, but rejects split controllers. We have not tested it with systemd's cgroup
-    driver, or with the machine's own containerd.
-    """
-    return not machine.facts.has_split_controllers and machine.settings.cgroup_driver == "cgroupfs"
 
 
 def _docker(machine: Machine, registries: Mapping[str, str], proxy: Sequence[File]) -> None:

@@ -1,8 +1,10 @@
 """What the roles change in a machine's operating system.
 
 The preflight checks these lists, and a reset removes everything again. A role that writes to a new place adds it to
-`RESET`.
+`RESET`, and to `DIRECTORIES`.
 """
+
+from typing import NamedTuple
 
 USERS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 REGISTRY_USER = "docker-registry"
@@ -40,6 +42,32 @@ FIREWALLD_IPSETS = tuple(f"/etc/firewalld/ipsets/k8sfromscratch-{family}.xml" fo
 NETWORK_MANAGER_FILES = (NETWORK_MANAGER_FILE, NETWORKD_FILE, FIREWALLD_ZONE, *FIREWALLD_IPSETS)
 
 
+class Needs(NamedTuple):
+    """What we need of a directory, besides the right to write."""
+
+    free_mb: int = 5
+    """On a new machine. The preflight has a rule of its own for /opt and /var/lib."""
+    has_programs: bool = False
+    is_for_masters: bool = False
+
+
+DIRECTORIES = {
+    **dict.fromkeys(("/etc", "/etc/kubernetes", "/etc/containerd", "/etc/cni/net.d", "/etc/systemd/system"), Needs()),
+    **dict.fromkeys(("/etc/modules-load.d", "/etc/sysctl.d", "/etc/sysusers.d"), Needs()),
+    **dict.fromkeys(("/var/lib/cni", "/var/lib/k8sfromscratch", "/var/log/containers", "/run"), Needs()),
+    "/opt": Needs(has_programs=True),
+    "/opt/cni/bin": Needs(has_programs=True),
+    "/var/lib/containerd": Needs(400),
+    "/var/lib/etcd": Needs(200, is_for_masters=True),
+    "/var/lib/kubelet": Needs(50),
+    "/var/log/kube-apiserver": Needs(50, is_for_masters=True),
+    "/var/log/pods": Needs(50),
+}
+"""Where the roles and the services write. Each can be a file system of its own."""
+NODE_UNITS = ("kubelet.service", "kube-proxy.service", "flanneld.service")
+MASTER_UNITS = tuple(f"{name}.service" for name in USERS)
+
+
 def list_modules(backend: str) -> tuple[str, ...]:
     return (*MODULES, "wireguard") if backend == "wireguard" else MODULES
 
@@ -60,10 +88,6 @@ RESET = {
         "/etc/containerd/registries-*",
         PROTECTED_MEMORY,
         FLANNEL_CONFIGURATION,
-        "/var/tmp/layer-*-????????????????.tar.gz",
-        "/var/tmp/dependencies-*-????????????????.tar.gz",
-        "/var/tmp/masters-*-????????????????.tar.gz",
-        "/var/tmp/project-*-????????????????.tar.gz",
     ),
     # Files that we replace. Each has the unit that reads it: it is restored only if that unit is ours.
     "CONFIGURATION": (

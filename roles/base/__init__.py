@@ -6,6 +6,7 @@ from k8sfromscratch.provisioning.files import PUBLIC, File
 from k8sfromscratch.provisioning.operations.decorators import role
 from k8sfromscratch.provisioning.operations.files import files
 from k8sfromscratch.provisioning.operations.node_bundle import bundle_layers
+from k8sfromscratch.provisioning.operations.trial import container_trial
 from k8sfromscratch.provisioning.operations.users import build_users_file, users
 from k8sfromscratch.roles.base.environment import environment
 from k8sfromscratch.roles.base.kernel import LIMITS, kernel, raised_limits
@@ -21,6 +22,7 @@ def base(machine: Machine) -> None:
     modules = system.list_modules(machine.settings.backend)
     wanted = machine.artifacts.environment
     bundle_layers("Programs", wanted.system, wanted.runtime)
+    container_trial("A container starts")
     raised_limits("Limits of the kernel")
     at_boot = {
         # The boot reads this file first, so the files of the machine's owner override it. `-` ignores a failure.

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from pyinfra.api import FileUploadCommand
 
-from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, NEXT_VENV, VENV
+from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, NEXT_VENV, UPLOADS, VENV
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
@@ -79,7 +79,7 @@ def _unpack_for_masters(wanted: Environment, venv: str) -> Commands:
 
 
 def _unpack(archive: Path, wanted: Environment, site: str, part: str, *, before: list[str], after: str) -> Commands:
-    upload_path = f"/var/tmp/{archive.name}"
+    upload_path = UPLOADS + archive.name
     yield FileUploadCommand(str(archive), upload_path)
     compiling = [] if wanted.compiled else [f"{wanted.interpreter} -m compileall -q -j 0 {part}"]
     # With the control host's times, the files could be newer than the stamp, and count as changed.

@@ -28,7 +28,33 @@ fi
 for f in /etc/sysctl.d/9[1-9]*.conf /usr/lib/sysctl.d/9[1-9]*.conf /etc/sysctl.d/[a-z]*.conf; do
     [ -f "$f" ] && sed 's/[[:space:]]//g' "$f" | awk -v f="$f" -F= '!/^[#;]/ && NF == 2 { print "sysctl=" f " " $1 " " $2 }'
 done
-{ findmnt --noheadings --output OPTIONS --target /opt || findmnt --noheadings --output OPTIONS /; } | tail -n 1 | grep -qw noexec && echo "opt_noexec=yes"
+set --
+for path in $DIRECTORIES; do
+    d=$path
+    until [ -e "${d:-/}" ] || [ -L "$d" ]; do d=${d%/*}; done
+    d=${d:-/}
+    if [ ! -d $d ]; then state=no_directory; elif [ -w $d ]; then state=writable; else state=read_only; fi
+    echo "directory=$path $d $state"
+    [ $state = no_directory ] || set -- "$@" $d
+done
+grep -qs KFS_INPUTS "$UNITS/kubelet.service" || stat --file-system --format='space=%n %S %b %a %c %d' "$@"
+for d in /opt /opt/cni/bin; do
+    until [ -d "${d:-/}" ]; do d=${d%/*}; done
+    case ,$(findmnt --noheadings --output OPTIONS --target "${d:-/}" | tail -n 1), in *,noexec,*) echo "noexec=${d:-/}" ;; esac
+done
+# The folders are in the order of their precedence. A drop-in hides those with its name in later folders.
+set --
+seen=' ' is_before_ours=yes
+for folder in $(systemctl show --property=UnitPath --value); do
+    [ $folder != "$UNITS" ] || is_before_ours=''
+    [ -z "$is_before_ours" ] || for f in $folder/*.service; do [ ! -e "$f" ] || echo "unit_override=$f"; done
+    for f in $folder/*service.d/*.conf; do
+        case $seen in *" ${f#$folder} "*) continue ;; esac
+        [ ! -e "$f" ] || { seen="$seen${f#$folder} "; set -- "$@" "$f"; }
+    done
+done
+overriding='ExecStart|ExecCondition|Condition[A-Za-z]+|Assert[A-Za-z]+|Type|User|DynamicUser|RootDirectory|RootImage'
+grep -lsE "^[[:space:]]*($overriding)[[:space:]]*=" "$@" /dev/null | sed 's/^/unit_override=/'
 nft list ruleset 2>/dev/null | awk '
     $1 == "table" { table = $2 " " $3 }
     $1 == "chain" { chain = $2; drops = 0 }

@@ -34,6 +34,13 @@ def place_containerd(facts: MachineFacts, runtime: str) -> Containerd | None:
     return BESIDE if has_another or BESIDE.unit in facts.own_units else USUAL
 
 
+def can_use_crun(facts: MachineFacts, cgroup_driver: str) -> bool:
+    """crun starts containers faster than runc, but rejects split controllers. We have not tested it with systemd's cgroup
+    driver, or with the machine's own containerd.
+    """
+    return not facts.has_split_controllers and cgroup_driver == "cgroupfs"
+
+
 def list_problems(facts: MachineFacts, runtime: str, program: str, *, has_registries: bool) -> Iterator[str]:
     """`runtime` and `program` are the settings `runtime` and `containerd_program`."""
     if runtime == "docker":

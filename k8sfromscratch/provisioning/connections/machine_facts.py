@@ -5,6 +5,21 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from k8sfromscratch.provisioning.connections.proc_net import parse_tables
+from k8sfromscratch.provisioning.system import DIRECTORIES
+
+
+@dataclass(frozen=True)
+class Directory:
+    """One of `system.DIRECTORIES`. The other fields describe `existing`, which is the path or its nearest parent."""
+
+    path: str
+    existing: str
+    state: str = "writable"
+    """`writable`, `read_only` or `no_directory`"""
+    is_noexec: bool = False
+    free_mb: int | None = None
+    free_inodes: int | None = None
+    """These two are None on a node, and on a file system without such a limit."""
 
 
 @dataclass(frozen=True)
@@ -67,7 +82,9 @@ class MachineFacts:
     """(address, device)"""
     routes: tuple[tuple[str, str], ...] = ()
     """(range, device)"""
-    is_opt_noexec: bool = False
+    directories: tuple[Directory, ...] = ()
+    unit_overrides: tuple[str, ...] = ()
+    """The paths of the drop-ins that change whether or how a service starts, and of the units that would hide ours."""
     dropping_chains: tuple[str, ...] = ()
     """Chains of nftables (`inet filter forward`) that drop all new forwarded connections. Those of iptables are left
     out, because flanneld adds its rules to them.
@@ -89,6 +106,22 @@ def group_lines(lines: Iterable[str]) -> dict[str, list[str]]:
         key, _, value = line.partition("=")
         values.setdefault(key, []).append(value.strip())
     return values
+
+
+def _parse_directories(values: Mapping[str, list[str]]) -> Iterable[Directory]:
+    spaces = {path: [*map(int, numbers)] for path, *numbers in map(str.split, values.get("space", ()))}
+    for path, existing, state in map(str.split, values.get("directory", ())):
+        if path not in DIRECTORIES:
+            raise ValueError(f"it was not asked for {path}")
+        block_bytes, blocks, free_blocks, inodes, free_inodes = spaces.get(existing, [0] * 5)
+        yield Directory(
+            path,
+            existing,
+            state,
+            is_noexec=existing in values.get("noexec", ()),
+            free_mb=block_bytes * free_blocks // 2**20 if blocks else None,
+            free_inodes=free_inodes if inodes else None,
+        )
 
 
 def parse_facts(lines: Iterable[str]) -> MachineFacts:
@@ -142,7 +175,8 @@ def parse_facts(lines: Iterable[str]) -> MachineFacts:
         addresses=(*pairs("address"), *tables.addresses),
         routes=(*pairs("route"), *tables.routes),
         disabled_modules=tuple(values.get("disabled_module", ())),
-        is_opt_noexec=get_value("opt_noexec") == "yes",
+        directories=tuple(_parse_directories(values)),
+        unit_overrides=tuple(values.get("unit_override", ())),
         dropping_chains=tuple(values.get("drops_forwarded", ())),
         has_legacy_drop=get_value("legacy_drops_forwarded") == "yes",
         has_default_route=get_value("no_default_route") == "" or bool(tables.default_device),

@@ -21,6 +21,7 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts.mirror import PRINT_SOURCES
 from k8sfromscratch.provisioning.connections import installation
+from k8sfromscratch.provisioning.connections.container_calls import ContainerCalls
 from k8sfromscratch.provisioning.connections.diagnosis_calls import DiagnosisCalls
 from k8sfromscratch.provisioning.connections.installation import Installation, Installed
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
@@ -57,7 +58,7 @@ class Check(NamedTuple):
     timeout_s: int = 60
 
 
-class Remote(DiagnosisCalls, VolumeCalls):
+class Remote(ContainerCalls, DiagnosisCalls, VolumeCalls):
     def __init__(self, shell: Shell) -> None:
         self._shell = shell
         self._timeout_factor = shell.timeout_factor
@@ -117,7 +118,7 @@ class Remote(DiagnosisCalls, VolumeCalls):
 
     @checking_answer
     def read_facts(self, modules: Sequence[str]) -> MachineFacts:
-        script = build_script("machine_facts", MODULES=" ".join(modules))
+        script = build_script("machine_facts", MODULES=" ".join(modules), DIRECTORIES=" ".join(system.DIRECTORIES))
         return parse_facts(self._shell.run(f"{script}{PRINT_TABLES}; true").splitlines())
 
     @checking_answer

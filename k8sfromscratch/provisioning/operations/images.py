@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from pyinfra.api import FileUploadCommand
 from pyinfra.context import host
 
-from k8sfromscratch.machine_tool.layout import CTR
+from k8sfromscratch.machine_tool.layout import CTR, UPLOADS
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
@@ -47,7 +47,7 @@ def docker_images(machine: Machine, wanted: Sequence[Image]) -> Commands:
 
 
 def _load(machine: Machine, missing: Sequence[Image], build_command: Callable[[Image, str], str]) -> Commands:
-    paths = {f"/var/tmp/{image.archive.name}": image for image in missing}
+    paths = {UPLOADS + image.archive.name: image for image in missing}
     for image in missing:
         machine.announce("install", image.reference, "image")
     for path, image in paths.items():

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from pyinfra.api import FactBase, FileUploadCommand
 
-from k8sfromscratch.machine_tool.layout import LAYER_STAMP
+from k8sfromscratch.machine_tool.layout import LAYER_STAMP, LAYERS, UPLOADS
 from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.package_changes import describe_changes
 from k8sfromscratch.provisioning.cluster.deployment import Machine
@@ -35,8 +35,10 @@ def bundle_layers(machine: Machine, *wanted: Layer) -> Commands:
     for layer in missing:
         changes = describe_changes(machine.installation.release.packages, layer.packages)
         machine.announce("install", layer.root, ", ".join(changes) or "programs from Debian's packages")
+    if missing:
+        yield Steps(f"mkdir -p {LAYERS}")  # /opt may be missing
     for layer in missing:
-        archive = f"/var/tmp/{layer.archive.name}"
+        archive = UPLOADS + layer.archive.name
         yield FileUploadCommand(str(layer.archive), archive)
         yield Steps(*build_unpack_commands(layer, archive))
 

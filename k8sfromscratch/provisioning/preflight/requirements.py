@@ -12,11 +12,13 @@ from k8sfromscratch.provisioning.check.decisions.machines import FREE_MIN_MB, me
 from k8sfromscratch.provisioning.check.decisions.observations import Review
 from k8sfromscratch.provisioning.cluster import runtimes
 from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB
+from k8sfromscratch.provisioning.cluster.decisions.routes import is_default_route
 from k8sfromscratch.provisioning.cluster.ip_families import NODE_MASK_SIZES
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
+from k8sfromscratch.provisioning.preflight import places
 from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
-from k8sfromscratch.provisioning.system import FIREWALLD, FLANNEL_CONFIGURATION
+from k8sfromscratch.provisioning.system import FIREWALLD, FLANNEL_CONFIGURATION, MASTER_UNITS, NODE_UNITS
 
 TESTED_RELEASES = ("debian 12", "debian 13")
 KERNEL_MIN = (5, 13)
@@ -106,6 +108,7 @@ def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, ask
     """
     return _check_access(facts) or [
         *_check_system(facts),
+        *_check_places(facts, requirements),
         *_check_runtime(facts, requirements),
         *(() if _is_node(facts) else (*_check_other_plugins(facts, requirements), *_check_static_pods(facts))),
         *_check_resources(facts, requirements),
@@ -131,6 +134,7 @@ def review_node(facts: MachineFacts, requirements: Requirements) -> Review:
         ],
         latent=[
             *_check_system(facts),
+            *_check_places(facts, requirements),
             *_check_runtime(facts, requirements),
             *_check_resources(replace(facts, disk_mb={}), requirements),
             *_check_kernel(facts, requirements),
@@ -171,6 +175,13 @@ def _check_access(facts: MachineFacts) -> list[str]:
     return []
 
 
+def _check_places(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
+    is_master = "masters" in requirements.groups
+    containerd = runtimes.place_containerd(facts, requirements.runtime)
+    units = (*NODE_UNITS, *(MASTER_UNITS if is_master else ()), *([containerd.unit] if containerd else ()))
+    return (*places.check_directories(facts, is_master=is_master), *places.check_units(facts, units))
+
+
 def _check_runtime(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     return runtimes.list_problems(
         facts, requirements.runtime, requirements.containerd_program, has_registries=requirements.has_registries
@@ -197,10 +208,6 @@ def _check_system(facts: MachineFacts) -> Iterable[str]:
     if facts.architecture not in ARCHITECTURES:
         yield Code.UNSUPPORTED_SYSTEM.mark(
             f"architecture {facts.architecture or 'unknown'} is not supported: use {' or '.join(ARCHITECTURES)}"
-        )
-    if facts.is_opt_noexec:
-        yield Code.UNSUPPORTED_SYSTEM.mark(
-            "/opt is mounted with noexec, so our programs cannot run there: remove this option"
         )
     if facts.systemd != "systemd":
         yield Code.UNSUPPORTED_SYSTEM.mark(f"process 1 is {facts.systemd or 'unknown'}: systemd is required")
@@ -369,8 +376,9 @@ def _is_inside(address: str, network: Network) -> bool:
 
 
 def _network_of(route: str) -> Network | None:
-    """Returns the address range of a route, or None for other routes, such as `default` and `blackhole`."""
+    """Returns the address range of a route, or None for other routes, such as a default route and `blackhole`."""
     try:
-        return ip_network(route)
+        network = ip_network(route)
     except ValueError:
         return None
+    return None if is_default_route(network) else network

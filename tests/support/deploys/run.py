@@ -107,6 +107,9 @@ class _Remote(MasterRemote):
     def probe_ports(self, *_: Any) -> list[tuple[str, int, str]]:
         return []
 
+    def try_container(self, *_: Any) -> str:
+        return ""
+
     def read_facts(self, *_: Any) -> MachineFacts:
         addresses = ((self.simulated.address, "eth0"),)
         facts = MachineFacts("debian 12", "x86_64", 0, "systemd", memory_mb=2000, clock_s=time.time())

@@ -28,6 +28,7 @@ def build_artifacts(
         Image(name, f"localhost/kfs-{name}:{tag}", Path(f"{name}:{tag}@{digest}.tar"), digest)
         for name, digest in {"addons": image, "prometheus": "2"}.items()
     )
+    images += (Image("pause", "localhost/kfs-pause:1", Path("pause:1@3.tar"), "3"),)
     environment = Environment(
         build_layer("system", dependencies, packages),
         build_layer("runtime"),

@@ -10,6 +10,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from k8sfromscratch.api.backup_status import FILE as BACKUP_STATUS
+from k8sfromscratch.machine_tool.layout import UPLOADS
 from k8sfromscratch.provisioning.operations.files import Steps
 from tests.support.fake_machines.processes import CACHED_MAX
 from tests.support.fake_machines.system import System
@@ -34,7 +35,7 @@ def _execute(system: System, command: object) -> Iterator[str]:
 
 def upload(system: System, source: str, destination: str) -> None:
     """Archives need not exist on the control host."""
-    system.files[destination] = "" if destination.startswith("/var/tmp/") else Path(source).read_text()
+    system.files[destination] = "" if destination.startswith(UPLOADS) else Path(source).read_text()
 
 
 @lru_cache(maxsize=CACHED_MAX)
@@ -76,7 +77,7 @@ def _remove_drop_ins(system: System, paths: str) -> None:
 def _import_image(system: System, archive: str) -> None:
     """The name of the archive is `NAME:TAG@DIGEST.tar`."""
     del system.files[archive]
-    name, digest = Path(archive).stem.split("@")
+    name, digest = Path(archive.removeprefix(UPLOADS)).stem.split("@")
     system.images[f"localhost/kfs-{name}"] = digest
 
 

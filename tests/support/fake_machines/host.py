@@ -11,6 +11,7 @@ from tests.support.fake_machines.releases import Releases
 
 RENEWED = (".kubeconfig", "/apiserver.crt", "/kubelet.crt", "/etcd/server.crt", "/etcd/peer.crt")
 """The ends of the paths of certificates that expire long before those of the CAs."""
+EARLIER_CRUN = "/usr/bin/crun"
 
 
 @dataclass
@@ -34,6 +35,11 @@ class Host(Releases):
     """The process and the holder. The lock of the running command has no process."""
     has_stale_tokens: bool = False
     """True if its pods keep their tokens until the kubelet restarts."""
+    container_problem: str = ""
+    """Why no container starts."""
+    stale_pods: frozenset[str] = frozenset()
+    """The pods whose sandboxes have EARLIER_CRUN, with which no further container starts."""
+    finishing_pods: tuple[str, ...] = ()
 
     # The disk
     data: EtcdData | None = None

@@ -10,6 +10,8 @@ from typing import IO, Any, TypeVar, cast
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.nodes import CONFIG_MAPS, MANIFESTS_RECORD
+from k8sfromscratch.provisioning.cluster.decisions.containerd_places import Containerd
+from k8sfromscratch.provisioning.connections.container_calls import Trial
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, Installed, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
@@ -19,7 +21,8 @@ from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData, Member, Node
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
-from tests.support.fake_machines.host import Host
+from k8sfromscratch.provisioning.rollout.decisions.sandboxes import StaleSandbox
+from tests.support.fake_machines.host import EARLIER_CRUN, Host
 from tests.support.fake_machines.installation import read_files
 from tests.support.fake_machines.network import Network
 from tests.support.fake_machines.store import Store
@@ -34,7 +37,7 @@ MASTERS_FILES = (
     *(f"{layout.PKI}/{name}" for name in ("etcd/", "apiserver", "front-proxy-", "sa.", "signer-ca.", "trusted-ca.")),
 )
 """The beginnings of their paths."""
-DAMAGE = ("is_on", "hangs", "is_root", "facts", "free_bytes", "blocked_ports", "crashes", "lock")
+DAMAGE = ("is_on", "hangs", "is_root", "facts", "free_bytes", "blocked_ports", "crashes", "lock", "container_problem")
 """The fields of a machine that a reset keeps."""
 
 
@@ -157,6 +160,7 @@ class MachineCalls(MasterRemote):
             release=host.describe_release() if with_release else Installed(),
             has_python=host.code is not None,
             has_pods=host.has_joined,
+            oci_runtimes=frozenset([EARLIER_CRUN] if host.stale_pods else []),
             is_remembered=host.is_remembered,
             is_serving=APISERVER in host.running or APISERVER in host.enabled,
             is_restore_unfinished=host.is_restore_unfinished,
@@ -218,6 +222,28 @@ class MachineCalls(MasterRemote):
         files = self._host.files
         logs = {path.removeprefix("/var/log/"): text for path, text in files.items() if path.startswith("/var/log/")}
         return logs | {"units.txt": "\n".join(self._host.running), "secrets": files.get("secrets", "")}
+
+    # Containers
+
+    @reading
+    def try_container(self, trial: Trial) -> str:
+        assert f"{trial.programs.removesuffix('/bin')}/{layout.LAYER_STAMP}" in self._host.files
+        return self._host.container_problem
+
+    @changing
+    def withdraw(self, *, with_layers: bool, with_record: bool) -> None:
+        self._host.delete_files([layout.LAYERS] if with_layers else [])
+        self._host.is_remembered &= not with_record
+
+    @reading
+    def list_stale_sandboxes(self, place: Containerd) -> list[StaleSandbox]:
+        return [StaleSandbox(f"id-{pod}", pod, EARLIER_CRUN) for pod in sorted(self._host.stale_pods)]
+
+    @changing
+    def end_sandboxes(self, place: Containerd, ids: list[str]) -> None:
+        pods = {id_.removeprefix("id-") for id_ in ids}
+        self._host.stale_pods -= pods
+        self._world.applications.restart(pods)
 
     # Files
 

@@ -127,8 +127,10 @@ class System:
                 return Reply(1)
             case "list-units":
                 return Reply(0, "".join(f"{unit} loaded active running\n" for unit in sorted(self.active)))
+            case "show":
+                return Reply(0, self._find_output(" ".join(("systemctl", *arguments))))
             case _:
-                assert verb in ("daemon-reload", "reset-failed", "show", "cat", "list-timers"), (
+                assert verb in ("daemon-reload", "reset-failed", "cat", "list-timers"), (
                     f"systemctl {verb} has no stand-in"
                 )
         return Reply()

@@ -64,6 +64,17 @@ def merge_config(ours: str, patches: Iterable[str]) -> str:
     return f"# Written by the runtime role, with the setting `containerd_config`.\n{tomli_w.dumps(merged)}"
 
 
+def read_storage(patches: Iterable[str]) -> tuple[str, str]:
+    """Returns the root directory and the snapshotter that the user has set. Each is "" by default."""
+    root = snapshotter = ""
+    for settings in map(tomllib.loads, patches):
+        root = settings.get("root", root)
+        match settings.get("plugins", {}).get(CRI):
+            case {"containerd": {"snapshotter": name}}:
+                snapshotter = name
+    return str(root), str(snapshotter)
+
+
 def _merge(target: dict[str, Any], patch: dict[str, Any]) -> dict[str, Any]:
     for key, value in patch.items():
         if not isinstance(target.get(key), dict):

@@ -77,6 +77,16 @@ def test_a_bug_report_has_secrets_only_in_the_part_that_removes_them(machine: Fo
     assert [name for name, text in parts.items() if "SECRET" in text] == []
 
 
+@pytest.fixture
+def server(machine: FolderMachine) -> FolderMachine:
+    """Has what the preflight's script needs."""
+    machine.make_directory("/opt")
+    for program in ("uname", "findmnt", "systemd-detect-virt"):
+        machine.replace_program(program, "")
+    return machine
+
+
+@pytest.mark.usefixtures("server")
 def test_a_port_is_ours_if_any_of_its_processes_is(machine: FolderMachine) -> None:
     owners = {
         6443: '("sh",pid=9,fd=3),("python",pid=71,fd=3)',
@@ -90,6 +100,7 @@ def test_a_port_is_ours_if_any_of_its_processes_is(machine: FolderMachine) -> No
     assert machine.remote.read_facts([]).ports == {2379: "etcd"}
 
 
+@pytest.mark.usefixtures("server")
 def test_the_preflight_reads_the_system_and_changes_nothing(machine: FolderMachine) -> None:
     outputs = {
         "uname": "x86_64\n",
@@ -106,11 +117,13 @@ def test_the_preflight_reads_the_system_and_changes_nothing(machine: FolderMachi
     before = machine.read_tree()
     facts = machine.remote.read_facts([])
     assert (facts.release, facts.systemd, facts.memory_mb) == ("debian 12", "systemd", 2048)
-    assert facts.ports == {2379: "etcd"} and facts.is_opt_noexec
+    assert facts.ports == {2379: "etcd"}
+    assert [found.path for found in facts.directories if found.is_noexec] == ["/opt", "/opt/cni/bin"]
     assert facts.sysctls == (("/etc/sysctl.d/99-own.conf", "net.ipv4.ip_forward", "0"),)
     assert machine.read_tree() == before
 
 
+@pytest.mark.usefixtures("server")
 def test_the_preflight_finds_runtimes_leftovers_and_authorities(machine: FolderMachine) -> None:
     for program, output in {"uname": "", "findmnt": "", "systemd-detect-virt": "", "ss": ""}.items():
         machine.replace_program(program, output)
@@ -133,3 +146,31 @@ def test_a_member_that_is_starting_counts_as_started(machine: FolderMachine) -> 
     machine.system.outputs["systemctl is-active etcd"] = "activating\n"
     machine.system.exit_codes["systemctl is-active etcd"] = 3
     assert machine.remote.read_installation().is_etcd_started
+
+
+@pytest.mark.usefixtures("server")
+def test_the_preflight_finds_what_overrides_a_unit_in_the_folders_that_systemd_names(machine: FolderMachine) -> None:
+    folders = ("/run/systemd/transient", layout.UNITS, "/usr/lib/systemd/system")
+    machine.system.outputs["systemctl show"] = " ".join(str(machine / folder) for folder in folders)
+    for path, text in {
+        "/run/systemd/transient/kubelet.service": "",
+        f"{layout.UNITS}/kubelet.service": "",
+        f"{layout.UNITS}/kubelet.service.d/masked.conf": "",
+        "/usr/lib/systemd/system/kubelet.service.d/masked.conf": "ExecStart=",
+        "/usr/lib/systemd/system/kubelet.service.d/10-kubeadm.conf": "[Service]\n  ExecStart =\n",
+        "/usr/lib/systemd/system/service.d/10-timeout.conf": "[Service]\n#User=a\nTimeoutStopFailureMode=abort\n",
+    }.items():
+        machine.write(path, text)
+    assert machine.remote.read_facts([]).unit_overrides == (
+        "/run/systemd/transient/kubelet.service",
+        "/usr/lib/systemd/system/kubelet.service.d/10-kubeadm.conf",
+    )
+
+
+@pytest.mark.usefixtures("server")
+def test_the_preflight_describes_the_nearest_directory_that_exists(machine: FolderMachine) -> None:
+    machine.write("/etc/cni", "a file")
+    found = {each.path: each for each in machine.remote.read_facts([]).directories}
+    assert (found["/etc/cni/net.d"].existing, found["/etc/cni/net.d"].state) == ("/etc/cni", "no_directory")
+    assert (found["/var/lib/etcd"].existing, found["/var/lib/etcd"].state) == ("/var/lib", "writable")
+    assert found["/var/lib/etcd"].free_mb > 0

@@ -111,7 +111,6 @@ def test_allowed_swap_and_a_sysctl_with_the_required_value_are_no_problem() -> N
             ["etcd.yaml", "kubeadm reset"],
         ),
         ({"architecture": "riscv64"}, Code.UNSUPPORTED_SYSTEM, ["riscv64", "x86_64 or aarch64"]),
-        ({"is_opt_noexec": True}, Code.UNSUPPORTED_SYSTEM, ["/opt", "noexec"]),
         ({"disabled_modules": ("overlay",)}, Code.KERNEL_FEATURE_MISSING, ["overlay", "/etc/modprobe.d"]),
         ({"has_default_route": False}, Code.ROUTE_MISSING, ["`ip route add"]),
         ({"dropping_chains": ("inet filter forward",)}, Code.FIREWALL_BLOCKS, ["saddr 10.244.0.0/16 accept", "daddr"]),

@@ -196,7 +196,10 @@ def test_the_drop_in_of_a_stopped_service_is_copied_before_it_is_deleted(master:
 def test_a_damaged_layer_is_installed_again_without_a_restart(master: SimulatedHost) -> None:
     del master.files[f"{LAYERS}/runtime-1/stamp"]
     commands = run_role(base, master)
-    assert (commands[0], commands[-1]) == ("upload /var/tmp/layer-runtime-1.tar.gz", f"touch {LAYERS}/runtime-1/stamp")
+    assert (commands[1], commands[-1]) == (
+        "upload /opt/k8sfromscratch.upload-layer-runtime-1.tar.gz",
+        f"touch {LAYERS}/runtime-1/stamp",
+    )
 
 
 def test_code_has_no_stamp_while_it_is_incomplete(fresh: SimulatedHost) -> None:
@@ -239,7 +242,7 @@ def test_only_the_changed_parts_of_unused_code_are_installed(fresh: SimulatedHos
     def list_uploads(*hashes: str) -> list[str]:
         commands = run_role(base, fresh, artifacts=build_artifacts(*hashes))
         assert not any(NEXT_VENV in command or "compileall" in command for command in commands)
-        return re.findall(r"upload /var/tmp/(?!layer)(\S+).tar.gz", "\n".join(commands))
+        return re.findall(r"upload /opt/k8sfromscratch.upload-(?!layer)(\S+).tar.gz", "\n".join(commands))
 
     everything = ["dependencies-d2", "masters-d2", "project-p2"]
     assert list_uploads("p1", "d1") == ["dependencies-d1", "masters-d1", "project-p1"]
@@ -252,7 +255,7 @@ def test_only_the_changed_parts_of_unused_code_are_installed(fresh: SimulatedHos
 def test_a_worker_gets_the_packages_of_masters_only_when_it_becomes_one(tmp_path: Path) -> None:
     master, worker = build_hosts(cluster_data(tmp_path))
     run_cluster([master, worker])
-    upload = "upload /var/tmp/masters-d1.tar.gz"
+    upload = "upload /opt/k8sfromscratch.upload-masters-d1.tar.gz"
     assert upload in master.ran and upload not in worker.ran
     worker.groups = ["masters"]
     commands = run_role(base, worker)

@@ -83,7 +83,11 @@ def test_control_plane(master: SimulatedHost, worker: SimulatedHost) -> None:
 
 def test_runtime(worker: SimulatedHost, master: SimulatedHost) -> None:
     converges(runtime.runtime, worker, others=[master])
-    assert worker.images == {"localhost/kfs-addons:1": "1", "localhost/kfs-prometheus:1": "2"}
+    assert worker.images == {
+        "localhost/kfs-addons:1": "1",
+        "localhost/kfs-prometheus:1": "2",
+        "localhost/kfs-pause:1": "3",
+    }
     run_role(runtime.runtime, worker, [master], artifacts=build_artifacts(image="3"))
     assert worker.images["localhost/kfs-addons:1"] == "3", "an image can change under the same name"
 
