@@ -6,7 +6,6 @@ A timer of systemd runs `components.backup` on each master, so backups continue 
 import json
 import shlex
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 from pyinfra.context import host
@@ -28,6 +27,7 @@ from k8sfromscratch.provisioning.operations.facts import CommandSucceeds, Files,
 from k8sfromscratch.provisioning.operations.files import Steps
 from k8sfromscratch.provisioning.operations.services import timer
 from k8sfromscratch.provisioning.operations.units import service
+from k8sfromscratch.provisioning.paths import read_user_text
 
 NAME = "kfs-backup"
 DIRECTORY = f"{KUBERNETES}/backup"
@@ -51,7 +51,7 @@ def backup(machine: Machine) -> None:
     texts = {
         "description": json.dumps(machine.deployment.describe(), indent=1),
         "cluster": machine.deployment.read_cluster_file(),
-        **{name: Path(file).read_text() for name, file in s3_files.items() if file},
+        **{name: read_user_text(file) for name, file in s3_files.items() if file},
     }
     inputs = {f"{name}_file": File(f"{DIRECTORY}/{name}", text) for name, text in texts.items() if text}
     paths: dict[str, Any] = {flag: file.path for flag, file in inputs.items()}

@@ -20,7 +20,7 @@ def decode_yaml(content: bytes) -> object:
     from k8sfromscratch.api.encoding import yaml_limits
 
     try:
-        return yaml_limits.load(content)
+        return yaml_limits.load_with_libyaml(content)
     except yaml_limits.LimitError as error:
         raise ConfigurationError(f"the YAML is too large: {error}") from error
     except (yaml.YAMLError, ValueError) as error:

@@ -11,6 +11,7 @@ ProvisioningError
 """
 
 import errno
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -19,6 +20,8 @@ from k8sfromscratch.provisioning.codes import Code, find_codes
 
 FULL = (errno.ENOSPC, errno.EDQUOT)
 FORBIDDEN = (errno.EACCES, errno.EPERM)
+_CREDENTIALS = re.compile(r"(https?://|://[^/\s:@]*:)[^/\s]+(?=@)")
+"""In a URL. With HTTP, the user's name can be a token."""
 
 
 class ProvisioningError(Exception):
@@ -28,6 +31,7 @@ class ProvisioningError(Exception):
     """
 
     def __init__(self, message: str, *, code: Code | None = None) -> None:
+        message = _CREDENTIALS.sub(r"\1(hidden)", message)
         super().__init__(code.mark(message) if code else message)
 
     @property

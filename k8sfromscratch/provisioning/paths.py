@@ -1,6 +1,8 @@
 """The directories of the control host: the project's files, the cache, and the state of clusters."""
 
+import json
 import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -33,6 +35,7 @@ CLUSTERS_DIR = STATE_DIR / "clusters"
 """Contains a directory for each cluster, with its keys and its kubeconfig."""
 SNAPSHOTS_DIR = STATE_DIR / "snapshots"
 
+_VARIABLE = r"\$[A-Za-z_]\w*|\$\{[^}]*\}|\$\([^)]*\)|%[A-Za-z_]\w{2,}%"
 _bases: ContextVar[tuple[Path, ...]] = ContextVar("bases", default=())
 
 
@@ -46,13 +49,40 @@ def paths_relative_to(*directories: Path) -> Iterator[None]:
         _bases.reset(token)
 
 
-def resolve_path(text: str) -> Path:
+def resolve_path(text: str, *, allows_variables: bool = False) -> Path:
     """Returns the absolute path for a path in a cluster file: the first one that exists below the directories of
     `paths_relative_to`, or the one below the first directory. The default is the working directory.
+
+    Raises ValueError for a variable, unless the path exists with this very name or `allows_variables` is set.
     """
     try:
         path = Path(text).expanduser()
     except RuntimeError:
         raise ValueError(f"{text} names the home directory of an unknown user") from None
     candidates = [(base / path).absolute() for base in _bases.get() or (Path(),)]
-    return next(filter(os.path.exists, candidates), candidates[0])
+    if found := next(filter(os.path.exists, candidates), None):
+        return found
+    if not allows_variables:
+        refuse_variable(text)
+    return candidates[0]
+
+
+def refuse_variable(path: str) -> None:
+    """Raises ValueError if the path seems to contain a variable of a shell. Nothing would expand it."""
+    if variable := re.search(_VARIABLE, path):
+        raise ValueError(
+            f"a path cannot contain a variable such as {variable[0]}: write the path itself, or ~/ for your home directory"
+        )
+
+
+def read_user_text(path: Path | str) -> str:
+    """Returns the text of a file that the user has saved, in any encoding that YAML and JSON allow.
+
+    Raises OSError and ValueError.
+    """
+    content = Path(path).read_bytes()
+    try:
+        return content.decode(json.detect_encoding(content)).replace("\r\n", "\n")
+    except UnicodeDecodeError as error:
+        line = content[: error.start].count(b"\n") + 1
+        raise ValueError(f"{path}:{line}: the file is neither UTF-8 nor UTF-16: save it as UTF-8") from None

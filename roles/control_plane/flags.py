@@ -1,7 +1,6 @@
 """The flags of the control plane's parts, and the files that each part reads."""
 
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.component_base.tls.protocol import DEFAULT_SUITES
@@ -18,6 +17,7 @@ from k8sfromscratch.machine_tool.layout import (
 )
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.files import File, render
+from k8sfromscratch.provisioning.paths import read_user_text
 
 LEASE_DURATION_S = 15.0
 RENEW_DEADLINE_S = 10.0
@@ -153,4 +153,4 @@ def _build_leader_flags(machine: Machine) -> dict[str, Any]:
 
 def _copy(source: str | None, path: str, owner: str) -> list[File]:
     """Returns a copy of the control host's file, if a setting names one."""
-    return [File(path, Path(source).read_text(), owner=owner)] if source else []
+    return [File(path, read_user_text(source), owner=owner)] if source else []

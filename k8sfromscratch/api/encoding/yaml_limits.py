@@ -92,6 +92,23 @@ class _Loader(yaml.SafeLoader):
         return self._meter.count(super().get_event())  # type: ignore[no-untyped-call]
 
 
+class _LibyamlLoader(yaml.composer.Composer, yaml.CSafeLoader):
+    """Python's composer replaces that of libyaml, so that `Meter` sees each event."""
+
+    def __init__(self, text: str | bytes) -> None:
+        yaml.CSafeLoader.__init__(self, text)
+        yaml.composer.Composer.__init__(self)
+        self._meter = Meter()
+
+    def get_event(self) -> Any:
+        return self._meter.count(super().get_event())
+
+
+def load_with_libyaml(text: str | bytes) -> Any:
+    """Works like `load`, with the syntax of Go's parser, which allows tabs between values."""
+    return yaml.load(text, Loader=_LibyamlLoader)
+
+
 def load(text: str | bytes) -> Any:
     """Returns the value of the only document. Raises yaml.YAMLError, and ValueError for an impossible date."""
     return yaml.load(text, Loader=_Loader)
@@ -100,11 +117,3 @@ def load(text: str | bytes) -> Any:
 def load_all(text: str | bytes) -> list[Any]:
     """Returns the values of all documents. Raises the same errors as `load`."""
     return list(yaml.load_all(text, Loader=_Loader))
-
-
-def compose(text: str | bytes) -> yaml.Node:
-    """Returns the nodes of the only document, which know their lines. It must not be empty. Raises yaml.YAMLError."""
-    node: yaml.Node | None = yaml.compose(text, Loader=_Loader)
-    if node is None:
-        raise yaml.YAMLError("the document is empty")
-    return node

@@ -120,14 +120,17 @@ def _hide_variables(*, keeps_credentials: bool) -> Iterator[None]:
 
 
 def read_credentials(file: Path) -> dict[str, str]:
+    """Raises BackupError, OSError."""
+    return parse_credentials(file.read_text(errors="replace"), str(file))
+
+
+def parse_credentials(text: str, file: str) -> dict[str, str]:
     """Reads lines such as `aws_access_key_id = …`, in the format of ~/.aws/credentials or of environment variables.
 
-    Raises BackupError, OSError.
+    Raises BackupError.
     """
     pattern = r"(?im)^[ \t]*(?:export )?aws_(access_key_id|secret_access_key|session_token)[ \t]*=[ \t]*(\S+)"
-    pairs = [
-        (name.lower(), value.strip("\"'")) for name, value in re.findall(pattern, file.read_text(errors="replace"))
-    ]
+    pairs = [(name.lower(), value.strip("\"'")) for name, value in re.findall(pattern, text)]
     found = dict(pairs)
     if len(found) != len(pairs) or not {"access_key_id", "secret_access_key"} <= found.keys():
         raise BackupError(f"{file} must contain exactly one aws_access_key_id and one aws_secret_access_key")

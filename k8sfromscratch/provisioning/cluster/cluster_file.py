@@ -5,6 +5,9 @@
 
 Paths in the file are relative to its directory. A copy from `save` has a link to the original next to it, so that its
 paths keep their meaning. If variables override fields, the copy has their values, and its first line names these fields.
+
+The user's file is read with `yaml_12`. Copies are also stored in backups and snapshots, so their format never changes: it
+is YAML 1.1, as PyYAML reads it.
 """
 
 import atexit
@@ -12,20 +15,25 @@ import re
 import shutil
 import tempfile
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, Self, get_args
+from typing import Any, Self, TypeVar, get_args
 
 import yaml
+from pydantic import BaseModel, ValidationError
 
 from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.provisioning.cluster import yaml_12
+from k8sfromscratch.provisioning.cluster.sections.credentials import SECRET_ERROR, hide_password
+from k8sfromscratch.provisioning.cluster.sections.section import STORED
 from k8sfromscratch.provisioning.cluster.settings import describe_problem
 from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME
+from k8sfromscratch.provisioning.cluster.yaml_12 import Location
 from k8sfromscratch.provisioning.errors import SpecError, describe_os_error
-from k8sfromscratch.provisioning.paths import ROOT
+from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to, read_user_text
 from k8sfromscratch.provisioning.permissions import write_private
-from k8sfromscratch.provisioning.plan import hide_secrets
 
 OWN_PROVIDER = "ssh"
 """The value of `provider` for the user's own machines."""
@@ -35,8 +43,7 @@ RECORDED_HEADER = """# Do not edit: `make lab`, Vagrant and pyinfra write this f
 """The beginning of a file that `recording` writes. Existing files and backups are recognized by this text."""
 OVERRIDES_HEADER = "# These fields are not those of the original file: "
 
-Location = tuple[str, ...]
-"""The keys and indexes that lead to a value."""
+Model = TypeVar("Model", bound=BaseModel)
 
 
 @dataclass(frozen=True)
@@ -49,30 +56,36 @@ class ClusterFile:
     """The last line of each scalar value, and the line of each field."""
     origins: Mapping[str, str] = field(default_factory=dict)
     """The fields whose values do not come from the text, each with its source, such as `LAB_WORKERS`."""
+    is_copy: bool = False
+    """Whether a deployment has written it, possibly with an earlier release."""
+    is_empty: bool = False
+    """Whether its text has no value. The user may have lost its content."""
 
     @classmethod
-    def read(cls, path: Path) -> Self:
-        """Raises SpecError if the file cannot be read, is not a mapping in YAML, or repeats a key."""
+    def read(cls, path: Path, *, is_copy: bool = False) -> Self:
+        """Raises SpecError if the file cannot be read, is not a mapping in YAML, or repeats a key.
+
+        `is_copy` is for a copy without its link.
+        """
         try:
-            text = path.read_text(encoding="utf-8")
-            values = yaml_limits.load(text)
+            is_copy = is_copy or _build_link_path(path).is_symlink()
+            text = read_user_text(path)
         except PermissionError as error:
             raise SpecError(describe_os_error(error, path)) from error
         except OSError as error:
             raise SpecError(f"{path}: {error.strerror}") from error
-        except yaml.MarkedYAMLError as error:
-            mark = error.problem_mark or error.context_mark
-            reason = ", ".join(filter(None, (error.context, error.problem)))
-            raise SpecError(f"{path}:{mark.line + 1 if mark else 1}: this is not valid YAML: {reason}") from error
+        except ValueError as error:
+            raise SpecError(str(error)) from error
+        try:
+            values = _load_copy(text) if is_copy else yaml_12.load(text)
         except (yaml.YAMLError, ValueError) as error:
-            raise SpecError(f"{path}: this is not valid YAML: {error}") from error
+            line, cause = yaml_12.explain(error, text)
+            raise SpecError(f"{path}:{line}: {cause}") from error
         if values is None:
-            return cls(path, text)
+            return cls(path, text, is_copy=is_copy, is_empty=True)
         if not isinstance(values, dict):
             raise SpecError(f"{path}:1: must contain a mapping of fields to values")
-        lines: dict[Location, int] = {}
-        word_lines: dict[str, int] = {}
-        _index(path, yaml_limits.compose(text), (), lines, word_lines)
+        lines, word_lines = _index(yaml.compose(text, yaml.SafeLoader) if is_copy else yaml_12.compose(text))
         word_lines |= {str(key): lines[key,] for key in values if key != "name" and (key,) in lines}
         if "cluster" in values:
             line = lines.get(("cluster",), 1)
@@ -80,7 +93,27 @@ class ClusterFile:
             if "name" in values:
                 raise SpecError(f"{path}:{line}: cluster: this is an earlier spelling of `name`: remove one of them")
             values["name"] = values.pop("cluster")
-        return cls(path, text, values, lines, word_lines)
+        return cls(path, text, values, lines, word_lines, is_copy=is_copy)
+
+    def validate(self, model: type[Model], directories: Iterable[Path]) -> Model:
+        """Returns the values as a model. `directories` are those for relative paths. Raises ValidationError."""
+        with paths_relative_to(*directories):
+            return model.model_validate(self.values, context=STORED if self.is_copy else None)
+
+    def parse(self, model: type[Model], directories: Iterable[Path]) -> Model:
+        """Works like `validate`, but raises SpecError with the line or the variable of each error."""
+        if self.is_empty and not self.is_copy:
+            raise SpecError(
+                f"{self.path} is empty or has only comments: write the cluster's fields into it, or run"
+                " `kfs cluster init --force`"
+            )
+        try:
+            return self.validate(model, directories)
+        except ValidationError as error:
+            # Without a cause, because pydantic's own text repeats the values.
+            raise SpecError(
+                "\n".join(self.explain(problem, model.model_fields) for problem in error.errors())
+            ) from None
 
     @property
     def lists_own_machines(self) -> bool:
@@ -125,13 +158,24 @@ class ClusterFile:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         link.unlink(missing_ok=True)
         link.symlink_to(original)
-        write_private(path, self._dump(values))
+        write_private(path, self.build_copy(values))
 
-    def _dump(self, values: Mapping[str, Any] | None) -> str:
-        if values is None and not self.origins:
+    def build_copy(self, values: Mapping[str, Any] | None = None) -> str:
+        """Returns the text of a copy. It is the user's own text if that has the same meaning in a copy."""
+        if values is None and not self.origins and (self.is_copy or _is_unambiguous(self.text)):
             return self.text
         header = f"{OVERRIDES_HEADER}{', '.join(sorted(self.origins))}\n" if self.origins else ""
         return header + yaml.safe_dump(dict(self.values if values is None else values), sort_keys=False)
+
+    def build_original(self) -> str:
+        """Returns the text of a user's file with the meaning of this copy."""
+        if self.is_empty:
+            return "{}\n"
+        before, _, after = self.text.partition(RECORDED_HEADER)
+        text = before + after.partition("\n")[2]  # without "Do not edit" and its checksum
+        if _is_unambiguous(text):
+            return text
+        return yaml.dump(dict(self.values), Dumper=_QuotingDumper, sort_keys=False, allow_unicode=True)
 
     def save_temporarily(self, values: Mapping[str, Any] | None = None) -> Path:
         """Returns a copy that is deleted when this process ends."""
@@ -167,10 +211,12 @@ class ClusterFile:
         """
         hint = describe_input(problem)
         if problem["loc"] and problem["loc"][0] in self.origins:
-            value = hide_secrets(repr(problem["input"]))
-            return f"{describe_problem(problem)} (got {value}, from {self.origins[problem['loc'][0]]})"
+            source = f"from {self.origins[problem['loc'][0]]}"
+            return describe_problem(problem) + (f"{hint[:-1]}, {source})" if hint else f" ({source})")
         if not problem["loc"] and self.origins:
             hint = f" (with values from {', '.join(dict.fromkeys(self.origins.values()))})"
+        if problem["type"] == "string_type" and isinstance(problem["input"], int | float):
+            hint += ": put it in quotes"
         if problem["type"] == "extra_forbidden":
             *section, name = map(str, problem["loc"])
             if close := get_close_matches(name, _find_fields(fields, section), 1, 0.75):
@@ -182,9 +228,17 @@ class ClusterFile:
 
 def describe_input(problem: Any) -> str:
     """Returns ` (got 'two')` for an error of pydantic about a single value, and otherwise an empty string."""
-    is_single = problem["loc"] and isinstance(problem["input"], str | int | float | None)
+    value = problem["input"]
+    if not problem["loc"] or problem["type"] in ("extra_forbidden", SECRET_ERROR):
+        return ""
+    if isinstance(value, str) and re.search(r"^\s*[\[{]|: |\n", value):
+        return ""  # a whole section as YAML text, which can contain secrets
+    if value is None:
+        return " (it has no value)"
     return (
-        f" (got {hide_secrets(repr(problem['input']))})" if is_single and problem["type"] != "extra_forbidden" else ""
+        f" (got {hide_password(value) if isinstance(value, str) else value!r})"
+        if isinstance(value, str | int | float)
+        else ""
     )
 
 
@@ -206,19 +260,30 @@ def _build_link_path(path: Path) -> Path:
     return path.with_name(f"{path.name}.original")
 
 
-def _index(path: Path, node: yaml.Node, at: Location, lines: dict[Location, int], word_lines: dict[str, int]) -> None:
-    """Adds the lines of all values below `node`. PyYAML would silently drop the first of two equal keys."""
-    if isinstance(node, yaml.MappingNode):
-        for key, value in node.value:
-            location = (*at, str(key.value))
-            line = key.start_mark.line + 1
-            if location in lines:
-                raise SpecError(f"{path}:{line}: {key.value} is already set in line {lines[location]}")
-            lines[location] = line
-            _index(path, value, location, lines, word_lines)
-    elif isinstance(node, yaml.SequenceNode):
-        for position, item in enumerate(node.value):
-            lines[*at, str(position)] = item.start_mark.line + 1
-            _index(path, item, (*at, str(position)), lines, word_lines)
-    elif at != ("provider",):
-        word_lines[node.value] = node.start_mark.line + 1
+def _load_copy(text: str) -> Any:
+    values = yaml_limits.load(text)
+    for group in ("masters", "workers") if isinstance(values, dict) else ():
+        if isinstance(values.get(group), bool):  # earlier releases have read `yes` as one machine
+            values[group] = int(values[group])
+    return values
+
+
+def _is_unambiguous(text: str) -> bool:
+    """Returns whether a copy and a user's file with this text have the same values. `repr` distinguishes 1 from true."""
+    with suppress(yaml.YAMLError, ValueError):
+        return repr(_load_copy(text)) == repr(yaml_12.load(text))
+    return False
+
+
+class _QuotingDumper(yaml.SafeDumper):
+    """Also quotes the texts that only YAML 1.2 or Helm read as numbers or booleans."""
+
+
+_QuotingDumper.add_implicit_resolver("!other", re.compile(r"[-+.0-9]|[yYnN]$"), None)
+
+
+def _index(root: yaml.Node | None) -> tuple[dict[Location, int], dict[str, int]]:
+    """Returns `lines` and `word_lines` of a `ClusterFile`."""
+    nodes = list(yaml_12.walk(root)) if root else []
+    scalars = [node for at, _, node in nodes if isinstance(node, yaml.ScalarNode) and at != ("provider",)]
+    return {at: line for at, line, _ in nodes}, {node.value: node.start_mark.line + 1 for node in scalars}

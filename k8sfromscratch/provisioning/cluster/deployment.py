@@ -25,6 +25,7 @@ from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.cluster.clock import Clock
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.decisions.containerd_places import Containerd
 from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB, TINY_THRESHOLD_MIB
 from k8sfromscratch.provisioning.cluster.host_data import HostData, Node
@@ -401,8 +402,8 @@ class Deployment:
         }
 
     def read_cluster_file(self) -> str:
-        """Returns "" if the inventory is no cluster file. Raises OSError."""
-        return self.data.cluster_file.read_text() if self.data.cluster_file else ""
+        """Returns "" if the inventory is no cluster file. Raises SpecError."""
+        return ClusterFile.read(self.data.cluster_file).build_copy() if self.data.cluster_file else ""
 
     def remember(self, key: Hashable, work: Callable[[], T]) -> T:
         """Does the work once in this run. Other callers wait for it, and get the same result or exception."""

@@ -32,10 +32,8 @@ def select_versions(families: IpFamilies, ipv4: T, ipv6: T) -> list[T]:
     return [ipv4 if version == 4 else ipv6 for version in list_versions(families)]
 
 
-def check_ipv6_ranges(pod_cidr: IPv6Network, service_cidr: IPv6Network) -> None:
-    """Raises ValueError if the range of Services has the wrong size, or the ranges overlap."""
+def check_ipv6_services(service_cidr: IPv6Network) -> None:
+    """Raises ValueError if the range of Services has the wrong size."""
     largest, smallest = SERVICE_MASK_SIZES
     if not largest <= service_cidr.prefixlen <= smallest:
         raise ValueError(f"service_cidr_ipv6 {service_cidr} must be a range from /{largest} to /{smallest}")
-    if pod_cidr.overlaps(service_cidr):
-        raise ValueError(f"pod_cidr_ipv6 {pod_cidr} and service_cidr_ipv6 {service_cidr} overlap")

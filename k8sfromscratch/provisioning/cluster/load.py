@@ -17,6 +17,7 @@ from pydantic import ValidationError
 
 from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.provisioning.cluster.cluster_file import describe_input
+from k8sfromscratch.provisioning.cluster.sections.section import STORED
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, describe_problem
 
 OWN_DATA = "own_data"
@@ -60,9 +61,9 @@ def _encode(value: object) -> object:
 
 @cached()
 def _validate(text: str) -> ClusterSettings:
-    """Most hosts have the same settings, and checking them reads files."""
+    """Most hosts have the same settings, and checking them reads files. They can come from a stored file."""
     try:
-        return ClusterSettings.model_validate(json.loads(text))
+        return ClusterSettings.model_validate(json.loads(text), context=STORED)
     except ValidationError as error:
         raise ValueError(
             "; ".join(describe_problem(problem) + describe_input(problem) for problem in error.errors())

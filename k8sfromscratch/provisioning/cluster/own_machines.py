@@ -13,18 +13,16 @@ position in the file before any machine is changed.
 """
 
 import os
-from collections.abc import Iterable, Mapping
-from ipaddress import IPv6Address, ip_address
+from collections.abc import Iterator, Mapping
+from ipaddress import IPv6Address
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
 from pydantic import (
     AfterValidator,
     AliasChoices,
-    BaseModel,
-    ConfigDict,
     Field,
-    ValidationError,
+    ValidationInfo,
     WithJsonSchema,
     model_validator,
 )
@@ -32,56 +30,52 @@ from pydantic import (
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.decisions.collisions import Kind, Use
 from k8sfromscratch.provisioning.cluster.inventory import Group
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
 from k8sfromscratch.provisioning.cluster.sections.addresses import Host, resolve_machine
 from k8sfromscratch.provisioning.cluster.sections.containerd import join_patches
 from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings
+from k8sfromscratch.provisioning.cluster.sections.section import STORED, OptionalPath, Section, is_stored
 from k8sfromscratch.provisioning.cluster.settings import (
     NODE_MONITOR_GRACE_PERIOD_S,
     ClusterSettings,
     check_odd,
-    describe_problem,
 )
 from k8sfromscratch.provisioning.cluster.state_directory import MACHINES_VARIABLE
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.paths import paths_relative_to, resolve_path
 
 PASSWORD_VARIABLE = "KFS_SUDO_PASSWORD"
 """Read from the environment and not from the file, because it is a secret."""
 
 Name = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$")]
-OptionalPath = Annotated[str, AfterValidator(lambda path: path and str(resolve_path(path)))]
 
 
-class Ssh(BaseModel):
+class Ssh(Section):
     """SSH access to a machine. OpenSSH's configuration applies to all missing values: its agent, keys, ~/.ssh/config
     and ~/.ssh/known_hosts.
     """
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
     host: str = ""
     """Address for SSH, if it differs from the machine's address."""
     port: Annotated[int, Field(ge=1, le=65535)] | None = None
     user: str = ""
     """If OpenSSH's configuration names no user either, root logs in."""
-    key: str = ""
-    known_hosts: str = ""
-    config: str = ""
+    key: OptionalPath = ""
+    known_hosts: OptionalPath = ""
+    config: OptionalPath = ""
     """A file that replaces ~/.ssh/config, as with `ssh -F`."""
     sudo: bool | None = None
     """By default, sudo is used unless the user is root."""
 
 
-def _resolve_files(values: dict[str, Any]) -> dict[str, Any]:
-    files = (name for name in ("key", "known_hosts", "config") if values.get(name) and isinstance(values[name], str))
-    return values | {name: str(resolve_path(values[name])) for name in files}
+def _check_ssh(values: dict[str, Any], info: ValidationInfo) -> dict[str, Any]:
+    return Ssh.model_validate(values, context=info.context).model_dump(exclude_unset=True)
 
 
-SshValues = Annotated[dict[str, Any], AfterValidator(_resolve_files), WithJsonSchema(Ssh.model_json_schema())]
-"""Some fields of `Ssh`. They are validated after those of the cluster and of a machine are merged."""
+SshValues = Annotated[dict[str, Any], AfterValidator(_check_ssh), WithJsonSchema(Ssh.model_json_schema())]
+"""Some fields of `Ssh`. Those of a machine override those of the cluster."""
 
 
 class OwnMachine(NodeSettings):
@@ -129,7 +123,7 @@ class OwnMachines(ClusterSettings):
     )
 
     @model_validator(mode="after")
-    def _check_machines(self) -> "OwnMachines":
+    def _check_machines(self, info: ValidationInfo) -> "OwnMachines":
         check_odd(len(self.masters))
         machines = [*self.masters, *self.workers]
         for field in ("name", "address", "address_ipv6"):
@@ -137,36 +131,22 @@ class OwnMachines(ClusterSettings):
             twice = sorted({str(value) for value in values if values.count(value) > 1})
             if twice:
                 raise ValueError(f"{field} {', '.join(twice)} is used twice")
-        addresses = {machine.name: machine.address for machine in machines}
-        self._check_outside(("pod_cidr", "service_cidr"), addresses)
-        self.check_machines(addresses)
-        if self.has_ipv6:
-            if without := [machine.name for machine in machines if machine.address_ipv6 is None]:
-                raise ValueError(f"ip_families {self.ip_families} needs the address_ipv6 of {', '.join(without)}")
-            addresses = {machine.name: str(machine.address_ipv6) for machine in machines}
-            self._check_outside(("pod_cidr_ipv6", "service_cidr_ipv6"), addresses)
-        for machine in machines:
-            self.ssh_of(machine)
+        if self.has_ipv6 and (without := [machine.name for machine in machines if machine.address_ipv6 is None]):
+            raise ValueError(f"ip_families {self.ip_families} needs the address_ipv6 of {', '.join(without)}")
+        if not is_stored(info):
+            self.check_machines({machine.name: machine.address for machine in machines})
         return self
 
-    def _check_outside(self, settings: Iterable[str], addresses: Mapping[str, str]) -> None:
-        """Raises ValueError if the range of a setting contains the address of a machine."""
-        for setting in settings:
-            network = getattr(self, setting)
-            inside = [
-                f"{name} ({address})"
-                for name, address in addresses.items()
-                if is_ip(address) and ip_address(address) in network
-            ]
-            if inside:
-                raise ValueError(f"{setting} {network} contains machines: {', '.join(inside)}")
+    def list_address_uses(self) -> Iterator[Use]:
+        yield from super().list_address_uses()
+        for machine in (*self.masters, *self.workers):
+            if machine.address_ipv6:
+                yield Use(Kind.HOST, f"the address_ipv6 of {machine.name}", str(machine.address_ipv6))
+            if is_ip(host := self.ssh_of(machine).host):
+                yield Use(Kind.TARGET, f"the ssh.host of {machine.name}", host)
 
     def ssh_of(self, machine: OwnMachine) -> Ssh:
-        try:
-            return Ssh.model_validate({**self.ssh, **machine.ssh})
-        except ValidationError as error:
-            problem = error.errors()[0]
-            raise ValueError(f"ssh of {machine.name}: {describe_problem(problem)} (got {problem['input']!r})") from None
+        return Ssh.model_validate({**self.ssh, **machine.ssh}, context=STORED)
 
     def hosts(self, machines: list[OwnMachine], environ: Mapping[str, str] = os.environ) -> Group:
         """Returns pyinfra's hosts: name and data. The data contains everything that the roles read, so that no group
@@ -233,14 +213,15 @@ def load_machines(environ: Mapping[str, str] = os.environ) -> OwnMachines:
         )
     file = ClusterFile.read(Path(environ[MACHINES_VARIABLE]).expanduser())
     # Release 0.37.1 also accepts paths that are relative to the working directory.
-    return parse_machines(file, Path())
+    machines = parse_machines(file, Path())
+    if not file.is_copy:
+        try:  # again, because a DNS name can stand for an address that collides
+            machines.check_machines({entry.name: entry.resolve() for entry in (*machines.masters, *machines.workers)})
+        except ValueError as error:
+            raise SpecError(f"{file.path}: {error}") from None
+    return machines
 
 
 def parse_machines(file: ClusterFile, *more_directories: Path) -> OwnMachines:
     """Validates the file. Raises SpecError with the line of each error."""
-    try:
-        with paths_relative_to(file.original.parent, *more_directories):
-            return OwnMachines.model_validate(file.values)
-    except ValidationError as error:
-        messages = (file.explain(problem, OwnMachines.model_fields) for problem in error.errors())
-        raise SpecError("\n".join(messages)) from error
+    return file.parse(OwnMachines, [file.original.parent, *more_directories])

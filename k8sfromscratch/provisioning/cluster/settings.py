@@ -8,28 +8,34 @@ To add a setting, add a field to `ClusterSettings` and read it in a role from `m
 it has a variable LAB_*, and the reference page lists it. docs/contributing/add_a_setting.md has all steps.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self
+from urllib.parse import urlsplit
 
+import yaml
 from pydantic import AfterValidator, Field, field_validator, model_validator
 
 from k8sfromscratch.core.configuration_model import ConfigurationModel
+from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.core.network.load_balancers.address_pools import parse_range
+from k8sfromscratch.provisioning.cluster import yaml_12
+from k8sfromscratch.provisioning.cluster.decisions.collisions import Kind, Use, check_collisions
 from k8sfromscratch.provisioning.cluster.ip_families import (
     NODE_MASK_SIZES,
     POD_CIDR_IPV6,
     SERVICE_CIDR_IPV6,
     IpFamilies,
     Network,
-    check_ipv6_ranges,
+    check_ipv6_services,
     select_versions,
 )
 from k8sfromscratch.provisioning.cluster.registries import check_registries
 from k8sfromscratch.provisioning.cluster.sections.addons import Addons
 from k8sfromscratch.provisioning.cluster.sections.addresses import CertificateName, DirectHost, OptionalHost, ProxyUrl
 from k8sfromscratch.provisioning.cluster.sections.containerd import ContainerdConfig
+from k8sfromscratch.provisioning.cluster.sections.credentials import URL, hide_password
 from k8sfromscratch.provisioning.cluster.sections.flags import ComponentFlags, read_flags
 from k8sfromscratch.provisioning.cluster.sections.hooks import Hook
 from k8sfromscratch.provisioning.cluster.sections.manifests import Sources
@@ -37,7 +43,7 @@ from k8sfromscratch.provisioning.cluster.sections.nodes import Labels, NodeSetti
 from k8sfromscratch.provisioning.cluster.sections.programs import Programs
 from k8sfromscratch.provisioning.cluster.sections.section import FROM_COMMAS, FROM_YAML
 from k8sfromscratch.provisioning.cluster.sections.storage import Backups, ExternalEtcd
-from k8sfromscratch.provisioning.paths import resolve_path
+from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
 
 NODE_MONITOR_GRACE_PERIOD_S = 40.0
 """Time without a heartbeat after which a node of usual speed is not ready."""
@@ -47,6 +53,8 @@ def describe_problem(problem: Any) -> str:
     """Returns the field, if it has one, and the message of an error of pydantic."""
     field = ".".join(map(str, problem["loc"]))
     message = str(problem["msg"]).removeprefix("Value error, ")
+    if isinstance(value := problem["input"], str):
+        message = message.replace(value, hide_password(value))
     return f"{field}: {message}" if field else message
 
 
@@ -92,10 +100,20 @@ def check_scheduler(path: str) -> str:
 
 
 def _check_file(path: str, model: type[ConfigurationModel]) -> str:
-    from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
+    from k8sfromscratch.component_base.configuration_file import decode_yaml
 
     file = resolve_path(path)
-    model.parse(decode_yaml(read_content(file)))
+    try:
+        text = read_user_text(file)
+    except OSError as error:
+        raise ValueError(f"{file}: {error.strerror}") from error
+    try:
+        if yaml_12.load(text) is None:
+            raise ValueError(f"{file} is empty")
+    except yaml.YAMLError as error:
+        line, cause = yaml_12.explain(error, text)
+        raise ValueError(f"{file}:{line}: {cause}") from error
+    model.parse(decode_yaml(text.encode()))
     return str(file)
 
 
@@ -215,9 +233,8 @@ class ClusterSettings(ComponentFlags):
     history_minutes: int = Field(
         5, ge=1, description="time for which etcd keeps earlier versions of objects, for `kfs history`"
     )
-    log_endpoint: str = Field(
+    log_endpoint: Annotated[str, Field(pattern=r"^(https?://[^/]+/.+)?$"), URL] = Field(
         "",
-        pattern=r"^(https?://[^/]+/.+)?$",
         description="URL of Loki's push API or of an OpenTelemetry collector, which receives the logs of all nodes",
     )
     monitoring: bool = Field(
@@ -260,10 +277,9 @@ class ClusterSettings(ComponentFlags):
 
     @model_validator(mode="after")
     def _check_ranges(self) -> Self:
-        if self.pod_cidr.overlaps(self.service_cidr):
-            raise ValueError(f"pod_cidr {self.pod_cidr} and service_cidr {self.service_cidr} overlap")
+        check_collisions(self._list_own_ranges())
         if self.has_ipv6:
-            check_ipv6_ranges(self.pod_cidr_ipv6, self.service_cidr_ipv6)
+            check_ipv6_services(self.service_cidr_ipv6)
         low, high = map(int, self.node_port_range.split("-"))
         if not 1 <= low <= high <= 65535:
             raise ValueError(f"node_port_range {self.node_port_range} is not a range of ports")
@@ -285,19 +301,25 @@ class ClusterSettings(ComponentFlags):
         self.check_room_for_nodes(len(addresses))
         if unknown := [name for name in self.nodes if name not in addresses]:
             raise ValueError(f"nodes: the cluster has no node {unknown[0]}, only {', '.join(addresses)}")
-        if (virtual := self.api_virtual_address) is not None:
-            pools = [parse_range(text) for text in filter(None, self.load_balancer_ranges.split(","))]
-            users = [
-                *(name for name, address in addresses.items() if address == str(virtual)),
-                *(name for name in ("pod_cidr", "service_cidr") if virtual in getattr(self, name)),
-                *(
-                    "load_balancer_addresses"
-                    for pool in pools
-                    if pool.version == 4 and pool.first <= int(virtual) <= pool.last
-                ),
-            ]
-            if users:
-                raise ValueError(f"api_virtual_address {virtual} belongs to {users[0]}: choose a free address")
+        hosts = [Use(Kind.HOST, f"the address of {name}", address) for name, address in addresses.items()]
+        check_collisions([*self.list_address_uses(), *(host for host in hosts if is_ip(host.addresses))])
+
+    def list_address_uses(self) -> Iterator[Use]:
+        """Yields all ranges and IP addresses of the settings, except the machines' IPv4 addresses."""
+        yield from self._list_own_ranges()
+        for text in filter(None, self.load_balancer_ranges.split(",")):
+            yield Use(Kind.POOL, "load_balancer_addresses", text.strip())
+        if self.api_virtual_address:
+            yield Use(Kind.HOST, "api_virtual_address", str(self.api_virtual_address))
+        if is_ip(self.api_address):
+            yield Use(Kind.TARGET, "api_address", self.api_address)
+        for url in self.external_etcd.endpoints if self.external_etcd else ():
+            if is_ip(host := urlsplit(url).hostname or ""):
+                yield Use(Kind.TARGET, "external_etcd", host)
+
+    def _list_own_ranges(self) -> Iterator[Use]:
+        for name in ("pod_cidr", "service_cidr", *(("pod_cidr_ipv6", "service_cidr_ipv6") if self.has_ipv6 else ())):
+            yield Use(Kind.SEPARATE, name, str(getattr(self, name)))
 
     def check_room_for_nodes(self, nodes: int) -> None:
         """Raises ValueError if a range of pods has no room for the ranges of all nodes."""

@@ -150,6 +150,12 @@ class StateDirectory:
             yield
 
 
+def find_default_file() -> Path:
+    """Returns the cluster file in the working directory, which need not exist. It may also end in `.yml`."""
+    file = Path(FILE_NAME)
+    return next(filter(os.path.exists, (file, file.with_suffix(".yml"))), file)
+
+
 def list_names() -> list[str]:
     """Returns the names of the user's clusters on machines."""
     return sorted(entry.name for entry in paths.CLUSTERS_DIR.glob("*") if os.path.exists(entry / FILE_NAME))

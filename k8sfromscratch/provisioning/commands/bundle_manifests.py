@@ -5,23 +5,26 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from pydantic import BaseModel, ValidationError
+from pydantic import ConfigDict
 
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source, Sources
-from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME
+from k8sfromscratch.provisioning.cluster.sections.section import Section
+from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME, find_default_file
 from k8sfromscratch.provisioning.commands import sources
-from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError, SpecError
+from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.manifests import downloads
-from k8sfromscratch.provisioning.paths import paths_relative_to
+from k8sfromscratch.provisioning.plan import hide_secrets
 from k8sfromscratch.provisioning.shell import attempt, is_installed
 
 PULL_TIMEOUT_S = 3600
 
 
-class BundledFields(BaseModel):
+class BundledFields(Section):
     """The other fields may name files that this host lacks, such as SSH keys and the bundle itself."""
+
+    model_config = ConfigDict(extra="ignore")
 
     manifests: Sources = []
     runtime: str = ""
@@ -29,16 +32,12 @@ class BundledFields(BaseModel):
 
 def read_fields(path: Path | None) -> BundledFields:
     """Reads the named cluster file, or the default one if it exists. Raises SpecError."""
-    if path is None and not Path(FILE_NAME).exists():
+    if path is None and not find_default_file().exists():
         print(f"There is no {FILE_NAME} here, so the bundle gets no manifests", file=sys.stderr)
         return BundledFields()
     file = sources.read(path)
     sources.refuse_unknown_fields(file)
-    try:
-        with paths_relative_to(file.original.parent):
-            return BundledFields.model_validate(file.values)
-    except ValidationError as error:
-        raise SpecError(file.explain(error.errors()[0], {})) from error
+    return file.parse(BundledFields, [file.original.parent])
 
 
 def collect_entries(entries: Sequence[Source], folder: Path) -> tuple[list[Path], dict[str, bool]]:
@@ -49,7 +48,7 @@ def collect_entries(entries: Sequence[Source], folder: Path) -> tuple[list[Path]
         try:
             local = entry
             if name := downloads.name_download(entry):
-                print(f"Downloading {entry.location}", file=sys.stderr)
+                print(f"Downloading {hide_secrets(entry.location)}", file=sys.stderr)
                 downloads.download(entry, folder / name)
                 files.append(folder / name)
                 local = downloads.use_download(entry, folder / name)

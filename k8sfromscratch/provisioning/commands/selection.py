@@ -13,6 +13,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME as FILE_NAME
+from k8sfromscratch.provisioning.cluster.state_directory import find_default_file as find_default_file
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands.environment import require_provisioner
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster, find_process

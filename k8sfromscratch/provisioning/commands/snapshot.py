@@ -86,10 +86,10 @@ def _write_applied_file(
     snapshot: Snapshot, spec: ClusterSpec, source: ClusterFile | None, state_directory: Path
 ) -> None:
     """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
-    values = move_counts(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE).values)
+    values = move_counts(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE, is_copy=True).values)
     values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
     values |= spec.model_dump(mode="json", include={"pools"}, exclude_defaults=True)
-    target = source or ClusterFile(Path(selection.FILE_NAME))
+    target = source or ClusterFile(selection.find_default_file())
     target.save(state_directory / selection.FILE_NAME, values)
 
 
@@ -148,7 +148,7 @@ def _find_cluster(arguments: argparse.Namespace, default: str) -> tuple[str, Sta
 
     `default` is the name if there is neither a file nor `--name`.
     """
-    if not arguments.name and (arguments.file or not default or Path(selection.FILE_NAME).exists()):
+    if not arguments.name and (arguments.file or not default or selection.find_default_file().exists()):
         source, state_directory = sources.find_by_path(arguments.file)
         return loader.read_name(source), state_directory, source
     name = loader.read_name(ClusterFile(Path("--name"), values={"name": arguments.name or default}))

@@ -13,12 +13,18 @@ from pydantic import ValidationError
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME, LAB_VARIABLE, StateDirectory
+from k8sfromscratch.provisioning.cluster.state_directory import (
+    FILE_NAME,
+    LAB_VARIABLE,
+    StateDirectory,
+    find_default_file,
+)
 from k8sfromscratch.provisioning.cluster.state_directory import list_names as list_names
+from k8sfromscratch.provisioning.cluster.yaml_12 import LEADING_ZERO
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import processes
 from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.paths import CLUSTERS_DIR, paths_relative_to
+from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.pools import ROLES, move_counts
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
@@ -33,14 +39,14 @@ def list_all_names() -> list[str]:
 
 def read(path: Path | None) -> ClusterFile:
     """Returns the file of `-f`, or the one in the working directory."""
-    if path is None and not Path(FILE_NAME).exists():
+    if path is None and not find_default_file().exists():
         names = list_all_names()
         others = f", or choose a cluster with --name: {', '.join(names)}" if names else ""
         raise SpecError(
             f"there is no {FILE_NAME} here: write one with `kfs cluster init`, name one with -f{others}",
             code=Code.FILE_MISSING,
         )
-    return loader.load_file(path or Path(FILE_NAME), os.environ)
+    return loader.load_file(path or find_default_file(), os.environ)
 
 
 def find_by_path(path: Path | None, *, is_existing: bool = False) -> tuple[ClusterFile, StateDirectory]:
@@ -163,7 +169,7 @@ def _merge_counts(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
     for group in GROUPS:
         default = ClusterSpec.model_fields[group].default
         counts = [str(move_counts(source.values).get(group, default)) for source in (copy, file)]
-        if all(count.isdecimal() for count in counts):
+        if all(count.isdecimal() and not LEADING_ZERO.fullmatch(count) for count in counts):
             merged[group] = max(map(int, counts))
     return merged | _merge_pools(copy, file)
 
@@ -192,9 +198,9 @@ def _merge_own_machines(copy: ClusterFile, file: ClusterFile) -> dict[str, Any]:
         return {}
     if _find_invalid_fields(file, file.values) & {*GROUPS, ""}:
         return {}
-    machines = {group: list(file.values.get(group, ())) for group in GROUPS}
+    machines = {group: list(file.values.get(group) or ()) for group in GROUPS}
     listed = [*machines["masters"], *machines["workers"]]
-    for earlier in (*copy.values["masters"], *copy.values.get("workers", ())):
+    for earlier in (*copy.values["masters"], *(copy.values.get("workers") or ())):
         if not any(earlier["name"] == entry["name"] or earlier["address"] == entry["address"] for entry in listed):
             machines["workers"].append(earlier)
     return {**machines, "ssh": file.values.get("ssh", {})}
@@ -214,8 +220,7 @@ def _find_invalid_fields(file: ClusterFile, values: Mapping[str, Any]) -> set[st
 
 def _list_problems(file: ClusterFile, values: Mapping[str, Any]) -> list[Any]:
     try:
-        with paths_relative_to(*file.directories):
-            loader.get_model(file).model_validate(values)
+        replace(file, values=values).validate(loader.get_model(file), file.directories)
     except ValidationError as error:
         return error.errors()
     return []

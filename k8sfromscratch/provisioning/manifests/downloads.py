@@ -29,7 +29,7 @@ from k8sfromscratch.provisioning.manifests.objects import (
     read_source,
     run_program,
 )
-from k8sfromscratch.provisioning.manifests.releases import build_origin_flags, build_values_flags
+from k8sfromscratch.provisioning.manifests.releases import build_origin_flags, build_values_flags, dump_values
 
 _PLUGINS = ("generators", "transformers", "validators")
 """The fields of a kustomization whose files can name further files."""
@@ -149,7 +149,7 @@ def render_entry(source: Source, earlier: Sequence[Object]) -> list[Object]:
         *("--skip-tests", "--include-crds", f"--kube-version={KUBERNETES_VERSION}"),
         *(f"--api-versions={kind},{kind.rpartition('/')[0]}" for kind in sorted(kinds)),
     )
-    text = run_program("helm", *words, stdin=json.dumps(source.values))
+    text = run_program("helm", *words, stdin=dump_values(source))
     with suppress(CommandFailed):  # many charts refuse an upgrade without the passwords of the installed release
-        text += "\n---\n" + run_program("helm", *words, "--is-upgrade", stdin=json.dumps(source.values))
+        text += "\n---\n" + run_program("helm", *words, "--is-upgrade", stdin=dump_values(source))
     return parse_documents(text)

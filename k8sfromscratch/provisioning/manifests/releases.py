@@ -23,6 +23,7 @@ from pathlib import Path
 import yaml
 
 from k8sfromscratch import KUBERNETES_VERSION
+from k8sfromscratch.api.encoding import yaml_text
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source, is_url
 from k8sfromscratch.provisioning.errors import CommandFailed
@@ -236,7 +237,7 @@ def render_without_cluster(source: Source, *flags: str) -> list[Object] | None:
     words = ("template", source.release, source.chart, *build_origin_flags(source), *build_values_flags(source))
     options = (f"--namespace={source.namespace}", f"--kube-version={KUBERNETES_VERSION}", "--no-hooks", *flags)
     try:
-        text = run_program("helm", *words, *options, stdin=json.dumps(source.values))
+        text = run_program("helm", *words, *options, stdin=dump_values(source))
     except CommandFailed:
         return None
     return parse_objects(_DOWNLOAD_REPORT.sub("", text), source.namespace)
@@ -319,6 +320,11 @@ def build_values_flags(source: Source) -> list[str]:
     return [*(f"--values={file}" for file in source.values_files), "--values=-"]
 
 
+def dump_values(source: Source) -> str:
+    """Returns `source.values` as YAML. Helm would refuse JSON's escapes for characters such as emoji."""
+    return yaml_text.to_yaml(source.values).decode()
+
+
 def _is_helm_3() -> bool:
     return run_program("helm", "version", "--short").startswith("v3.")
 
@@ -353,7 +359,7 @@ def _deploy(kubeconfig: Path, source: Source, command: str, *flags: str) -> str:
         *build_values_flags(source),
     ]
     words = (command, source.release, source.chart, *options, *flags)
-    return _run_helm(kubeconfig, source.namespace, source.timeout_s, *words, stdin=json.dumps(source.values))
+    return _run_helm(kubeconfig, source.namespace, source.timeout_s, *words, stdin=dump_values(source))
 
 
 def uninstall(api: Api, kubeconfig: Path, revision: Revision, deleted: list[Object], timeout_s: int) -> None:

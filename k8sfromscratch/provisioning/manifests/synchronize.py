@@ -14,7 +14,7 @@ from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.manifests import downloads, steps
 from k8sfromscratch.provisioning.manifests.connection import NoCluster, connect
-from k8sfromscratch.provisioning.plan import CLUSTER, Change
+from k8sfromscratch.provisioning.plan import CLUSTER, Change, hide_secrets
 
 
 @contextmanager
@@ -33,7 +33,7 @@ def _list_sources(deployment: Deployment) -> list[Source]:
             if file := next((download for download in bundled.downloads if download.name == name), None):
                 return downloads.use_download(source, file)
             deployment.report.notify(
-                f"The bundle lacks this version of {source.location}, so this host downloads it."
+                f"The bundle lacks this version of {hide_secrets(source.location)}, so this host downloads it."
                 " To avoid that, write the bundle again with this cluster file."
             )
         return source

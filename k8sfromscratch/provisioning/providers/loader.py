@@ -95,7 +95,7 @@ def apply_variables(file: ClusterFile, environ: Environment) -> ClusterFile:
             values["pools"] = parse_yaml(values["pools"])
     for field, value in move_counts(values).items():
         variable = f"LAB_{field.upper()}" if field in values else "LAB_POOLS"
-        file = override(file, {field: value}, variable)
+        file = override(replace(file, is_copy=False), {field: value}, variable)
     return file
 
 

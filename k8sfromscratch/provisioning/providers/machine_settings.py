@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 from pydantic import Field, field_validator, model_validator
 
 from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings
-from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, parse_yaml
+from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, NO_VARIABLE, parse_yaml
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, check_odd
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
@@ -111,8 +111,8 @@ class MachineSettings(ClusterSettings):
         pattern=r"^[A-Za-z0-9._-]{0,15}$",
         description="an existing bridge instead of a network of the lab; libvirt's user session needs one",
     )
-    libvirt_images: str = Field(
-        "/var/lib/libvirt/images", pattern=r"^/", description="directory for disks, readable for the host's QEMU"
+    libvirt_images: Annotated[str, Field(pattern=r"^/"), NO_VARIABLE] = Field(
+        "/var/lib/libvirt/images", description="directory for disks, readable for the host's QEMU"
     )
     box: str = Field("", description="Vagrant's box for new machines; by default `vagrant up` builds one for libvirt")
     management_cidr: IPv4Network = Field(

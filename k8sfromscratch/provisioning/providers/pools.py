@@ -15,11 +15,11 @@ from pathlib import PurePosixPath
 from typing import Annotated, Any, Literal, Self
 from urllib.parse import parse_qs, urlsplit
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, IPvAnyAddress, model_validator
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, IPvAnyAddress, ValidationInfo, model_validator
 
+from k8sfromscratch.provisioning.cluster.sections.credentials import Url
 from k8sfromscratch.provisioning.cluster.sections.nodes import Labels, Taints
-from k8sfromscratch.provisioning.cluster.sections.section import FROM_COMMAS, Section
-from k8sfromscratch.provisioning.paths import resolve_path
+from k8sfromscratch.provisioning.cluster.sections.section import FROM_COMMAS, Section, locate_path
 
 Role = Literal["master", "worker"]
 ROLES: tuple[Role, ...] = ("master", "worker")
@@ -34,11 +34,11 @@ def is_url(image: str) -> bool:
     return image.startswith(("http://", "https://"))
 
 
-def _locate_image(image: str) -> str:
+def _locate_image(image: str, info: ValidationInfo) -> str:
     """The file need not exist, because existing machines have a copy of it."""
     if "://" in image and not is_url(image):
         raise ValueError("an image is a file, or a URL with http or https")
-    return image if not image or is_url(image) else str(resolve_path(image))
+    return image if is_url(image) else locate_path(image, info)
 
 
 def _check_uri(uri: str) -> str:
@@ -55,8 +55,8 @@ def name_host(uri: str) -> str:
     return "-".join(words).replace(":", "-")[:63].strip("-._")
 
 
-Image = Annotated[str, AfterValidator(_locate_image)]
-LibvirtUri = Annotated[str, AfterValidator(_check_uri)]
+Image = Annotated[Url, AfterValidator(_locate_image)]
+LibvirtUri = Annotated[Url, AfterValidator(_check_uri)]
 
 
 class ExtraDisk(Section):

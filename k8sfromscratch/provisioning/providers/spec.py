@@ -5,15 +5,16 @@ machine is changed. The provider checks later whether the address ranges overlap
 (`network.check_ranges`).
 """
 
-from typing import Any
+from collections.abc import Iterator
+from typing import Annotated, Any
 
-from pydantic import Field, ValidationError, field_validator, model_validator
+from pydantic import Field, ValidationInfo, field_validator, model_validator
 
 from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.cluster.decisions.collisions import Kind, Use
 from k8sfromscratch.provisioning.cluster.ip_families import select_versions
+from k8sfromscratch.provisioning.cluster.sections.section import NO_VARIABLE, is_stored
 from k8sfromscratch.provisioning.cluster.settings import check_ranges
-from k8sfromscratch.provisioning.errors import SpecError
-from k8sfromscratch.provisioning.paths import paths_relative_to
 from k8sfromscratch.provisioning.providers import host_ports
 from k8sfromscratch.provisioning.providers.machine_settings import MachineSettings
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
@@ -31,9 +32,8 @@ class ClusterSpec(MachineSettings):
             " to .250 of `machine_cidr`, and the IPv6 addresses with the same digits; empty if you install another load balancer"
         ),
     )
-    shared_directory: str = Field(
+    shared_directory: Annotated[str, Field(pattern=r"^(/[^:]*)?$"), NO_VARIABLE] = Field(
         "",
-        pattern=r"^(/[^:]*)?$",
         description="host directory that nspawn machines have as /mnt/shared; by default `shared` in the lab's state",
     )
     ports: str = Field(
@@ -68,31 +68,33 @@ class ClusterSpec(MachineSettings):
         return ranges if ranges == "auto" else check_ranges(ranges)
 
     @model_validator(mode="after")
-    def _check_machines(self) -> "ClusterSpec":
-        for name, network in (("pod_cidr", self.pod_cidr), ("service_cidr", self.service_cidr)):
-            if self.machine_cidr.overlaps(network):
-                raise ValueError(f"machine_cidr {self.machine_cidr} and {name} {network} overlap")
-        if self.traits.has_management_network:
-            for name in ("machine_cidr", "pod_cidr", "service_cidr"):
-                if self.management_cidr.overlaps(getattr(self, name)):
-                    raise ValueError(f"management_cidr {self.management_cidr} and {name} {getattr(self, name)} overlap")
-        self.check_machines({machine.name: str(machine.address) for machine in self.machines})
-        if (virtual := self.api_virtual_address) and (
-            virtual == self.gateway or not self.machine_cidr[0] < virtual < self.machine_cidr[-1]
-        ):
+    def _check_machines(self, info: ValidationInfo) -> "ClusterSpec":
+        self._check_default_balancers()
+        if not is_stored(info):
+            self.check_machines({machine.name: str(machine.address) for machine in self.machines})
+        if (virtual := self.api_virtual_address) and not self.machine_cidr[0] < virtual < self.machine_cidr[-1]:
             raise ValueError(
                 f"api_virtual_address {virtual} must be a free address of machine_cidr, such as {self.machine_cidr[0] + 10}"
             )
         if self.has_ipv6:
             self._require(f"ip_families {self.ip_families}", lambda traits: traits.supports_ipv6)
-            for name, taken in (("pod_cidr_ipv6", self.pod_cidr_ipv6), ("service_cidr_ipv6", self.service_cidr_ipv6)):
-                if taken.overlaps(self.machine_cidr_ipv6):
-                    raise ValueError(f"{name} {taken} contains the machines' IPv6 addresses {self.machine_cidr_ipv6}")
         if self.shared_directory:
             self._require("shared_directory", lambda traits: traits.supports_shared_directory)
         self._check_published_ports()
-        self._check_default_balancers()
         return self
+
+    def list_address_uses(self) -> Iterator[Use]:
+        yield Use(Kind.NETWORK, "machine_cidr", str(self.machine_cidr))
+        if self.traits.has_management_network:
+            yield Use(Kind.SEPARATE, "management_cidr", str(self.management_cidr))
+        if self.has_ipv6:
+            yield Use(Kind.NETWORK, "the machines' IPv6 addresses", str(self.machine_cidr_ipv6))
+        yield from super().list_address_uses()
+        yield Use(Kind.HOST, "the gateway", str(self.gateway))
+        if self.has_ipv6:
+            yield Use(Kind.HOST, "the gateway", str(self.gateway_ipv6))
+            for machine in self.machines:
+                yield Use(Kind.HOST, f"the address of {machine.name}", str(self.map_to_ipv6(machine.address)))
 
     def _check_default_balancers(self) -> None:
         first, last = (self.machine_cidr.network_address + number for number in BALANCER_ADDRESSES)
@@ -141,9 +143,4 @@ class ClusterSpec(MachineSettings):
 
 def parse_spec(file: ClusterFile) -> ClusterSpec:
     """Validates a lab's file. Raises SpecError with the line or the variable of each error."""
-    try:
-        with paths_relative_to(*file.directories):
-            return ClusterSpec.model_validate(file.values)
-    except ValidationError as error:
-        messages = (file.explain(problem, ClusterSpec.model_fields) for problem in error.errors())
-        raise SpecError("\n".join(messages)) from error
+    return file.parse(ClusterSpec, file.directories)

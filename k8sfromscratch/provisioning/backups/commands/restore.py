@@ -7,13 +7,12 @@ import argparse
 import shlex
 import sys
 import time
-from pathlib import Path
 
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.provisioning.backups.commands.backup import ask_passphrase
 from k8sfromscratch.provisioning.backups.opening import open_backup
-from k8sfromscratch.provisioning.cluster.cluster_file import RECORDED_HEADER
+from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.errors import ProvisioningError
 
@@ -24,11 +23,11 @@ def run(arguments: argparse.Namespace) -> int:
     passphrase = ask_passphrase(arguments.backup)
     with open_backup(arguments.backup, arguments.identity, passphrase) as backup:
         saved = backup.folder / archive.CLUSTER_FILE
-        file = Path(selection.FILE_NAME)
+        file = selection.find_default_file()
         if not (arguments.file or arguments.name or file.exists()) and saved.exists():
-            before, _, after = saved.read_bytes().partition(RECORDED_HEADER.encode())
+            text = ClusterFile.read(saved, is_copy=True).build_original()
             with archive.create_file(file) as output:
-                output.write(before + after.partition(b"\n")[2])  # without "Do not edit" and its checksum
+                output.write(text.encode())
             print(f"Wrote the backup's {file}. For other machines, answer no and edit it.", file=sys.stderr)
     cluster = selection.select(arguments)
     cluster.variables |= passphrase

@@ -1,5 +1,6 @@
 """Settings that contain a DNS name or an IP address, and the HTTP proxy."""
 
+import re
 import socket
 from functools import cache
 from ipaddress import IPv4Address, ip_address
@@ -10,6 +11,7 @@ from pydantic import AfterValidator, Field
 
 from k8sfromscratch.api.names import check_dns_subdomain
 from k8sfromscratch.core.network.families import is_ip
+from k8sfromscratch.provisioning.cluster.sections.credentials import ESCAPE_ADVICE, Url
 
 
 def check_host(text: str) -> str:
@@ -62,19 +64,18 @@ def _check_proxy(url: str) -> str:
     """The message omits the URL, which may contain a password."""
     try:
         parts = urlsplit(url)
-        is_valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and parts.path in ("", "/")
+        has_host = re.fullmatch(r"[-\w.:]+", parts.hostname or "")
+        is_valid = parts.scheme in ("http", "https") and has_host and parts.port != 0 and parts.path in ("", "/")
     except ValueError:
         is_valid = False
     if url and (not is_valid or not url.isprintable() or set(url) & set(" \"'\\#?")):
-        raise ValueError(
-            "a proxy is a URL such as http://proxy.example.org:3128; write special characters of a password as %XX"
-        )
+        raise ValueError(f"a proxy is a URL such as http://proxy.example.org:3128; {ESCAPE_ADVICE}")
     return url
 
 
 Host = Annotated[str, AfterValidator(check_ipv4_host)]
 OptionalHost = Annotated[str, AfterValidator(lambda text: text and check_ipv4_host(text))]
 CertificateName = Annotated[str, AfterValidator(_check_certificate_name)]
-ProxyUrl = Annotated[str, AfterValidator(_check_proxy)]
+ProxyUrl = Annotated[Url, AfterValidator(_check_proxy)]
 DirectHost = Annotated[str, Field(pattern=r"^[-\w.*:/\[\]]+$")]
 """An entry of NO_PROXY: a name, a domain, an address or a range."""

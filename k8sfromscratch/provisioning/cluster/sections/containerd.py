@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator
 
+from k8sfromscratch.provisioning.cluster.sections.credentials import SECRET
 from k8sfromscratch.provisioning.errors import SpecError
 
 CRI = "io.containerd.grpc.v1.cri"
@@ -28,7 +29,7 @@ def _check(text: str) -> str:
     return text
 
 
-ContainerdConfig = Annotated[str, AfterValidator(_check)]
+ContainerdConfig = Annotated[str, AfterValidator(_check), SECRET]
 
 
 def join_patches(first: str, second: str) -> str:

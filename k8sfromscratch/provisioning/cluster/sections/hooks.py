@@ -34,8 +34,8 @@ class Hook(Section):
     def _check_syntax(cls, path: str) -> str:
         try:
             compile(Path(path).read_bytes(), path, "exec")
-        except (OSError, SyntaxError) as error:
-            raise ValueError(f"{path} is not a Python file that pyinfra can run: {error}") from error
+        except (OSError, SyntaxError, ValueError) as error:
+            raise ValueError(f"{path} is not a Python file in UTF-8 that pyinfra can run: {error}") from error
         return path
 
     @model_validator(mode="after")

@@ -4,9 +4,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Any, Self
 
-from pydantic import AfterValidator, Field, JsonValue, field_validator, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, JsonValue, field_validator, model_validator
 
-from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, LocalPath, Section, check_path, from_path
+from k8sfromscratch.provisioning.cluster.sections.credentials import SECRET, URL, Url
+from k8sfromscratch.provisioning.cluster.sections.section import LocalPath, Section, check_path, from_path, parse_yaml
 
 KUSTOMIZATION_FILES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _NAME = r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$"
@@ -16,9 +17,9 @@ _CHART_FIELDS = ("release", "repository", "version", "values", "values_files")
 class Source(Section):
     """One of `path`, `kustomization` and `chart`."""
 
-    path: str = Field("", description="file, directory or URL with manifests")
-    kustomization: str = Field("", description="directory or URL of a kustomization")
-    chart: str = Field("", description="directory, archive or URL of a Helm chart, or its name in `repository`")
+    path: Url = Field("", description="file, directory or URL with manifests")
+    kustomization: Url = Field("", description="directory or URL of a kustomization")
+    chart: Url = Field("", description="directory, archive or URL of a Helm chart, or its name in `repository`")
     namespace: str = Field(
         "default",
         pattern=_NAME,
@@ -35,9 +36,13 @@ class Source(Section):
     )
     timeout_s: int = Field(300, ge=1, description="time limit for each wait of this entry")
     release: str = Field("", pattern=_NAME, max_length=53, description="name of the chart's release")
-    repository: str = Field("", pattern=r"^(https?://\S+)?$", description="URL of the chart's repository")
+    repository: Annotated[str, Field(pattern=r"^(https?://\S+)?$"), URL] = Field(
+        "", description="URL of the chart's repository"
+    )
     version: str = Field("", description="version of a chart in a repository or a registry")
-    values: dict[str, JsonValue] = Field({}, description="values of the chart, which override those of the files")
+    values: Annotated[dict[str, JsonValue], SECRET] = Field(
+        {}, description="values of the chart, which override those of the files"
+    )
     values_files: list[LocalPath] = Field([], description="files with values of the chart")
 
     @model_validator(mode="before")
@@ -90,4 +95,8 @@ def _check_releases(sources: Sequence[Source]) -> Sequence[Source]:
     return sources
 
 
-Sources = Annotated[list[Annotated[Source, from_path(Source)]], FROM_YAML, AfterValidator(_check_releases)]
+Sources = Annotated[
+    list[Annotated[Source, from_path(Source)]],
+    BeforeValidator(lambda value: parse_yaml(value, ("manifests",))),
+    AfterValidator(_check_releases),
+]

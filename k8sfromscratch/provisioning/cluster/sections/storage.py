@@ -2,13 +2,14 @@
 
 import re
 import ssl
-from pathlib import Path
 from typing import Annotated, Self
 
-from pydantic import Field, field_validator, model_validator
+from pydantic import AfterValidator, Field, ValidationInfo, field_validator, model_validator
 
 from k8sfromscratch.components.etcd.initial import check_url
-from k8sfromscratch.provisioning.cluster.sections.section import FROM_COMMAS, LocalPath, Section
+from k8sfromscratch.provisioning.cluster.sections.credentials import SECRET, URL, Url, hide_password
+from k8sfromscratch.provisioning.cluster.sections.section import FROM_COMMAS, LocalPath, Section, is_stored
+from k8sfromscratch.provisioning.paths import read_user_text, refuse_variable
 
 _UNSUITABLE = ("/tmp/", "/var/tmp/", "/run/", "/etc/", "/usr/", "/boot/", "/var/lib/etcd/", "/var/lib/k8sfromscratch/")
 """The service cannot write there, or the files would be deleted with it or with the cluster."""
@@ -17,8 +18,8 @@ _UNSUITABLE = ("/tmp/", "/var/tmp/", "/run/", "/etc/", "/usr/", "/boot/", "/var/
 class S3(Section):
     """Access to a bucket."""
 
-    endpoint: str = Field(
-        "", pattern=r"^(https?://[^\s@/]+/?)?$", description="URL of the service; by default Amazon's"
+    endpoint: Annotated[str, Field(pattern=r"^(https?://[^\s@/]+/?)?$"), URL] = Field(
+        "", description="URL of the service; by default Amazon's"
     )
     region: str = Field("us-east-1", pattern=r"^[\w-]+$", description="region of the bucket")
     credentials_file: LocalPath | None = Field(
@@ -30,46 +31,50 @@ class S3(Section):
     @classmethod
     def _check_credentials(cls, path: str | None) -> str | None:
         from k8sfromscratch.components.backup.archive import BackupError  # few clusters need these
-        from k8sfromscratch.components.backup.stores import read_credentials
+        from k8sfromscratch.components.backup.stores import parse_credentials
 
         try:
             if path:
-                read_credentials(Path(path))
+                parse_credentials(read_user_text(path), path)
         except (BackupError, OSError) as error:
             raise ValueError(str(error)) from error
         return path
 
 
+def _check_recipient(text: str) -> str:
+    """Drops the comment of a key of SSH."""
+    from k8sfromscratch.components.backup.archive import parse_recipient
+
+    parse_recipient(key := " ".join(text.split()[:2]))
+    return key
+
+
+Recipient = Annotated[str, AfterValidator(_check_recipient)]
+
+
 class Backups(Section):
     """Backups that each master makes by itself."""
 
-    recipients: Annotated[list[str], FROM_COMMAS] = Field(
+    recipients: Annotated[list[Recipient], FROM_COMMAS, SECRET] = Field(
         min_length=1, description="public keys of age or SSH; `kfs cluster backup keygen` creates one"
     )
     schedule: str = Field("daily", pattern=r"^[\w*][\w *:,./~+-]*$", description="times, as in systemd's OnCalendar")
     keep: int = Field(7, ge=1, description="number of backups that each master keeps")
-    destination: str = Field(
+    destination: Url = Field(
         "/var/backups/k8sfromscratch", description="directory on the masters, or s3://BUCKET/PREFIX"
     )
     s3: S3 = Field(default_factory=S3, description="access to the bucket")
 
-    @field_validator("recipients")
-    @classmethod
-    def _check_recipients(cls, texts: list[str]) -> list[str]:
-        """Drops the comment of a key of SSH."""
-        from k8sfromscratch.components.backup.archive import parse_recipient
-
-        keys = [" ".join(text.split()[:2]) for text in texts]
-        for key in keys:
-            parse_recipient(key)
-        return keys
-
     @model_validator(mode="after")
-    def _check_destination(self) -> Self:
+    def _check_destination(self, info: ValidationInfo) -> Self:
+        if not is_stored(info):
+            refuse_variable(self.destination)
         if re.fullmatch(r"s3://[a-z0-9][a-z0-9.-]+(/[\w.=-]+)*/?", self.destination):
             return self
         if not re.fullmatch(r"(/[^/\n]+)+/?", self.destination):
-            raise ValueError(f"destination {self.destination!r} must be an absolute path, or s3://BUCKET/PREFIX")
+            raise ValueError(
+                f"destination {hide_password(self.destination)!r} must be an absolute path, or s3://BUCKET/PREFIX"
+            )
         if f"{self.destination}/".startswith(_UNSUITABLE):
             raise ValueError(
                 f"destination {self.destination} cannot keep backups: choose one such as /var/backups/NAME"
@@ -82,13 +87,15 @@ class Backups(Section):
 class ExternalEtcd(Section):
     """An etcd cluster that the user runs. The names follow kubeadm's `etcd.external`."""
 
-    endpoints: Annotated[list[str], FROM_COMMAS] = Field(min_length=1, description="client URLs of the members")
+    endpoints: Annotated[list[Url], FROM_COMMAS] = Field(min_length=1, description="client URLs of the members")
     ca_file: LocalPath | None = Field(None, description="CA of the members' certificates")
     cert_file: LocalPath | None = Field(None, description="client certificate of the apiservers")
     key_file: LocalPath | None = Field(None, description="key of `cert_file`")
 
     @model_validator(mode="after")
     def _check(self) -> Self:
+        if any("@" in url and "://" not in url for url in self.endpoints):
+            raise ValueError("each endpoint must have the form http://host:port or https://host:port")
         schemes = {check_url(url).partition(":")[0] for url in self.endpoints}
         if len(schemes) > 1:
             raise ValueError("all endpoints must be https, or none")

@@ -2,7 +2,6 @@
 
 import argparse
 import sys
-from pathlib import Path
 
 from k8sfromscratch import command_options
 from k8sfromscratch.provisioning.commands import selection, subcommands
@@ -39,7 +38,7 @@ def run(arguments: argparse.Namespace) -> int:
         return 2
     try:
         # Other tools also have files with this name, so one that was never applied selects nothing.
-        is_selected = arguments.file or arguments.name or sources.is_applied(Path(selection.FILE_NAME))
+        is_selected = arguments.file or arguments.name or sources.is_applied(selection.find_default_file())
         cluster = selection.select(arguments, as_applied=True) if is_selected else None
 
         from k8sfromscratch.provisioning.images.commands import commands, targets

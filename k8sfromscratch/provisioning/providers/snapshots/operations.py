@@ -23,6 +23,7 @@ from pydantic import BaseModel, ValidationError
 from k8sfromscratch import __version__
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
+from k8sfromscratch.provisioning.cluster.sections.section import STORED
 from k8sfromscratch.provisioning.cluster.settings import describe_problem
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
@@ -140,7 +141,8 @@ def _format_field(spec: ClusterSpec, field: str) -> str:
 def build_spec(settings: Mapping[str, Any]) -> ClusterSpec:
     """Returns the configuration of a snapshot's machines. Raises SpecError."""
     try:
-        return ClusterSpec.model_validate({**settings, "load_balancer_addresses": ""})  # the default may be in use
+        # The default of `load_balancer_addresses` may be in use.
+        return ClusterSpec.model_validate({**settings, "load_balancer_addresses": ""}, context=STORED)
     except ValidationError as error:
         raise SpecError(f"the machines of the snapshot: {describe_problem(error.errors()[0])}") from error
 

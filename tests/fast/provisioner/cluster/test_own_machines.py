@@ -85,16 +85,16 @@ def test_hosts_have_all_data_that_those_of_the_lab_have(tmp_path: Path) -> None:
         ),
         (
             {"pod_cidr": "192.0.0.0/16"},
-            "pod_cidr 192.0.0.0/16 contains machines: master-1 (192.0.2.11), worker-1 (192.0.2.21)",
+            "pod_cidr 192.0.0.0/16 and the address of master-1 192.0.2.11 overlap",
         ),
         ({"service_cidr": "10.244.64.0/20"}, "pod_cidr 10.244.0.0/16 and service_cidr 10.244.64.0/20 overlap"),
         ({"service_cidr": "10.96.0.0/24"}, "service_cidr: 10.96.0.0/24 is too small"),
         ({"node_port_range": "40000-30000"}, "node_port_range 40000-30000 is not a range of ports"),
-        ({"ssh": {"user": "admin", "sudo": "perhaps"}}, "ssh of master-1: sudo: Input should be a valid boolean"),
-        ({"ssh": {"username": "admin"}}, "ssh of master-1: username: Extra inputs are not permitted"),
+        ({"ssh": {"user": "admin", "sudo": "perhaps"}}, "ssh.sudo: Input should be a valid boolean"),
+        ({"ssh": {"username": "admin"}}, "ssh.username: Extra inputs are not permitted"),
         ({"hosts": []}, "hosts: Extra inputs are not permitted"),
         ({"nodes": {"worker-9": {}}}, "nodes: the cluster has no node worker-9"),
-        ({"api_virtual_address": "192.0.2.11"}, "api_virtual_address 192.0.2.11 belongs to master-1"),
+        ({"api_virtual_address": "192.0.2.11"}, "api_virtual_address 192.0.2.11 and the address of master-1"),
     ],
 )
 def test_errors_in_the_file_have_their_position(tmp_path: Path, changes: dict[str, Any], said: str) -> None:
@@ -174,5 +174,5 @@ def test_machines_of_a_dual_stack_cluster_have_two_addresses(tmp_path: Path) -> 
     assert data["dns_address"] == "fd00:10:96::a"
     with pytest.raises(SpecError, match="ip_families ipv6 needs the address_ipv6 of worker-1"):
         loaded(tmp_path, masters=masters, ip_families="ipv6")
-    with pytest.raises(SpecError, match="pod_cidr_ipv6 2001:db8::/56 contains machines: master-1"):
+    with pytest.raises(SpecError, match="pod_cidr_ipv6 2001:db8::/56 and the address_ipv6 of master-1"):
         loaded(tmp_path, masters=masters, workers=[], ip_families="ipv6", pod_cidr_ipv6="2001:db8::/56")

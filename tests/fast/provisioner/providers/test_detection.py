@@ -30,7 +30,7 @@ def add_programs(folder: Path, **scripts: str) -> None:
 
 
 def choose(folder: Path, text: str = "") -> str:
-    (folder / "cluster.yaml").write_text(text)
+    (folder / "cluster.yaml").write_text(text or "{}")
     return loader.load_spec(folder / "cluster.yaml", {"PATH": str(folder), "KFS_LAB_DIR": str(folder / "lab")}).provider
 
 

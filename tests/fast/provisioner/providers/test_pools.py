@@ -90,7 +90,7 @@ def test_the_user_chooses_the_addresses_on_a_bridge() -> None:
         ("provider: nspawn, pools: {a: {cpus: 2}}", "pools.a.cpus is not supported for nspawn .* libvirt, vagrant"),
         ("provider: docker, pools: {a: {disk_gb: 20}}", "pools.a.disk_gb is not supported for docker"),
         ("provider: docker, pools: {a: {addresses: 10.89.0.70}}", "only the addresses"),
-        ("provider: vagrant, management_cidr: 10.89.0.0/16", "management_cidr .* and machine_cidr .* overlap"),
+        ("provider: vagrant, management_cidr: 10.89.0.0/16", "machine_cidr .* and management_cidr .* overlap"),
         ("provider: vagrant, autostart: true", "autostart is not supported for vagrant"),
     ],
 )

@@ -60,7 +60,11 @@ def test_environment_overrides_the_file(tmp_path: Path) -> None:
         ("ip_families: ipv4,ipv6", {"LAB_POD_CIDR_IPV6": "fd00::/63"}, "each of the 3 nodes needs a /64"),
         ("pod_cidr: 10.244.0.0/20", {"LAB_WORKERS": "16"}, "each of the 17 nodes needs a /24"),
         ("ip_families: ipv6", {"LAB_SERVICE_CIDR_IPV6": "fd00::/48"}, "must be a range from /64 to /120"),
-        ("ip_families: ipv6", {"LAB_POD_CIDR_IPV6": "fd00:10:89::/56"}, "contains the machines' IPv6 addresses"),
+        (
+            "ip_families: ipv6",
+            {"LAB_POD_CIDR_IPV6": "fd00:10:89::/56"},
+            "the machines' IPv6 addresses fd00:10:89::/64 and pod_cidr_ipv6",
+        ),
         ("", {"LAB_DISK_GB": "1"}, "disk_gb: a machine needs at least 2 GB"),
         ("node_port_range: 9-1", {}, "node_port_range 9-1 is not a range of ports"),
         ("wrokers: 2", {}, "wrokers: Extra inputs are not permitted"),
@@ -70,7 +74,7 @@ def test_environment_overrides_the_file(tmp_path: Path) -> None:
 )
 def test_errors_name_the_field(tmp_path: Path, text: str, environ: dict[str, str], says: str) -> None:
     file = tmp_path / "lab.yaml"
-    file.write_text(text)
+    file.write_text(text or "{}")
     with pytest.raises(SpecError) as refused:
         load_spec(file, environ)
     assert says in str(refused.value)

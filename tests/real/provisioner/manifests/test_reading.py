@@ -2,12 +2,15 @@
 
 from collections.abc import Callable
 from pathlib import Path
+from textwrap import indent
 
 import pytest
 
 from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.manifests.objects import parse_objects, read_source
+from k8sfromscratch.provisioning.manifests.releases import render_without_cluster
+from k8sfromscratch.provisioning.providers.loader import load_spec
 
 MAP = "{apiVersion: v1, kind: ConfigMap, metadata: {name: web, %s}}"
 ALONE, IN_LIST = "---\n%s\n", "apiVersion: v1\nkind: List\nitems: [%s]\n"
@@ -71,3 +74,36 @@ def test_a_chart_in_a_kustomization_gets_advice(write, tmp_path: Path) -> None:
     write("kustomization.yaml", "helmCharts: [{name: c, releaseName: r}]")
     with pytest.raises(ProvisioningError, match="move each chart to its own entry"):
         read_source(Source(path=str(tmp_path)))
+
+
+VALUES = r"""
+times: [22:30, 2222:22, 2024-01-01, 2024-01-01T10:00:00Z, 1:2:3:4:5:6:7:8]
+numbers: [0o644, 0644, 089, 0x1F, 0b11, 1_000, 1e3, 1.10, .5, +1, 12345678901234567890, 1e-7]
+words: [n, y, "y", yes, 'no', Off, ~, null, "null", !!str yes, !!float 1, =, "", "<<", "1e3"]
+tcp: {2222: git/ssh:22, on: 1, 1.5: a, empty: }
+texts: ["Up 🚀", "a\u0085b\u2028c\x7f", " a\t", ü, "a\n\n"]
+kept: |+
+  a
+   b
+
+folded: >-
+  a
+  b
+base: &base {a: 1, b: no}
+merged: {b: 2, <<: *base}
+unset:
+"""
+
+
+def test_inline_values_equal_those_of_a_file(write, needs: Callable[..., None]) -> None:
+    needs("helm")
+    write("chart/Chart.yaml", "{apiVersion: v2, name: c, version: 1.0.0}")
+    write("chart/templates/c.yaml", "---\n" + MAP % "annotations: {all: {{ toJson .Values | b64enc }} }")
+    write("values.yaml", VALUES)
+    entry = "- chart: chart\n  release: r\n"
+    inline = f"{entry}  values:{indent(VALUES, '    ')}"
+    files = (f"manifests:\n{entry}  values_files: [values.yaml]", f"manifests:\n{inline}")
+    specs = [load_spec(Path(write("cluster.yaml", text)), {}) for text in files]
+    specs.append(load_spec(Path(write("cluster.yaml", "{}")), {"LAB_MANIFESTS": inline}))
+    expected, *found = (render_without_cluster(spec.manifests[0]) for spec in specs)
+    assert expected and found == [expected, expected]
