@@ -125,7 +125,7 @@ up: $(call parts,node) ## run a cluster in this process, with simulated nodes, u
 	@exec $(BIN)/kfs up
 
 lab: lab-tools ## create or change a local cluster; PRUNE=yes agrees to remove what has left its settings
-	@$(BIN)/kfs cluster apply --file "$(CLUSTER_FILE)" $(if $(filter yes,$(PRUNE)),--prune) $(if $(filter yes,$(DISCARD_VOLUMES)),--discard-volumes)
+	@exec env KFS_PARENT_PID=$$PPID $(BIN)/kfs cluster apply --file "$(CLUSTER_FILE)" $(if $(filter yes,$(PRUNE)),--prune) $(if $(filter yes,$(DISCARD_VOLUMES)),--discard-volumes)
 
 lab-down: $(FOR_LABS) ## remove the local cluster with its machines, bridge and firewall rules
 	@$(BIN)/kfs cluster destroy --file "$(CLUSTER_FILE)" --yes --if-exists

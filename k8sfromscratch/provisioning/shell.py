@@ -15,6 +15,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
+from k8sfromscratch.provisioning.orphans import guard
 
 _PART_CHARS = 2000
 """An error contains this much of the beginning and of the end of a long output."""
@@ -81,12 +82,21 @@ def attempt(
     """Runs a program that may fail. The caller checks `returncode`.
 
     The program never inherits the standard input, which ssh would consume. ssh and sudo read passwords from /dev/tty.
+    It ends with this process.
     """
     words = [str(word) for word in argv]
+    pipe = subprocess.PIPE
     try:
-        return subprocess.run(
-            words, input=stdin or "", capture_output=True, text=True, timeout=timeout_s, cwd=cwd, env=env, check=False
-        )
+        with (
+            subprocess.Popen(words, stdin=pipe, stdout=pipe, stderr=pipe, text=True, cwd=cwd, env=env) as process,
+            guard(process.pid),
+        ):
+            try:
+                output, errors = process.communicate(stdin or "", timeout_s)
+            except BaseException:
+                process.kill()
+                raise
+        return subprocess.CompletedProcess(words, process.returncode, output, errors)
     except FileNotFoundError as error:
         raise _build_missing_tool_error(words[0]) from error
     except subprocess.TimeoutExpired as error:
@@ -114,7 +124,7 @@ def _start(argv: Sequence[str | Path], *, stdin: int, stdout: int) -> Iterator[s
     if not is_installed(str(argv[0])):
         raise _build_missing_tool_error(str(argv[0]))
     with tempfile.TemporaryFile() as errors:
-        with subprocess.Popen(argv, stdin=stdin, stdout=stdout, stderr=errors) as process:
+        with subprocess.Popen(argv, stdin=stdin, stdout=stdout, stderr=errors) as process, guard(process.pid):
             yield process
         if process.returncode != 0:
             errors.seek(0)

@@ -20,10 +20,12 @@ from k8sfromscratch.provisioning.commands.selection import (
 )
 from k8sfromscratch.provisioning.commands.subcommands import add_arguments as add_arguments
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError, describe_os_error
+from k8sfromscratch.provisioning.orphans import end_with_parent
 
 
 def run(arguments: argparse.Namespace) -> int:
     raise_on_signals()
+    end_with_parent()
     atexit.register(gc.freeze)  # the last search for garbage would take a sixth of a short command's time
     try:
         if arguments.needs_machines:

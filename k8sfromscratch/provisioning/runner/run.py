@@ -25,6 +25,7 @@ from k8sfromscratch import __version__
 from k8sfromscratch.component_base.temporary_folder import delete_left_folders
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.kubectl import GUIDES
+from k8sfromscratch.provisioning.orphans import guard
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, ROOT
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
 from k8sfromscratch.provisioning.plan import Plan, describe_readiness
@@ -197,6 +198,7 @@ class Pyinfra:
                 pass_fds=[write_fd],
                 bufsize=0,
             ) as child,
+            guard(child.pid),
         ):
             os.close(write_fd)
             assert child.stdin is not None

@@ -1,11 +1,17 @@
 """The ways in which the program pyinfra ends early, and what the user then reads."""
 
+import os
+import select
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from k8sfromscratch.provisioning.codes import Code, find_codes
+from k8sfromscratch.provisioning.paths import ROOT
 from tests.fast.provisioner.runner.test_run import deploy
+from tests.support.programs.etcd_cluster import until
 
 
 def test_an_unreachable_host_is_reported(tmp_path: Path) -> None:
@@ -70,3 +76,34 @@ def test_a_failure_without_an_event_shows_the_end_of_the_log(
     outcome, _ = deploy(tmp_path, text, hosts)
     (failure,) = outcome.failures
     assert outcome.status == 1 and line in failure.cause and failure.remedy.startswith("pyinfra ended early")
+
+
+KFS = """
+import sys
+from pathlib import Path
+from k8sfromscratch.provisioning.orphans import end_with_parent
+from tests.fast.provisioner.runner.test_run import deploy
+end_with_parent()
+deploy(Path(sys.argv[1]), sys.argv[2], ("a",))
+"""
+SLOW_STEP = """
+from k8sfromscratch.provisioning.shell import run
+python.call(name="Helm", function=lambda: run(["sh", "-c", "exec 3>pipe; echo $PPID $$ >&3; exec sleep 50"]))
+"""
+
+
+@pytest.mark.parametrize("start", ['exec "$@"', 'KFS_PARENT_PID=$$ "$@"; true'], ids=["kfs", "make"])
+def test_pyinfra_and_its_programs_end_if_the_command_is_killed(tmp_path: Path, start: str) -> None:
+    def has_ended(pid: str) -> bool:
+        try:
+            return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].startswith("Z")
+        except (FileNotFoundError, ProcessLookupError):
+            return True
+
+    os.mkfifo(tmp_path / "pipe")
+    words = ["sh", "-c", start, "sh", sys.executable, "-c", KFS, tmp_path, SLOW_STEP]
+    with subprocess.Popen(words, cwd=ROOT) as command, (tmp_path / "pipe").open() as pipe:
+        pyinfra, _ = pipe.readline().split()
+        command.kill()
+        assert select.select([pipe], [], [], 20)[0] and not pipe.read(), "the step's program still runs"
+    until(lambda: has_ended(pyinfra), "pyinfra still runs")
