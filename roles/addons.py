@@ -31,6 +31,7 @@ from k8sfromscratch.machine_tool.layout import (
 )
 from k8sfromscratch.machine_tool.objects import REMOVED, REPLACEABLE, list_created
 from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.cluster.logins import USER
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
@@ -54,7 +55,9 @@ def addons(machine: Machine, *, with_dns_pods: bool = True) -> None:
         machine.deployment.report.notes.append("the add-ons keep their version until a deployment reaches all machines")
         return
     texts = render_addons(machine)
-    manifests = [File(f"{MANIFESTS}/{name}.yaml", text, has_secrets=False) for name, text in texts.items()]
+    manifests = [
+        File(f"{MANIFESTS}/{name}.yaml", text, has_secrets=name.endswith("-login")) for name, text in texts.items()
+    ]
     files("Manifests", [machine.kubeconfig("admin"), machine.kubeconfig("super-admin"), *manifests])
     if machine is machine.deployment.leading_master:
         _report_waiting_taints(machine)
@@ -116,12 +119,15 @@ def render_addons(machine: Machine) -> dict[str, str]:
         "metrics": _render_metrics(machine, has_pod=has_upstream_apiserver),
         "service-sla": render("manifests/service-sla.yaml"),
         "monitoring": _render_monitoring(machine),
+        "prometheus-login": _render_monitoring_login(machine),
         "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
         "kubeadm": _render_kubeadm(machine),
         "registry": _render_registry(machine),
+        "registry-login": _render_registry_login(machine),
     }
     switches = {name.replace("_", "-"): is_on for name, is_on in settings.addons}
     switches |= {"kubeadm": settings.kubeadm_join, "registry": settings.registry}
+    switches |= {"prometheus-login": settings.monitoring, "registry-login": settings.registry}
     return {name: text if switches.get(name, True) else build_removal(text) for name, text in texts.items()}
 
 
@@ -132,10 +138,35 @@ def _build_corefile(machine: Machine) -> str:
     )
 
 
-def _render_registry(machine: Machine) -> str:
+def _find_registry_addresses(machine: Machine) -> tuple[str, str]:
+    """Returns the registry's address for the machines, and that for the control host."""
     address = f"{machine.deployment.masters[0].address}:{REGISTRY_PORT}"
     port = machine.data.published_registry_port
-    return render("manifests/registry.yaml.j2", address=address, from_host=f"localhost:{port}" if port else address)
+    return address, f"localhost:{port}" if port else address
+
+
+def _render_registry(machine: Machine) -> str:
+    address, from_host = _find_registry_addresses(machine)
+    return render("manifests/registry.yaml.j2", address=address, from_host=from_host)
+
+
+def _render_registry_login(machine: Machine) -> str:
+    password = machine.pki.login("registry").password if machine.settings.registry else ""
+    return _render_login("kube-system", "registry-login", password, {"host": _find_registry_addresses(machine)[1]})
+
+
+def _render_monitoring_login(machine: Machine) -> str:
+    if not machine.settings.monitoring:
+        return _render_login("monitoring", "prometheus-login", "", {})
+    login = machine.pki.login("monitoring")
+    web = yaml.safe_dump({"basic_auth_users": {USER: login.hash_password()}})
+    return _render_login("monitoring", "prometheus-login", login.password, {"web.yml": web})
+
+
+def _render_login(namespace: str, name: str, password: str, more: dict[str, str]) -> str:
+    texts = {"username": USER, "password": password, **more}
+    fields = {key: base64.b64encode(text.encode()).decode() for key, text in texts.items()}
+    return render("manifests/login.yaml.j2", namespace=namespace, name=name, fields=fields)
 
 
 def _render_workload(machine: Machine, name: str, **values: object) -> str:

@@ -25,6 +25,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     EXPOSED,
     NEXT,
     PARTS,
+    PASSWORDS,
     PREVIOUS,
     RETIRED,
     RETIRING,
@@ -118,7 +119,7 @@ def advance(keys: KeySet) -> KeySet:
     if stage == "trust":
         replaced = {name for part in parts for name in FILES[part]}
         if "certificates" in parts:
-            replaced |= {path for path in files if _is_key_of_certificate(path)}
+            replaced |= {path for path in files if _is_key_of_certificate(path) or path in PASSWORDS}
         files = {PREVIOUS + path if path in replaced else path: text for path, text in files.items()}
         files = _move(files, NEXT, "")
         following = Rotation(parts, "switch")

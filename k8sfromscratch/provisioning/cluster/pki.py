@@ -10,7 +10,7 @@ import json
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from functools import cached_property
-from typing import Any
+from typing import Any, Literal
 
 from k8sfromscratch.core.lifecycle.keys import (
     AUTHORITIES,
@@ -24,6 +24,7 @@ from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.machine_tool.layout import API_PORT, ENCRYPTION, PKI
 from k8sfromscratch.provisioning.cluster.host_data import HostData, Node
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
+from k8sfromscratch.provisioning.cluster.logins import Login
 from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.files import PRIVATE, PUBLIC, CertificateFile, File, render
 
@@ -66,6 +67,10 @@ class Pki:
     def encryption_configuration(self, owner: str) -> File:
         """Returns the configuration for the encryption of Secrets in etcd. All masters use the same keys."""
         return File(ENCRYPTION, render("encryption.yaml.j2", keys=list_encryption_keys(self.keys.files)), owner=owner)
+
+    def login(self, setting: Literal["registry", "monitoring"]) -> Login:
+        """Returns the login for the server of a setting that is on. Its password needs no escapes in a URL."""
+        return Login(base64.b64decode(self._read(f"{setting}-password.secret")).hex())
 
     def certificate(self, name: str, owner: str, *, at: str = "") -> list[File]:
         """Returns a certificate and its key as `AT.crt` and `AT.key` in /etc/kubernetes/pki, by default under `name`."""
@@ -123,11 +128,15 @@ class Pki:
         """All CAs, certificates and keys of the cluster, in the format of `components.pki`."""
         days = self.lifetime / timedelta(days=1)
         dates = {"validity_days": days, "renew_before_days": days * LEFT_AT_RENEWAL}
+        logins = {"registry": self._settings.registry, "monitoring": self._settings.monitoring}
         spec = {
             "authorities": [{"name": name, "common_name": common_name} for name, common_name in AUTHORITIES.items()],
             "certificates": [certificate | dates for certificate in self._certificates.values()],
             "key_pairs": [{"name": "sa", "algorithm": "rsa"}],
-            "random_keys": [{"name": "encryption"}],
+            "random_keys": [
+                {"name": "encryption"},
+                *({"name": f"{name}-password"} for name, is_on in logins.items() if is_on),
+            ],
         }
         return json.dumps(spec, indent=1)
 

@@ -154,7 +154,7 @@ class System:
             case "Certificates":
                 return {path: "" if path in self.expired else self.files[path] for path in items}
             case "Texts":
-                return {path: self.files[path] for path in items}
+                return {path: self.files.get(path, "") for path in items}
             case "Units":
                 return {unit: self._describe_unit(unit) for unit in items}
             case "IntactLayers":

@@ -21,7 +21,7 @@ from tests.fast.provisioner.roles.configurations import CONFIGURATIONS, Deploy
 RECORDS = Path(__file__).with_name("installed")
 MASKS = {
     r"(?s)-----BEGIN ([A-Z ]+)-----.*?-----END \1-----": r"<\1>",
-    r"(-data: |secret: |KFS_INPUTS=)\S+": r"\1<masked>",
+    r"(-data: |secret: |KFS_INPUTS=|password: |web\.yml: |admin:(?=\$))\S+": r"\1<masked>",
     r"registries-[0-9a-f]{12}": "registries-<hash>",
     r"(?m)^\s*(#.*)?\n": "",
     re.escape(KUBERNETES_VERSION): "<version>",

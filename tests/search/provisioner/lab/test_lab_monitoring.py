@@ -1,5 +1,6 @@
 """Prometheus of a lab with LAB_MONITORING=1: reachable from the host, reads all components, and finds pods and Services."""
 
+import base64
 import json
 import urllib.error
 import urllib.parse
@@ -20,9 +21,13 @@ class Prometheus:
     def __init__(self, lab: Lab) -> None:
         address = lab.get("--namespace=monitoring", "service", "prometheus")["status"]["loadBalancer"]["ingress"][0]
         self.url = f"http://{address['ip']}:9090"
+        login = lab.get("--namespace=monitoring", "secret", "prometheus-login")["data"]
+        pair = b":".join(base64.b64decode(login[key]) for key in ("username", "password"))
+        self.headers = {"Authorization": f"Basic {base64.b64encode(pair).decode()}"}
 
     def get(self, path: str, **query: str) -> Any:
-        with urllib.request.urlopen(f"{self.url}{path}?{urllib.parse.urlencode(query)}", timeout=10) as answer:
+        request = urllib.request.Request(f"{self.url}{path}?{urllib.parse.urlencode(query)}", headers=self.headers)
+        with urllib.request.urlopen(request, timeout=10) as answer:
             return json.load(answer)["data"]
 
     def query(self, expression: str) -> list[dict[str, Any]]:
@@ -100,6 +105,15 @@ def test_rules_of_the_user_are_loaded(lab: Lab, prometheus: Prometheus) -> None:
 @pytest.mark.parametrize("path", ["/-/quit", "/-/reload"])
 def test_a_client_cannot_stop_or_reload_prometheus(prometheus: Prometheus, path: str) -> None:
     with pytest.raises(urllib.error.HTTPError) as refusal:
-        urllib.request.urlopen(urllib.request.Request(prometheus.url + path, method="POST"), timeout=10)
+        urllib.request.urlopen(
+            urllib.request.Request(prometheus.url + path, headers=prometheus.headers, method="POST"), timeout=10
+        )
     refusal.value.close()
     assert refusal.value.code == 403
+
+
+def test_a_client_without_the_password_reads_nothing(prometheus: Prometheus) -> None:
+    with pytest.raises(urllib.error.HTTPError) as refusal:
+        urllib.request.urlopen(f"{prometheus.url}/api/v1/query?query=up", timeout=10)
+    refusal.value.close()
+    assert refusal.value.code == 401
