@@ -1,4 +1,4 @@
-"""Checks that PyPI has wheels of all dependencies for each supported platform and Python version.
+"""Checks that PyPI has wheels of some release of each dependency, for each supported platform and Python version.
 
     python tools/check_wheels.py
 
@@ -11,8 +11,9 @@ import tempfile
 import tomllib
 from pathlib import Path
 
+from install_packages import PYTHONS
+
 ROOT = Path(__file__).resolve().parents[1]
-PYTHONS = ("3.11", "3.12", "3.13", "3.14")
 PLATFORMS = {
     "Linux x86-64": ("manylinux_2_28_x86_64", "manylinux_2_17_x86_64", "manylinux2014_x86_64"),
     "Linux ARM64": ("manylinux_2_28_aarch64", "manylinux_2_17_aarch64", "manylinux2014_aarch64"),

@@ -26,6 +26,8 @@ from urllib.request import url2pathname
 
 LOCK = Path(__file__).resolve().parents[1] / "development.lock"
 PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check")
+PYTHONS = ("3.11", "3.12", "3.13", "3.14")
+"""The releases for which all pinned packages have wheels on Linux."""
 SECTIONS = ("global", "install", ":env:")
 """The sections that `pip install` reads. Later ones override earlier ones."""
 VARIABLES = {
@@ -40,6 +42,10 @@ FAILED = (
     "The Python packages were not installed. Check this host's network, pip's index and proxy (`pip config list`), and"
     " the free space (`df -h`). Then run the command again to continue."
 )
+WITHOUT_WHEEL = re.compile(
+    r"(?:Failed to (?:download and )?build `|Distribution `)([\w.-]+==[^`\s]+)|(\S+==\S+) has no (?:usable )?wheels"
+)
+"""uv's messages for a package that it could not compile, or that has neither a matching wheel nor a source."""
 LINE_S = 15
 """The longest time without a sign of progress."""
 TRUE = ("1", "true", "yes", "on", "y", "t")
@@ -138,8 +144,29 @@ def install(arguments: Sequence[str]) -> None:
     if unfinished.exists():
         command.append("--reinstall")
     unfinished.touch()
-    subprocess.check_call(command, env=build_variables(settings, os.environ))
+    environment = build_variables(settings, os.environ)
+    print(
+        subprocess.run(command, env=environment, stderr=subprocess.PIPE, text=True, check=True).stderr,
+        end="",
+        file=sys.stderr,
+    )
     unfinished.unlink(missing_ok=True)
+
+
+def explain(output: str) -> str:
+    """Returns the cause of a failure of uv, and what to do."""
+    match = WITHOUT_WHEEL.search(output)
+    if match is None or "Failed to fetch" in output:
+        return FAILED
+    python = f"{sys.version_info.major}.{sys.version_info.minor}"
+    if python in PYTHONS:
+        remedy = "Install compilers for C, C++ and Rust, and the headers of Python. Then run the command again."
+    else:
+        remedy = f"Delete .venv, and run the command again with PYTHON=python{PYTHONS[-1]}."
+    return (
+        f"The Python packages were not installed: {match[1] or match[2]} has no wheel for Python {python} on"
+        f" {sysconfig.get_platform()}, and cannot be compiled here. {remedy}"
+    )
 
 
 def report_time() -> None:
@@ -158,7 +185,7 @@ def main(arguments: Sequence[str]) -> str | None:
     except KeyboardInterrupt:
         return "Interrupted. Run the command again to continue."
     except subprocess.CalledProcessError as error:
-        return f"{error.stderr or ''}{FAILED}"
+        return f"{error.stderr}{explain(error.stderr)}"
     except OSError as error:
         return f"{error}\n{FAILED}"
     return None

@@ -11,12 +11,12 @@ jobs:
     runs-on: [self-hosted, linux, libvirt]
     timeout-minutes: 720
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           # The cache and the last report belong to root, so the action could not delete them.
           clean: false
       - run: sudo make nightly
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: always()
         with:
           name: nightly
@@ -42,7 +42,7 @@ jobs:
       LAB_DISK_GB: "20"
       LAB_IMAGE: /var/tmp/k8sfromscratch-cloud-image.qcow2
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           clean: false
       - run: curl --fail --location --output "$LAB_IMAGE" "${{ matrix.image }}"

@@ -14,7 +14,7 @@ jobs:
     runs-on: [self-hosted, linux, libvirt]
     timeout-minutes: 720
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           # The cache and the last report belong to root, so the action could not delete them.
           clean: false
@@ -23,7 +23,7 @@ jobs:
       - run: sudo make soak PART="$PART"
         env:
           PART: ${{ inputs.part }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: always()
         with:
           name: soak

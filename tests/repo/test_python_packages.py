@@ -90,12 +90,27 @@ def test_the_users_index_for_uv_wins(variable: str) -> None:
 def test_a_failed_installation_gives_advice_and_is_repeated_completely(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    uv = Mock(side_effect=[subprocess.CalledProcessError(1, "uv"), 0, 0])
-    monkeypatch.setattr(subprocess, "check_call", uv)
+    uv = Mock(side_effect=[subprocess.CalledProcessError(1, "uv", stderr=""), Mock(stderr=""), Mock(stderr="")])
+    monkeypatch.setattr(subprocess, "run", uv)
+    monkeypatch.setattr(install_packages, "read_settings", dict)
     monkeypatch.setattr(sys, "prefix", str(tmp_path))
     messages = [install_packages.main(["a"]) for _ in range(3)]
     assert messages == [install_packages.FAILED, None, None]
     assert ["--reinstall" in call.args[0] for call in uv.call_args_list] == [False, True, False]
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
+        "error: Failed to build `k8sfromscratch @ file:///a`\n  cause: Failed to build `lmdb==3.0.0`",
+        "  cause: Because lmdb==3.0.0 has no usable wheels and k8sfromscratch depends on lmdb==3.0.0, we can conclude",
+    ],
+)
+def test_a_missing_wheel_is_not_blamed_on_the_network(output: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    message = install_packages.explain(output)
+    assert "lmdb==3.0.0 has no wheel" in message and "network" not in message
+    monkeypatch.setattr(install_packages, "PYTHONS", ("3.0",))
+    assert "PYTHON=python3.0" in install_packages.explain(output)
 
 
 def test_a_half_removed_pip_is_installed_again(tmp_path: Path) -> None:
