@@ -1,6 +1,6 @@
 """Role for the cluster's own registry: Debian's `docker-registry` on the first master, if `registry` is set.
 
-    docker push 10.89.0.11:5000/app:1  ─►  registry on master-1  ◄─  image: 10.89.0.11:5000/app:1
+    docker push 10.72.1.11:5000/app:1  ─►  registry on master-1  ◄─  image: 10.72.1.11:5000/app:1
 
 Its certificate is from the cluster's CA, which the runtimes of all machines trust for this address. A registry of
 our own would have to support every client that pushes images.

@@ -152,7 +152,10 @@ def require_programs(packages: Mapping[str, str]) -> None:
     path = os.pathsep.join((os.environ.get("PATH", ""), "/usr/sbin"))
     if missing := [program for program in packages if shutil.which(program, path=path) is None]:
         names = " ".join(dict.fromkeys(packages[program] for program in missing))
-        raise MissingTool(f"this host lacks {', '.join(missing)}. On Debian and Ubuntu: sudo apt-get install {names}")
+        raise MissingTool(
+            f"this host lacks {', '.join(missing)}. In a checkout, `make tools` names the packages of this system. On"
+            f" Debian: sudo apt-get install {names}"
+        )
 
 
 def require_root(action: str) -> None:

@@ -101,7 +101,7 @@ def find_by_name(name: str) -> tuple[ClusterFile, StateDirectory]:
     file = loader.read_last_applied(ClusterFile.read(state_directory.applied_file))
     if os.environ.get("LAB_NAME", name) == name:
         file = loader.apply_variables(file, os.environ)
-    return file, state_directory
+    return loader.keep_range(file, state_directory), state_directory
 
 
 def refuse_namesake(path: Path | None) -> None:

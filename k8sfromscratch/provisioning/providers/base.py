@@ -305,7 +305,7 @@ class Provider(ABC):
                 raise NotReady(
                     f"machine {name} did not respond to SSH at {access.known_name} within {timeout_s} s; {hint}"
                 )
-            time.sleep(SSH_POLL_S)
+            time.sleep(SSH_POLL_S * (self.spec.timeout_factor or 1))  # a slow host needs its time for the boot
         booting.unlink(missing_ok=True)
 
     @abstractmethod

@@ -61,7 +61,10 @@ def load_file(path: Path | None = None, environ: Environment = os.environ) -> Cl
         )
     is_left_out = path == LAB_FILE and not paths.IS_CHECKOUT  # the wheel has no inventories
     file = ClusterFile(path) if is_left_out else ClusterFile.read(path)
-    return _add_provider(apply_variables(file, environ), environ)
+    file = _add_provider(apply_variables(file, environ), environ)
+    with suppress(ProvisioningError, OSError):  # the command that reads the name reports this
+        return keep_range(file, find_state_directory(file, environ))
+    return file
 
 
 def load_spec(path: Path | None = None, environ: Environment = os.environ) -> ClusterSpec:
@@ -109,6 +112,19 @@ def _add_provider(file: ClusterFile, environ: Environment) -> ClusterFile:
         return file  # the command that reads the name or the record reports this
     provider = existing or detect_provider(environ) or DEFAULT_PROVIDER
     return file if provider == DEFAULT_PROVIDER else override(file, {"provider": provider}, "this host")
+
+
+def keep_range(file: ClusterFile, state_directory: StateDirectory) -> ClusterFile:
+    """If the file names no `machine_cidr`, an existing lab keeps its own. A snapshot or an earlier default can have set it."""
+    if file.lists_own_machines or "machine_cidr" in file.values:
+        return file
+    try:
+        existing = LabRecord.load(state_directory).made_with.get("machine_cidr")
+    except (ProvisioningError, OSError):
+        return file  # the command that reads the record reports this
+    if existing in (None, str(ClusterSpec.model_fields["machine_cidr"].default)):
+        return file
+    return override(file, {"machine_cidr": existing}, "the existing lab")
 
 
 def apply_host_data(file: ClusterFile, data: Mapping[str, Any]) -> ClusterFile:
@@ -224,7 +240,9 @@ def parse_existing_spec(file: ClusterFile, state_directory: StateDirectory) -> C
 
 
 def read_copy(state_directory: StateDirectory) -> ClusterFile | None:
-    return ClusterFile.read(state_directory.applied_file) if state_directory.applied_file.exists() else None
+    if not state_directory.applied_file.exists():
+        return None
+    return keep_range(ClusterFile.read(state_directory.applied_file), state_directory)
 
 
 def read_last_applied(copy: ClusterFile) -> ClusterFile:

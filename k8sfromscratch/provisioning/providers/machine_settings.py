@@ -65,7 +65,8 @@ class MachineSettings(ClusterSettings):
         "trixie", description="Debian release of new machines: trixie (13) or bookworm (12)"
     )
     machine_cidr: IPv4Network = Field(
-        IPv4Network("10.89.0.0/24"),
+        # Outside of the ranges from which Docker, Podman and libvirt choose those of their networks.
+        IPv4Network("10.72.1.0/24"),
         description="addresses of the machines: masters from .11, workers from .101, the host .1",
     )
     pools: Annotated[dict[Name, MachinePool], FROM_YAML] = Field(
@@ -285,7 +286,7 @@ class MachineSettings(ClusterSettings):
         return self.machine_network.cidr_ipv6 or IPv6Network(f"fd00:{first}:{second}:{third}::/64")
 
     def map_to_ipv6(self, address: IPv4Address) -> IPv6Address:
-        """Returns the IPv6 address that belongs to an IPv4 address of the lab: 10.89.0.11 → fd00:10:89::11.
+        """Returns the IPv6 address that belongs to an IPv4 address of the lab: 10.72.1.11 → fd00:10:72:1::11.
 
         The decimal digits stay the same, so that both are easy to recognize.
         """

@@ -1,7 +1,7 @@
 """Creates the lab's bridge on this host and the firewall rules that let the packets of machines and pods pass.
 
-    host ── <name>-br0 (10.89.0.1) ──┬── master-1 (host0 10.89.0.11)
-                                     ├── worker-1 (host0 10.89.0.101)
+    host ── <name>-br0 (10.72.1.1) ──┬── master-1 (host0 10.72.1.11)
+                                     ├── worker-1 (host0 10.72.1.101)
                                      └── …
 
 Two details are important. An `accept` in our nftables chain is not final: if Docker has run, the policy of iptables'

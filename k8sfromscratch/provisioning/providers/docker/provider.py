@@ -1,7 +1,7 @@
 """Provider of machines as Docker containers. Each runs systemd and sshd. This host needs only access to Docker.
 
-    127.0.0.1:PORT (`host_ports`) ─► network LAB ──┬── container LAB-master-1 (10.89.0.11), volumes LAB-master-1-*
-                                                   └── container LAB-worker-1 (10.89.0.101), …
+    127.0.0.1:PORT (`host_ports`) ─► network LAB ──┬── container LAB-master-1 (10.72.1.11), volumes LAB-master-1-*
+                                                   └── container LAB-worker-1 (10.72.1.101), …
 
 Docker Desktop routes no addresses of containers, and shares few directories. So this host reaches the machines only
 through published ports (`forwarder`), and they mount none of its files. All objects have a label with the lab's name. They can

@@ -38,7 +38,7 @@ def create(name: str) -> list[Path]:
         group.mkdir(exist_ok=True)
         # A new v1 cpuset has no processors and no memory, and accepts no processes until they are set.
         for item in ("cpuset.cpus", "cpuset.mems"):
-            if (group / item).exists() and not (group / item).read_text().strip():
+            if (hierarchy / item).exists() and (group / item).exists() and not (group / item).read_text().strip():
                 (group / item).write_text((hierarchy / item).read_text())
         joins.append(group / "cgroup.procs")
     return joins

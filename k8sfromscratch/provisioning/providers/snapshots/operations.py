@@ -158,7 +158,8 @@ def build_target(
     saved = description.settings
     settings = {**saved, "name": name}
     if file_values is not None:
-        wanted = build_spec({field: value for field, value in file_values.items() if field in (*saved, "pools")})
+        named = {field: value for field, value in file_values.items() if field in (*saved, "pools")}
+        wanted = build_spec({"machine_cidr": build_spec(saved).machine_cidr} | named)
         later = {"pools", *(("disk_gb", "image", "image_checksum") if wanted.traits.is_resizable else ())}
         for field in saved.keys() - CHANGEABLE_FIELDS - later - {"name"}:
             settings[field] = _format_field(wanted, field)

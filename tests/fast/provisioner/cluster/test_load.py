@@ -16,7 +16,7 @@ VARIANTS = [
     {},
     {"ip_families": "ipv6"},
     {"ip_families": "ipv6,ipv4", "pod_cidr": "10.200.0.0/16", "service_cidr_ipv6": "fd00:1::/112"},
-    {"addons": "{ingress: false}", "node_taints": ["a=b:NoSchedule"], "api_virtual_address": "10.89.0.9"},
+    {"addons": "{ingress: false}", "node_taints": ["a=b:NoSchedule"], "api_virtual_address": "10.72.1.9"},
     {"kubelet_flags": "--max-pods=9", "nodes": {"master-1": {"labels": {"a": "b"}}}, "no_proxy": "a,b"},
     {"manifests": [{"path": __file__}], "hooks": [{"after": "base", "deploy": __file__}]},
     {"manifests": [{"chart": "web", "repository": "https://charts.example", "version": "1.0.0", "release": "web"}]},

@@ -291,7 +291,7 @@ def test_machines_boot_and_lose_their_power_without_a_cluster(host: Host, capsys
         assert kfs("boot", FILE, "--json", "worker-3", LAB_WORKERS="3") == 0
         (machine,) = json.loads(capsys.readouterr().out)["machines"]
         assert kfs("stop", FILE, "--power-off", "worker-3") == 0
-    assert (machine["address"], machine["key"]) == ("10.89.0.103", str(host.lab.ssh_key))
+    assert (machine["address"], machine["key"]) == ("10.72.1.103", str(host.lab.ssh_key))
     assert (host.list_machines(), host.stopped, host.deployed) == (["worker-3"], [("worker-3", True)], [])
     assert list_names() == [], "the user's cluster on these machines can have the lab's name"
     with pytest.raises(SpecError, match=naming(Code.UNKNOWN_MACHINE, "worker-9")):

@@ -52,7 +52,7 @@ def test_init_chooses_a_free_name_and_free_addresses_and_replaces_no_file(user: 
         "provider": "libvirt",
         "masters": 1,
         "workers": 1,
-        "machine_cidr": "10.89.1.0/24",
+        "machine_cidr": "10.72.2.0/24",
     }
     assert json.loads((user.home / "cluster.schema.json").read_text())["$defs"]
 

@@ -14,7 +14,7 @@ from k8sfromscratch.provisioning.providers.table import provider_for
 
 ROUTES = [
     {"dst": "default", "gateway": "192.0.2.1", "dev": "eth0"},
-    {"dst": "10.89.0.0/24", "dev": "br7", "scope": "link"},
+    {"dst": "10.72.1.0/24", "dev": "br7", "scope": "link"},
     {"dst": "10.96.0.0/16", "gateway": "192.0.2.9", "dev": "eth0"},
 ]
 
@@ -22,7 +22,7 @@ ROUTES = [
 @pytest.mark.parametrize(
     ("changes", "refused"),
     [
-        ({}, "machine_cidr: 10.89.0.0/24 overlaps 10.89.0.0/24, which this host routes to br7; choose another range"),
+        ({}, "machine_cidr: 10.72.1.0/24 overlaps 10.72.1.0/24, which this host routes to br7; choose another range"),
         ({"libvirt_bridge": "br7"}, "machine_cidr"),  # nspawn machines use the lab's own bridge
         ({"provider": "libvirt"}, "machine_cidr"),
         ({"provider": "libvirt", "libvirt_bridge": "br8"}, "machine_cidr"),
@@ -55,7 +55,7 @@ def test_ranges_that_this_host_routes_elsewhere_are_rejected(
 def test_only_packets_that_leave_the_lab_are_masqueraded() -> None:
     rules = _nft_rules(ClusterSpec(), "kfs-lab")
     assert (
-        'ip saddr { 10.89.0.0/24, 10.244.0.0/16 } ip daddr != { 10.89.0.0/24, 10.244.0.0/16 } oifname != "kfs-br0"'
+        'ip saddr { 10.72.1.0/24, 10.244.0.0/16 } ip daddr != { 10.72.1.0/24, 10.244.0.0/16 } oifname != "kfs-br0"'
         " masquerade" in rules
     )
 

@@ -13,7 +13,7 @@ from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from k8sfromscratch.provisioning.providers.traits import PROVIDERS
 
-MASTERS = [{"name": "master-1", "address": "10.89.0.11", "address_ipv6": "fd00:10:89::11"}]
+MASTERS = [{"name": "master-1", "address": "10.72.1.11", "address_ipv6": "fd00:10:72:1::11"}]
 
 
 def test_settings_are_defined_once() -> None:

@@ -62,8 +62,8 @@ def test_environment_overrides_the_file(tmp_path: Path) -> None:
         ("ip_families: ipv6", {"LAB_SERVICE_CIDR_IPV6": "fd00::/48"}, "must be a range from /64 to /120"),
         (
             "ip_families: ipv6",
-            {"LAB_POD_CIDR_IPV6": "fd00:10:89::/56"},
-            "the machines' IPv6 addresses fd00:10:89::/64 and pod_cidr_ipv6",
+            {"LAB_POD_CIDR_IPV6": "fd00:10:72::/56"},
+            "the machines' IPv6 addresses fd00:10:72:1::/64 and pod_cidr_ipv6",
         ),
         ("", {"LAB_DISK_GB": "1"}, "disk_gb: a machine needs at least 2 GB"),
         ("node_port_range: 9-1", {}, "node_port_range 9-1 is not a range of ports"),
@@ -93,11 +93,11 @@ def test_more_workers_change_no_address(workers: int, more: int) -> None:
 def test_masters_have_fixed_addresses() -> None:
     spec = ClusterSpec(masters=3, workers=1)
     assert [(machine.name, str(machine.address)) for machine in spec.machines if machine.role == "master"] == [
-        ("master-1", "10.89.0.11"),
-        ("master-2", "10.89.0.12"),
-        ("master-3", "10.89.0.13"),
+        ("master-1", "10.72.1.11"),
+        ("master-2", "10.72.1.12"),
+        ("master-3", "10.72.1.13"),
     ]
-    assert spec.machines[0].address == IPv4Address("10.89.0.11")
+    assert spec.machines[0].address == IPv4Address("10.72.1.11")
 
 
 def test_machines_that_have_left_the_configuration_are_surplus() -> None:
@@ -114,21 +114,21 @@ def test_a_mistyped_variable_is_an_error() -> None:
 @pytest.mark.parametrize(
     ("families", "pods", "first", "balanced", "addresses"),
     [
-        ("ipv4", "10.244.0.0/16", "10.96.0.1", "10.89.0.200-10.89.0.250", ["10.89.0.11"]),
-        ("ipv6", "fd00:10:244::/56", "fd00:10:96::1", "fd00:10:89::200-fd00:10:89::250", ["fd00:10:89::11"]),
+        ("ipv4", "10.244.0.0/16", "10.96.0.1", "10.72.1.200-10.72.1.250", ["10.72.1.11"]),
+        ("ipv6", "fd00:10:244::/56", "fd00:10:96::1", "fd00:10:72:1::200-fd00:10:72:1::250", ["fd00:10:72:1::11"]),
         (
             "ipv4,ipv6",
             "10.244.0.0/16,fd00:10:244::/56",
             "10.96.0.1",
-            "10.89.0.200-10.89.0.250,fd00:10:89::200-fd00:10:89::250",
-            ["10.89.0.11", "fd00:10:89::11"],
+            "10.72.1.200-10.72.1.250,fd00:10:72:1::200-fd00:10:72:1::250",
+            ["10.72.1.11", "fd00:10:72:1::11"],
         ),
         (
             "ipv6,ipv4",
             "fd00:10:244::/56,10.244.0.0/16",
             "fd00:10:96::1",
-            "fd00:10:89::200-fd00:10:89::250,10.89.0.200-10.89.0.250",
-            ["fd00:10:89::11", "10.89.0.11"],
+            "fd00:10:72:1::200-fd00:10:72:1::250,10.72.1.200-10.72.1.250",
+            ["fd00:10:72:1::11", "10.72.1.11"],
         ),
     ],
 )

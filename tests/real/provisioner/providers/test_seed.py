@@ -31,8 +31,8 @@ def test_a_machine_gets_its_name_address_and_keys(state_directory: StateDirector
     _, network = own["etc/systemd/network/10-lab.network"]
     assert (
         network.startswith("[Match]\nMACAddress=52:54:00:00:00:01\n")
-        and "Address=10.89.0.101/24\nGateway=10.89.0.1\n" in network
+        and "Address=10.72.1.101/24\nGateway=10.72.1.1\n" in network
     )
-    assert "10.89.0.11 master-1\n10.89.0.101 worker-1\n" in own["etc/hosts"][1]
+    assert "10.72.1.11 master-1\n10.72.1.101 worker-1\n" in own["etc/hosts"][1]
     assert own["etc/ssh/ssh_host_ed25519_key"][0] == 0o600 and "PRIVATE KEY" in own["etc/ssh/ssh_host_ed25519_key"][1]
     assert own["root/.ssh/authorized_keys"][1] == state_directory.ssh_key.with_suffix(".pub").read_text()

@@ -57,7 +57,7 @@ def test_settings_of_the_lab(reader_without_lab: Reader, word: str) -> None:
 
 def test_machines_without_a_cluster(reader_without_lab: Reader) -> None:
     for word in ("make tools", "--power-off"):
-        assert "10.89.0.101" in run_block(reader_without_lab, "lab.md", word)
+        assert "10.72.1.101" in run_block(reader_without_lab, "lab.md", word)
 
 
 def test_snapshots_of_the_lab(reader: Reader) -> None:

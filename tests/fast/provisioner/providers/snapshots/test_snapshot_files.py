@@ -1,5 +1,6 @@
 """The catalog of snapshots, exported files, and what changes if a snapshot is restored elsewhere."""
 
+import platform
 import random
 import zipfile
 from collections.abc import Iterator
@@ -14,6 +15,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.providers import network
+from k8sfromscratch.provisioning.providers.nspawn.provider import NspawnProvider
 from k8sfromscratch.provisioning.providers.snapshots import archive
 from k8sfromscratch.provisioning.providers.snapshots.catalog import (
     Catalog,
@@ -108,10 +110,19 @@ def test_a_damaged_file_is_rejected(snapshot: Snapshot, tmp_path: Path, damage: 
 
 def test_a_cluster_file_with_other_addresses_is_rejected_with_the_right_values() -> None:
     saved = describe(name="kfs", provider="docker", machine_cidr="10.90.0.0/24", memory_mb="2048", workers="1")
+    values = {"provider": "docker", "memory_mb": 1024, "workers": 5, "machine_cidr": "10.91.0.0/24"}
     with pytest.raises(ProvisioningError, match=naming(Code.SNAPSHOT_MISMATCH, ": machine_cidr: 10.90.0.0/24 [")):
-        build_target(
-            saved, "other", StateDirectory.find("other"), {"provider": "docker", "memory_mb": 1024, "workers": 5}
-        )
+        build_target(saved, "other", StateDirectory.find("other"), values)
+
+
+def test_a_cluster_file_without_addresses_gets_those_of_the_snapshot(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Earlier releases had another default."""
+    monkeypatch.setattr("os.geteuid", lambda: 0)  # the store requires root, but this test changes no machine
+    monkeypatch.setattr(NspawnProvider, "check_host", lambda _: None)
+    saved = describe(name="kfs", provider="nspawn", machine_cidr="10.89.0.0/24")
+    saved = saved.model_copy(update={"architecture": platform.machine()})
+    target = build_target(saved, "other", StateDirectory.find("other"), {"provider": "nspawn"})
+    assert str(target.spec.machine_cidr) == "10.89.0.0/24"
 
 
 def test_a_restore_beside_its_cluster_does_not_advise_other_addresses(

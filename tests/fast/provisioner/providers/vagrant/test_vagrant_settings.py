@@ -76,7 +76,7 @@ def test_the_variable_of_vagrant_libvirt_selects_the_daemon() -> None:
 
 def test_virtualbox_needs_an_allowed_range(tmp_path: Path) -> None:
     file = tmp_path / "networks.conf"
-    with pytest.raises(SpecError, match=r"allows only 192.168.56.0/21: .* add the line `\* 10.89.0.0/24`"):
+    with pytest.raises(SpecError, match=r"allows only 192.168.56.0/21: .* add the line `\* 10.72.1.0/24`"):
         check_virtualbox(ClusterSpec(), file)
     file.write_text("# ours\n* 2001:db8::/64 10.0.0.0/8\n")
     check_virtualbox(ClusterSpec(), file)

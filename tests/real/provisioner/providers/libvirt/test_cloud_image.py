@@ -71,10 +71,10 @@ def test_cloud_init_gets_name_address_and_keys(state_directory: StateDirectory, 
         {"name": "root", "ssh_authorized_keys": [state_directory.ssh_key.with_suffix(".pub").read_text().strip()]}
     ]
     assert user_data["ssh_keys"]["ed25519_private"] == state_directory.locate_host_key("worker-1").read_text()
-    assert "10.89.0.11 master-1\n10.89.0.101 worker-1\n" in user_data["write_files"][0]["content"]
+    assert "10.72.1.11 master-1\n10.72.1.101 worker-1\n" in user_data["write_files"][0]["content"]
     (interface,) = yaml.safe_load(said["network-config"])["ethernets"].values()
-    assert interface["match"] == {"macaddress": MAC} and interface["addresses"] == ["10.89.0.101/24"]
-    assert interface["routes"] == [{"to": "0.0.0.0/0", "via": "10.89.0.1"}] and interface["nameservers"] == {
+    assert interface["match"] == {"macaddress": MAC} and interface["addresses"] == ["10.72.1.101/24"]
+    assert interface["routes"] == [{"to": "0.0.0.0/0", "via": "10.72.1.1"}] and interface["nameservers"] == {
         "addresses": ["192.0.2.1"]
     }
 
