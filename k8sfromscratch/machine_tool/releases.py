@@ -88,7 +88,8 @@ def list_differences(one: Path, other: Path, *, with_inputs: bool = True) -> lis
 def copy(source: Path, target: Path) -> None:
     """Replaces a file atomically, with the mode and owner of `source`."""
     target.parent.mkdir(parents=True, exist_ok=True)
-    found, draft = source.stat(), target.with_name(target.name + ".new")
+    found = source.stat()
+    draft = target.with_name(target.name + ".new")
     replace_file(target, source.read_bytes(), found.st_mode, owner=(found.st_uid, found.st_gid), draft=draft)
 
 

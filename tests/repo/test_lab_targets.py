@@ -5,13 +5,16 @@ import subprocess
 
 from k8sfromscratch.provisioning.paths import ROOT
 
+WITH_MAKE = "exec env KFS_PARENT_PID=$PPID "
+"""Makes the command end with make."""
+
 
 def read_recipe(*words: str) -> list[str]:
     """Returns the words after `kfs cluster` in the last line of a target of the Makefile."""
     skipped = ["--old-file=lab-tools", "--old-file=.venv/has-provisioner"]
     command = ["make", "--dry-run", "--no-print-directory", *skipped, *words]
     lines = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.splitlines()
-    program, subcommand, *arguments = shlex.split(lines[-1])
+    program, subcommand, *arguments = shlex.split(lines[-1].removeprefix(WITH_MAKE))
     assert (program, subcommand) == (".venv/bin/kfs", "cluster")
     return arguments
 
