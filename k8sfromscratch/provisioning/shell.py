@@ -88,7 +88,9 @@ def attempt(
     pipe = subprocess.PIPE
     try:
         with (
-            subprocess.Popen(words, stdin=pipe, stdout=pipe, stderr=pipe, text=True, cwd=cwd, env=env) as process,
+            subprocess.Popen(
+                words, stdin=pipe, stdout=pipe, stderr=pipe, encoding="utf-8", cwd=cwd, env=env
+            ) as process,
             guard(process.pid),
         ):
             try:

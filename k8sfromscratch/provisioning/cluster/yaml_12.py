@@ -143,6 +143,9 @@ def explain(error: Exception, text: str) -> tuple[int, str]:
     reason = ", ".join(filter(None, (error.context, error.problem)))
     if isinstance(error, RepeatedKey):
         return mark.line + 1, reason
-    if "\t" in "".join(text.split("\n")[mark.line : mark.line + 1])[: mark.column + 1]:
+    lines = text.split("\n")[: mark.line + 1]
+    if "\t" in lines[-1][: mark.column + 1]:
         reason += "; replace the tabs in this line with spaces"
+    elif numbers := [number for number, line in enumerate(lines, 1) if "\N{NO-BREAK SPACE}" in line]:
+        reason += f"; replace the no-break space in line {numbers[-1]} with a space"
     return mark.line + 1, f"this is not valid YAML: {reason}"

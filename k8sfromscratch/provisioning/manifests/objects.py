@@ -112,25 +112,31 @@ def _kustomize(location: str) -> str:
 
 
 def _refuse_other_formats(path: Path) -> None:
-    """kubectl would read the files of a kustomization or a chart below `path` as manifests."""
+    """kubectl would read the files of a kustomization or a chart below `path` as manifests, and skip some documents."""
     for file in sorted(path.rglob("*.y*ml")) if path.is_dir() else filter(Path.is_file, [path]):
+        try:
+            content = file.read_bytes()
+        except OSError:
+            continue  # kubectl reports it
+        if b"\r---" in content:
+            raise CommandFailed(f"{file} ends lines with CR alone, so kubectl misses its documents: save it with LF")
         if file.name == "Chart.yaml":
             raise CommandFailed(
                 f"{file} belongs to a Helm chart: list {file.parent} in its own entry, with `chart` and `release`, and"
                 " the other files in further entries"
             )
-        if file.name in KUSTOMIZATION_FILES and _is_kustomization(file):
+        if file.name in KUSTOMIZATION_FILES and _is_kustomization(content):
             raise CommandFailed(
                 f"{file} is a kustomization: list the directory {file.parent} as its own entry of `manifests`, and the"
                 " other files in further entries"
             )
 
 
-def _is_kustomization(file: Path) -> bool:
+def _is_kustomization(content: bytes) -> bool:
     """Flux has a kind of object with the same name, which is often in a file with this name."""
     try:
-        document = yaml_body.parse(file.read_bytes())[0]
-    except (BadRequest, OSError):
+        document = yaml_body.parse(content)[0]
+    except BadRequest:
         return False  # kubectl reports it
     return isinstance(document, dict) and str(document.get("apiVersion", _KUSTOMIZE)).startswith(_KUSTOMIZE)
 

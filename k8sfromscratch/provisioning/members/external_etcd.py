@@ -7,7 +7,6 @@ host may not reach it. If a master already has our Python, this happens before a
 """
 
 from collections.abc import Iterator, Mapping
-from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.core.lifecycle.backups import format_time
@@ -18,6 +17,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.members.decisions.external_etcd import Content, check_store
+from k8sfromscratch.provisioning.paths import read_user_text
 from k8sfromscratch.provisioning.plan import Change
 
 
@@ -53,7 +53,7 @@ def _check(deployment: Deployment, reader: Master) -> None:
     masters = deployment.active_masters
     title = f"external_etcd ({', '.join(setting.endpoints)}) cannot be used"
     files = {"ca": setting.ca_file, "certificate": setting.cert_file, "key": setting.key_file}
-    access = {name: Path(file).read_text() for name, file in files.items() if file}
+    access = {name: read_user_text(file) for name, file in files.items() if file}
     try:
         wanted = _read_content(reader, {"endpoints": setting.endpoints, **access})
     except StepFailed as error:

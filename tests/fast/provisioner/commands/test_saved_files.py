@@ -68,6 +68,7 @@ def test_texts_stay_texts_also_in_a_copy() -> None:
         ("shutdown_grace_s: 1:30", "shutdown_grace_s: Input should be a valid number"),
         ("metrics_address: 10", "an address is needed"),
         ("node_labels: {version: 1.10}", "put it in quotes"),
+        ("name:\xa0a\nworkers: 1", "no-break space in line 1"),
         ("addons:\n\tdns: false", ":2: this is not valid YAML.*replace the tabs"),
         (OWN + "directory: $HOME/keys", r"directory: a path cannot contain a variable such as \$HOME"),
         (OWN + "ssh: {key: '${HOME}/id'}", "ssh.key: a path cannot contain a variable"),

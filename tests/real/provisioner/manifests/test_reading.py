@@ -1,5 +1,8 @@
 """The objects that the real kubectl and helm read from the entries of `manifests`. No test needs a cluster."""
 
+import os
+import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from textwrap import indent
@@ -43,6 +46,16 @@ def test_metadata_that_is_no_text_is_refused(write, form: str, field: str) -> No
         read_source(Source(path=write("a.yaml", form % (MAP % field))))
 
 
+def test_texts_do_not_depend_on_the_locale(write) -> None:
+    path = write("a.yaml", ALONE % (MAP % 'annotations: {a: "\\xe9"}'))
+    code = (
+        "from k8sfromscratch.provisioning.manifests.objects import Source, read_source;"
+        f"print(ascii(read_source(Source(path={path!r}))))"
+    )
+    variables = os.environ | {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+    assert b"'\\xe9'" in subprocess.check_output([sys.executable, "-c", code], env=variables)
+
+
 def test_only_a_chart_may_have_no_objects(write) -> None:
     assert parse_objects("# nothing\n", "default") == []
     with pytest.raises(ProvisioningError, match="it has no objects"):
@@ -53,6 +66,7 @@ def test_only_a_chart_may_have_no_objects(write) -> None:
     ("name", "text", "message"),
     [
         ("kustomization.yaml", "resources: [map.yaml]", "web/kustomization.yaml is a kustomization: list"),
+        ("two.yaml", (2 * (ALONE % (MAP % ""))).replace("\n", "\r"), "web/two.yaml ends lines with CR alone"),
         ("Chart.yaml", "{apiVersion: v2, name: web}", "web/Chart.yaml belongs to a Helm chart: list"),
     ],
 )
