@@ -117,3 +117,11 @@ def load(text: str | bytes) -> Any:
 def load_all(text: str | bytes) -> list[Any]:
     """Returns the values of all documents. Raises the same errors as `load`."""
     return list(yaml.load_all(text, Loader=_Loader))
+
+
+def compose(text: str | bytes) -> yaml.Node:
+    """Returns the nodes of the only document, which know their lines. It must not be empty. Raises yaml.YAMLError."""
+    node: yaml.Node | None = yaml.compose(text, Loader=_Loader)
+    if node is None:
+        raise yaml.YAMLError("the document is empty")
+    return node

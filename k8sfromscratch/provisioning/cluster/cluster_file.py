@@ -85,7 +85,7 @@ class ClusterFile:
             return cls(path, text, is_copy=is_copy, is_empty=True)
         if not isinstance(values, dict):
             raise SpecError(f"{path}:1: must contain a mapping of fields to values")
-        lines, word_lines = _index(yaml.compose(text, yaml.SafeLoader) if is_copy else yaml_12.compose(text))
+        lines, word_lines = _index(yaml_limits.compose(text) if is_copy else yaml_12.compose(text))
         word_lines |= {str(key): lines[key,] for key in values if key != "name" and (key,) in lines}
         if "cluster" in values:
             line = lines.get(("cluster",), 1)

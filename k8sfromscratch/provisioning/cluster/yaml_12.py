@@ -81,7 +81,7 @@ _Loader.add_constructor(_HELM_VALUES, _construct_helm_values)
 
 
 def compose(text: str) -> yaml.Node | None:
-    """Returns the nodes of the only document, which know their lines, or None if there is none. Raises yaml.YAMLError."""
+    """Returns the nodes of the only document with their lines, or None for an empty text. Raises yaml.YAMLError."""
     return _Loader(text).get_single_node()
 
 
