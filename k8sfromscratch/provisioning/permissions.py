@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from k8sfromscratch.linux.durable_files import replace_file
+
 
 def make_private(paths: Iterable[Path]) -> None:
     """Removes all permissions of the group and of others. Skips symbolic links."""
@@ -22,10 +24,5 @@ def ensure_private_directory(directory: Path) -> None:
 
 
 def write_private(file: Path, text: str) -> None:
-    """Replaces the file atomically with one that only its owner can read."""
-    fresh = file.with_name(f".{file.name}.{os.getpid()}")
-    with open(fresh, "w", encoding="utf-8", opener=lambda path, flags: os.open(path, flags, 0o600)) as stream:
-        stream.write(text)
-        stream.flush()
-        os.fsync(stream.fileno())
-    fresh.replace(file)
+    """Replaces the file durably with one that only its owner can read."""
+    replace_file(file, text.encode(), 0o600)

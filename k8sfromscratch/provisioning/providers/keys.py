@@ -8,6 +8,7 @@ keys exist before the first connection, because pyinfra reads known_hosts only o
 from collections.abc import Mapping
 from pathlib import Path
 
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 
 
@@ -29,7 +30,7 @@ def ensure(state_directory: StateDirectory, hosts: Mapping[str, str]) -> None:
     listed = {line.partition(" ")[0] for line in lines}
     text = "".join((*lines, *(line for line in earlier if line.partition(" ")[0] not in listed)))
     if not state_directory.known_hosts.exists() or state_directory.known_hosts.read_text() != text:
-        state_directory.known_hosts.write_text(text)
+        replace_file(state_directory.known_hosts, text.encode())
 
 
 def _ensure_key(file: Path, comment: str) -> None:
@@ -42,12 +43,8 @@ def _ensure_key(file: Path, comment: str) -> None:
         from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
         file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        new_file = file.with_name(f"{file.name}.new")
-        for half in (file, new_file):
-            half.unlink(missing_ok=True)
+        file.unlink(missing_ok=True)
         key = Ed25519PrivateKey.generate()
-        new_file.touch(mode=0o600)
-        new_file.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()))
         public = key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
-        file.with_suffix(".pub").write_text(f"{public} {comment}\n")
-        new_file.replace(file)
+        replace_file(file.with_suffix(".pub"), f"{public} {comment}\n".encode())
+        replace_file(file, key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()), 0o600)

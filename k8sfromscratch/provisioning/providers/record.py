@@ -12,6 +12,7 @@ from contextlib import contextmanager
 
 from pydantic import BaseModel, Field, ValidationError
 
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
@@ -82,11 +83,10 @@ class LabRecord(BaseModel, extra="forbid"):
 
     def save(self, state_directory: StateDirectory) -> None:
         state_directory.create_for_lab()
-        fresh = state_directory.path / "record.json.new"
         # Release 0.37.1 rejects this field, but can manage a lab that does not use it.
         unused = {"libvirt": set() if self.libvirt and self.libvirt.owner else {"owner"}}
-        fresh.write_text(json.dumps(self.model_dump(exclude=unused), indent=2) + "\n")
-        fresh.replace(state_directory.path / "record.json")
+        text = json.dumps(self.model_dump(exclude=unused), indent=2) + "\n"
+        replace_file(state_directory.path / "record.json", text.encode(), draft=state_directory.path / "record.json.new")
 
     @classmethod
     @contextmanager

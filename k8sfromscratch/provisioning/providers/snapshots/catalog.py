@@ -16,6 +16,7 @@ from typing import Literal
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
@@ -101,8 +102,7 @@ class Catalog:
         ensure_private_directory(self.directory)
         directory = self._data / create_uid()
         directory.mkdir(mode=0o700, parents=True)
-        (directory / f"{DESCRIPTION}.new").write_text(description.model_dump_json(indent=1))
-        (directory / f"{DESCRIPTION}.new").replace(directory / DESCRIPTION)
+        replace_file(directory / DESCRIPTION, description.model_dump_json(indent=1).encode())
         return Snapshot(directory, description)
 
     def finish(self, snapshot: Snapshot, name: str) -> None:

@@ -4,7 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.machine_tool.layout import PYTHON, VOLUMES
+from k8sfromscratch.machine_tool.layout import PYTHON, RUNTIME, VOLUMES
+from k8sfromscratch.provisioning.artifacts import build
+from k8sfromscratch.provisioning.connections.container_calls import Trial
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -60,3 +62,20 @@ def test_a_copy_of_a_volume_keeps_owners_modes_links_and_holes(lab: Lab, machine
     finally:
         for machine in (machines.master_name, machines.worker_name):
             lab.ssh(machine, f"rm -rf {VOLUMES}/{name} {VOLUMES}/.incoming")
+
+
+@pytest.mark.parametrize("oci_runtime", ["crun", "runc"])
+def test_the_trial_starts_a_container_only_where_overlays_work(lab: Lab, machines: Machines, oci_runtime: str) -> None:
+    def try_below(parent: str) -> str:
+        image = build.ensure(lab.provider.get_architecture()).image("pause").archive
+        programs = f"{RUNTIME}/bin"
+        trial = Trial(f"{parent}/new/root", programs, f"{programs}/containerd", "overlayfs", oci_runtime, image)
+        return machines.worker.try_container(trial)
+
+    if lab.spec.runtime != "containerd":
+        pytest.skip("Docker stores the containers")
+    listing = "find /var/lib/containerd /srv /sys/fs/cgroup -maxdepth 2 -name new -o -name 'k8sfromscratch-trial*'"
+    assert try_below("/var/lib/containerd") == ""
+    if lab.ssh(machines.worker_name, "stat -fc %T /srv").strip() == "overlayfs":
+        assert "failed to mount" in try_below("/srv")
+    assert lab.ssh(machines.worker_name, listing) == ""
