@@ -21,7 +21,6 @@ from k8sfromscratch.provisioning.preflight.checks import preflight
 from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import resize_machines
 from k8sfromscratch.provisioning.rollout.rollout import confirm_rollout, report_health, roll_out
-from k8sfromscratch.provisioning.rollout.sandboxes import renew_sandboxes
 from k8sfromscratch.provisioning.volumes.moves import move_volumes
 from k8sfromscratch.roles.addons import addons, dns_pods
 from k8sfromscratch.roles.api_address import api_address
@@ -72,7 +71,6 @@ def cluster() -> None:
 
     # A running cluster changes here: first the masters, then the workers, and then the add-ons.
     procedure(roll_out)
-    procedure(renew_sandboxes)
     if machine.is_master and not machine.is_new:
         addons()
 

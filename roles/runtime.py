@@ -16,6 +16,7 @@ from dataclasses import replace
 from pyinfra.api import FactBase
 
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
+from k8sfromscratch.core.kubelet.containers.protected_paths import MASKED_PATHS, READONLY_PATHS
 from k8sfromscratch.core.network.overlay.entries import build_cni_config
 from k8sfromscratch.machine_tool.layout import CNI_PLUGINS, PAUSE_IMAGE, PYTHON, REGISTRY_PORT, RUNTIME, SERVICE_PATH
 from k8sfromscratch.provisioning import system
@@ -71,6 +72,7 @@ def _containerd(machine: Machine, place: Containerd, registries: Mapping[str, st
     # Not through the link RUNTIME: a pod keeps these paths, also if an upgrade changes the link.
     programs = f"{machine.artifacts.environment.runtime.root}/bin"
     uses_crun = is_bundled and can_use_crun(machine.facts, settings.cgroup_driver)
+    base_spec = File(f"{posixpath.dirname(place.config)}/containerd-spec.json", render_base_spec())
     text = render(
         "containerd/config.toml.j2",
         beside=place if place != USUAL else None,
@@ -79,6 +81,7 @@ def _containerd(machine: Machine, place: Containerd, registries: Mapping[str, st
         registries=f"{directory}:{CERTIFICATES}" if registries else CERTIFICATES,
         cgroup_driver=settings.cgroup_driver,
         plugins=CNI_PLUGINS,
+        base_spec=base_spec.path,
         crun=f"{programs}/crun" if uses_crun else "",
     )
     try:
@@ -87,7 +90,7 @@ def _containerd(machine: Machine, place: Containerd, registries: Mapping[str, st
         raise StepFailed(f"containerd_config of {machine.name}: {error}", code=Code.INVALID_SETTING) from None
     wanted = service(
         "containerd",
-        [File(place.config, text), *proxy],
+        [File(place.config, text), base_spec, *proxy],
         program=f"{programs}/containerd" if is_bundled else machine.facts.containerd,
         launcher=WITH_WRITABLE_SYSCTLS if uses_crun and machine.facts.has_read_only_ipc_sysctls else "",
         config=place.config,
@@ -98,6 +101,10 @@ def _containerd(machine: Machine, place: Containerd, registries: Mapping[str, st
     )
     services("containerd", replace(wanted, unit=place.unit))
     healthy("containerd is healthy", *select_checks(machine, "containerd"))
+
+
+def render_base_spec() -> str:
+    return render("containerd/base-spec.json.j2", masked_paths=MASKED_PATHS, readonly_paths=READONLY_PATHS)
 
 
 def _docker(machine: Machine, registries: Mapping[str, str], proxy: Sequence[File]) -> None:

@@ -167,13 +167,6 @@ def list_unmanaged_pods(api: Api, name: str) -> list[str]:
     ]
 
 
-@repeated
-def list_finishing_pods(api: Api, name: str) -> list[str]:
-    """Returns the pods of a node that never restart a container. They would fail if their sandbox ended."""
-    pods = api.list_items(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name},spec.restartPolicy%3DNever")
-    return [f"{pod['metadata']['namespace']}/{pod['metadata']['name']}" for pod in pods]
-
-
 @dataclass(frozen=True)
 class Replacement:
     """A controller of which a ready pod was evicted. It had `ready` ready pods before."""

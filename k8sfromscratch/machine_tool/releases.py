@@ -44,10 +44,12 @@ UNITS = "etc/systemd/system"
 MANIFESTS = "etc/kubernetes/manifests.d"
 SETTINGS = (
     "etc/containerd/config.toml",
+    "etc/containerd/containerd-spec.json",
     "etc/docker/daemon.json",
     "etc/docker/registry/config.yml",
     "etc/kubernetes/audit-policy.yaml",
     "etc/kubernetes/authentication.yaml",
+    "etc/kubernetes/containerd-spec.json",
     "etc/kubernetes/containerd.toml",
     "etc/kubernetes/kubelet.yaml",
     "etc/kubernetes/proxy.env",

@@ -1,6 +1,5 @@
 """Keeps files on the control host from its other users."""
 
-import os
 import stat
 from collections.abc import Iterable
 from contextlib import suppress

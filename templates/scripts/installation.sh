@@ -12,7 +12,6 @@ ip -o address show 2>/dev/null | awk '{ split($4, a, "/"); print "address=" a[1]
 [ -s /etc/cni/net.d/10-flannel.conflist ] && echo overlay=yes
 for f in /etc/cni/net.d/*.conf*; do [ -e "$f" ] && echo network=yes; done
 for f in /var/lib/kubelet/pods/*; do [ -e "$f" ] && echo pods=yes; break; done
-awk 'NF && !seen[$0]++ { print "oci_runtime=" $0 }' /run/*containerd/io.containerd.runtime.v2.task/k8s.io/*/runtime </dev/null
 for f in $CERTIFICATES; do [ -s "$PKI/$f" ] && echo "certificate=$f $(tr '\n' '|' <"$PKI/$f")"; done
 key() { echo "key=$1 $(tr -d '[:space:]' | sha256sum)"; }
 for f in $SHIPPED_KEYS; do [ -s "$PKI/$f" ] && key "$f" <"$PKI/$f"; done

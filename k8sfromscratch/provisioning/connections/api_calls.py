@@ -20,9 +20,6 @@ class ApiCalls:
     def list_unmanaged_pods(self, name: str) -> list[str]:
         return list(self._shell.call("nodes.list_unmanaged_pods", name=name))
 
-    def list_finishing_pods(self, name: str) -> list[str]:
-        return list(self._shell.call("nodes.list_finishing_pods", name=name))
-
     def list_workloads(self, namespaces: Sequence[str]) -> dict[str, list[Object]]:
         return dict(self._shell.call("nodes.list_workloads", namespaces=namespaces))
 

@@ -1,4 +1,4 @@
-"""The calls of `Remote` that try a machine's container runtime, with `templates/scripts/containers.sh`."""
+"""The calls of `Remote` with which a new machine tries a container, with `templates/scripts/containers.sh`."""
 
 import base64
 import shlex
@@ -6,9 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.cluster.decisions.containerd_places import Containerd
-from k8sfromscratch.provisioning.connections.shell import Shell, build_script, checking_answer
-from k8sfromscratch.provisioning.rollout.decisions.sandboxes import StaleSandbox
+from k8sfromscratch.provisioning.connections.shell import Shell, build_script
 
 TRIAL_S = 120
 
@@ -33,7 +31,8 @@ class ContainerCalls:
     def try_container(self, trial: Trial) -> str:
         """Starts a container with a temporary containerd, which leaves nothing. Returns the cause of a failure, or ""."""
         words = (trial.root, trial.programs, trial.containerd, trial.snapshotter, trial.oci_runtime)
-        command = f"SCRIPT={shlex.quote(_build_script())}\n{_build_call('try_container', *words)}"
+        script = build_script("containers", IMAGE=layout.PAUSE_IMAGE)
+        command = f"SCRIPT={shlex.quote(script)}\n{script}try_container {shlex.join(words)}"
         result = self._shell.attempt(
             command, stdin=base64.b64encode(trial.image.read_bytes()).decode(), timeout_s=TRIAL_S
         )
@@ -45,22 +44,3 @@ class ContainerCalls:
         """Removes what a refused machine has got before its trial: the node bundle, and the record of its original state."""
         paths = [*([layout.LAYERS] if with_layers else []), *([layout.ORIGINAL_STATE] if with_record else [])]
         self._shell.run(f"rm -rf --one-file-system {shlex.join(paths)}")
-
-    @checking_answer
-    def list_stale_sandboxes(self, place: Containerd) -> list[StaleSandbox]:
-        """Returns the sandboxes in which containerd cannot start another container. A stopped containerd has none."""
-        lines = self._shell.run(_build_call("list_stale_sandboxes", place.unit, place.config, place.state)).splitlines()
-        rows = (line.split(" ", 3) for line in lines)
-        return [StaleSandbox(id_, pod, program, state == "missing") for id_, pod, state, program in rows]
-
-    def end_sandboxes(self, place: Containerd, ids: list[str]) -> None:
-        """The kubelet then stops the containers of these pods gracefully, and starts them in new sandboxes."""
-        self._shell.run(_build_call("end_sandboxes", place.state, *ids))
-
-
-def _build_script() -> str:
-    return build_script("containers", IMAGE=layout.PAUSE_IMAGE)
-
-
-def _build_call(*words: str) -> str:
-    return _build_script() + shlex.join(words)

@@ -115,8 +115,6 @@ class Installation:
     release: Installed = field(default_factory=Installed)
     has_python: bool = False
     has_pods: bool = False
-    oci_runtimes: frozenset[str] = frozenset()
-    """The paths of the programs with which its running containers have started."""
     is_remembered: bool = False
     """True if the machine has the record of its original state."""
     is_serving: bool = False
@@ -219,7 +217,6 @@ def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Instal
         release=parse_release(facts.get("release")),
         has_python="python" in values,
         has_pods="pods" in values,
-        oci_runtimes=frozenset(values.get("oci_runtime", ())),
         is_remembered="remembered" in values,
         is_serving="serving" in values,
         is_restore_unfinished="restore_unfinished" in values,

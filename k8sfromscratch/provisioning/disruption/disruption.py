@@ -54,10 +54,6 @@ class Disruption:
         """Stores the readiness of the workloads. Call it before a step that evicts no pod."""
         self._store(self._api.read_workloads([]), ())
 
-    def record_when_replicated(self) -> None:
-        """Like `record`, but refuses to stop the last ready replica."""
-        self._store(self._wait_for_replicas({self._node}), ())
-
     def evict(self, *, closed: Collection[str] = (), lost_claims: Collection[str] = ()) -> None:
         """Records the workloads, cordons the node, and evicts its pods. Refuses to stop the last ready replica.
 
@@ -105,9 +101,9 @@ class Disruption:
         """Waits for the workloads after their eviction."""
         _wait(self._deployment, self._api, self._affected, lambda pod: pod.is_ready)
 
-    def wait_for_new_containers(self) -> None:
-        """A disturbed pod that has stayed on the node counts only when its kubelet has reported new containers."""
-        ended = {pod.containers for pod in self._pods_before if self._is_disturbed(pod)} - {""}
+    def wait_after_reboot(self) -> None:
+        """A pod that has stayed on the node counts only when its kubelet has reported new containers."""
+        ended = {pod.containers for pod in self._pods_before if pod.node == self._node} - {""}
         _wait(self._deployment, self._api, self._affected, lambda pod: pod.is_ready and pod.containers not in ended)
 
     def wait_after_restart(self) -> None:

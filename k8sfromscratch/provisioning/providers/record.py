@@ -86,7 +86,9 @@ class LabRecord(BaseModel, extra="forbid"):
         # Release 0.37.1 rejects this field, but can manage a lab that does not use it.
         unused = {"libvirt": set() if self.libvirt and self.libvirt.owner else {"owner"}}
         text = json.dumps(self.model_dump(exclude=unused), indent=2) + "\n"
-        replace_file(state_directory.path / "record.json", text.encode(), draft=state_directory.path / "record.json.new")
+        replace_file(
+            state_directory.path / "record.json", text.encode(), draft=state_directory.path / "record.json.new"
+        )
 
     @classmethod
     @contextmanager

@@ -60,7 +60,7 @@ def _resize_all(deployment: Deployment) -> None:
     master, chosen = _check(deployment, chosen)
     for machine in chosen:
         try:
-            _reboot(machine, master, has_update=False, restart=_resize).wait_for_new_containers()
+            _reboot(machine, master, has_update=False, restart=_resize).wait_after_reboot()
         except StepFailed as error:
             raise StepFailed(
                 f"{error}\nRepair the cause, or restore the size of {machine.name} in the cluster file, and deploy again"
@@ -95,7 +95,7 @@ def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) 
                 f" `{' '.join((*command, *order[number:]))}`"
             ) from error
         try:
-            disruption.wait_for_new_containers()
+            disruption.wait_after_reboot()
         except StepFailed as error:
             rest = order[number + 1 :]
             advice = f" Afterwards, continue with `{' '.join((*command, *rest))}`" if rest else ""

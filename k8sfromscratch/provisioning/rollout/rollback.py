@@ -14,7 +14,6 @@ from k8sfromscratch.provisioning.disruption.disruption import confirm
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.plan import Change
-from k8sfromscratch.provisioning.rollout import sandboxes
 from k8sfromscratch.provisioning.rollout.decisions.rollout import History, plan_rollback
 from k8sfromscratch.provisioning.rollout.restarts import RollbackStopped, read_histories, roll_back
 
@@ -69,7 +68,6 @@ def _run(deployment: Deployment) -> None:
         raise StepFailed(f"{error}\n{result}") from error
     release = histories[names[-1]].earlier or histories[names[-1]].current
     deployment.report.notify(f"The cluster runs {release} again. The next `apply` installs your computer's version.")
-    sandboxes.renew(deployment.active)
     confirm(deployment)
 
 

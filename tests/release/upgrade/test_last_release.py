@@ -8,7 +8,7 @@ from k8sfromscratch.provisioning.artifacts.project import read_project
 from tests.release.upgrade import database
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters
 from tests.search.provisioner.clusters.load import under_load
-from tests.search.provisioner.clusters.pods import run_pod
+from tests.search.provisioner.clusters.pods import run_pod, start_pod
 from tests.search.provisioner.clusters.test_releases import run_on_all
 from tests.search.provisioner.clusters.test_upgrade import list_pods, read_dns_image
 from tests.search.provisioner.clusters.versions import create_with_last_release
@@ -37,6 +37,24 @@ def use(cluster: Cluster, name: str) -> None:
     run_pod(cluster, name, "worker-1", "until wget -T 5 -qO- http://web; do sleep 1; done")
 
 
+def start_restarting_pod(cluster: Cluster, name: str) -> None:
+    start_pod(cluster, name, "worker-1", "touch /tmp/on; while [ -e /tmp/on ]; do sleep 1; done", "--restart=Always")
+    cluster.kubectl("wait", f"pod/{name}", "--for=condition=Ready", "--timeout=180s")
+
+
+def restart_and_debug(cluster: Cluster, name: str) -> None:
+    """Starts two containers in a sandbox that another release has created."""
+    cluster.kubectl("exec", name, "--", "rm", "/tmp/on")
+    image = (f"--image={cluster.busybox}", "--image-pull-policy=Never")
+    cluster.kubectl("debug", name, "--profile=general", *image, "--", "true")
+    for condition in (
+        "{.status.containerStatuses[0].restartCount}=1",
+        "{.status.containerStatuses[0].ready}=true",
+        "{.status.ephemeralContainerStatuses[0].state.terminated.reason}=Completed",
+    ):
+        cluster.kubectl("wait", f"pod/{name}", f"--for=jsonpath={condition}", "--timeout=180s")
+
+
 def test_a_cluster_of_the_last_release_upgrades_and_goes_back(clusters: Clusters, tmp_path: Path) -> None:
     cluster = clusters.lab(workers=1)
     create_with_last_release(cluster, tmp_path)
@@ -45,6 +63,7 @@ def test_a_cluster_of_the_last_release_upgrades_and_goes_back(clusters: Clusters
         earlier = read_installed(cluster)
         pods = list_pods(cluster)
         use(cluster, "earlier")
+        start_restarting_pod(cluster, "old")
 
         cluster.apply()
         upgraded = read_installed(cluster)
@@ -52,10 +71,13 @@ def test_a_cluster_of_the_last_release_upgrades_and_goes_back(clusters: Clusters
         assert upgraded.package_hashes == {read_project().hash}
         assert upgraded.dns_image != earlier.dns_image
         use(cluster, "upgraded")
+        restart_and_debug(cluster, "old")
+        start_restarting_pod(cluster, "new")
 
         cluster.kfs("rollback", "--yes")
         assert read_installed(cluster) == earlier
         use(cluster, "back")
+        restart_and_debug(cluster, "new")
         assert load.take().failed_requests == []
         assert load.list_lost_writes() == []
     assert list_pods(cluster) == pods

@@ -33,7 +33,6 @@ class Replica:
     node: str = ""
     container: tuple[str, int] | None = None
     """The machine on which it has started, and the number of that boot."""
-    restarts: int = 0
     starting_s: float = 0
     acknowledged: bytes = b""
     """The rows that its clients rely on."""
@@ -123,12 +122,6 @@ class Applications:
                 if replica.node and any(other.node in nodes for other in siblings):
                     yield DRAIN_WAIT_S
 
-    def restart(self, pods: Collection[str]) -> None:
-        for replica in self.replicas:
-            if f"default/{replica.name}" in pods:
-                replica.restarts += 1
-                replica.starting_s = START_S
-
     def replace_lost_claims(self, store: Store) -> None:
         """Gives an empty volume to each replica whose volume is on a node that has left."""
         for replica in self.replicas:
@@ -179,7 +172,7 @@ def _build_pod(replica: Replica, is_ready: bool) -> Object:
     if not replica.node:
         status["conditions"].append({"type": "PodScheduled", "status": "False", "reason": "Unschedulable"})
     if replica.container:
-        status["containerStatuses"] = [{"containerID": f"{replica.name} {replica.container} {replica.restarts}"}]
+        status["containerStatuses"] = [{"containerID": f"{replica.name} {replica.container}"}]
     return {
         "metadata": {"name": replica.name, "namespace": "default", "ownerReferences": [owner]},
         "spec": {"nodeName": replica.node, "volumes": volumes, "containers": []},

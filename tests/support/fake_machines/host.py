@@ -11,7 +11,6 @@ from tests.support.fake_machines.releases import Releases
 
 RENEWED = (".kubeconfig", "/apiserver.crt", "/kubelet.crt", "/etcd/server.crt", "/etcd/peer.crt")
 """The ends of the paths of certificates that expire long before those of the CAs."""
-EARLIER_CRUN = "/usr/bin/crun"
 
 
 @dataclass
@@ -37,9 +36,6 @@ class Host(Releases):
     """True if its pods keep their tokens until the kubelet restarts."""
     container_problem: str = ""
     """Why no container starts."""
-    stale_pods: frozenset[str] = frozenset()
-    """The pods whose sandboxes have EARLIER_CRUN, with which no further container starts."""
-    finishing_pods: tuple[str, ...] = ()
 
     # The disk
     data: EtcdData | None = None

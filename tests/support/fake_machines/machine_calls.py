@@ -10,7 +10,6 @@ from typing import IO, Any, TypeVar, cast
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.nodes import CONFIG_MAPS, MANIFESTS_RECORD
-from k8sfromscratch.provisioning.cluster.decisions.containerd_places import Containerd
 from k8sfromscratch.provisioning.connections.container_calls import Trial
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, Installed, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
@@ -21,8 +20,7 @@ from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData, Member, Node
 from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
-from k8sfromscratch.provisioning.rollout.decisions.sandboxes import StaleSandbox
-from tests.support.fake_machines.host import EARLIER_CRUN, Host
+from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.installation import read_files
 from tests.support.fake_machines.network import Network
 from tests.support.fake_machines.store import Store
@@ -160,7 +158,6 @@ class MachineCalls(MasterRemote):
             release=host.describe_release() if with_release else Installed(),
             has_python=host.code is not None,
             has_pods=host.has_joined,
-            oci_runtimes=frozenset([EARLIER_CRUN] if host.stale_pods else []),
             is_remembered=host.is_remembered,
             is_serving=APISERVER in host.running or APISERVER in host.enabled,
             is_restore_unfinished=host.is_restore_unfinished,
@@ -234,16 +231,6 @@ class MachineCalls(MasterRemote):
     def withdraw(self, *, with_layers: bool, with_record: bool) -> None:
         self._host.delete_files([layout.LAYERS] if with_layers else [])
         self._host.is_remembered &= not with_record
-
-    @reading
-    def list_stale_sandboxes(self, place: Containerd) -> list[StaleSandbox]:
-        return [StaleSandbox(f"id-{pod}", pod, EARLIER_CRUN) for pod in sorted(self._host.stale_pods)]
-
-    @changing
-    def end_sandboxes(self, place: Containerd, ids: list[str]) -> None:
-        pods = {id_.removeprefix("id-") for id_ in ids}
-        self._host.stale_pods -= pods
-        self._world.applications.restart(pods)
 
     # Files
 

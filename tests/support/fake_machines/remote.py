@@ -233,11 +233,6 @@ class FakeRemote(RepairCalls):
         return list(self._get_api().nodes.get(name, FakeNode()).unmanaged_pods)
 
     @reading
-    def list_finishing_pods(self, name: str) -> list[str]:
-        self._get_api()
-        return list(self._world.hosts[name].finishing_pods)
-
-    @reading
     def list_workloads(self, namespaces: Sequence[str]) -> dict[str, list[Object]]:
         """Returns one DaemonSet for all add-ons. The tests of their pods use a complete cluster instead."""
         store = self._get_api()

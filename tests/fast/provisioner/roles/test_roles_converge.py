@@ -4,6 +4,8 @@ Other tests check that changes restart only the affected services, and that the 
 """
 
 import base64
+import json
+import tomllib
 from fnmatch import fnmatch
 from pathlib import Path
 from typing import Any
@@ -138,3 +140,10 @@ def test_each_file_of_the_roles_goes_back_in_a_rollback_or_has_a_reason_to_stay(
     known = (*releases.SETTINGS, *staying, "etc/containerd/registries-*", "etc/docker/certs.d/*", "usr/*/programs/*")
     assert [path for path in written if not any(fnmatch(path, pattern) for pattern in known)] == []
     assert [pattern for pattern in releases.SETTINGS if not any(fnmatch(path, pattern) for path in written)] == []
+
+
+def test_containers_get_a_specification_that_the_runtimes_of_old_pods_accept(worker, master) -> None:
+    run_role(runtime.runtime, worker, [master])
+    plugin = tomllib.loads(worker.files["/etc/containerd/config.toml"])["plugins"]["io.containerd.grpc.v1.cri"]
+    specification = json.loads(worker.files[plugin["containerd"]["runtimes"]["runc"]["base_runtime_spec"]])
+    assert specification["ociVersion"].startswith("1.0.") and "rlimits" not in specification["process"]

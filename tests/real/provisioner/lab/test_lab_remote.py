@@ -1,5 +1,6 @@
 """The contract of `Remote` on the lab's machines. `make test` runs the same tests on the fake machines."""
 
+import json
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ from k8sfromscratch.provisioning.connections.container_calls import Trial
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.roles.runtime import render_base_spec
 from tests.real.provisioner.lab.conftest import Lab
 from tests.support.fake_machines.contract import Machines, RemoteContract
 
@@ -79,3 +81,15 @@ def test_the_trial_starts_a_container_only_where_overlays_work(lab: Lab, machine
     if lab.ssh(machines.worker_name, "stat -fc %T /srv").strip() == "overlayfs":
         assert "failed to mount" in try_below("/srv")
     assert lab.ssh(machines.worker_name, listing) == ""
+
+
+def test_the_base_of_containers_is_the_default_of_our_containerd(lab: Lab, machines: Machines) -> None:
+    """containerd removes the limits and the mount of /run from its default, and sets the cgroup."""
+    default = json.loads(lab.ssh(machines.worker_name, f"{RUNTIME}/bin/ctr oci spec"))
+    del default["process"]["rlimits"]
+    default["mounts"] = [mount for mount in default["mounts"] if mount["destination"] != "/run"]
+    del default["linux"]["cgroupsPath"]
+    ours = json.loads(render_base_spec())
+    for field in ("maskedPaths", "readonlyPaths"):
+        assert {*ours["linux"].pop(field)} >= {*default["linux"].pop(field)}
+    assert ours == default | {"ociVersion": "1.0.2"}
