@@ -41,8 +41,10 @@ def open_replacement(
     Without a `mode`, the umask applies. `owner` contains the IDs of a user and a group. If `durable` is false, a power
     failure can destroy the file. By default, each call has its own `draft`, so that several writers can replace one file.
     """
-    draft = draft or path.with_name(f".{path.name[:100]}.{os.urandom(8).hex()}.partial")  # a name has at most 255 bytes
-    draft.unlink(missing_ok=True)
+    if draft is None:  # a name has at most 255 bytes
+        draft = path.with_name(f".{path.name[:100]}.{os.urandom(8).hex()}.partial")
+    else:
+        draft.unlink(missing_ok=True)  # that of a killed process
     first_mode = 0o666 if mode is None else 0o600
     try:
         with open(draft, "xb", opener=lambda name, flags: os.open(name, flags, first_mode)) as stream:
