@@ -14,8 +14,7 @@ pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 SETTINGS = "LAB_WORKERS=1 LAB_TIMEOUT_FACTOR=10"
 KUBECTL = "kubectl --kubeconfig .lab/admin.kubeconfig"
 HOST_MB = 8192
-MACHINE_KIB = 2048 * 1024
-ZONE = "firewall-cmd --zone=trusted --list-interfaces"
+TRACES = "firewall-cmd --get-active-zones; ls /etc/firewalld/zones /sys/fs/cgroup /sys/class/net"
 
 
 def enter(host, commands):
@@ -25,7 +24,7 @@ def enter(host, commands):
 
 def check_cluster(host):
     memory = enter(host, f"{KUBECTL} get nodes --output=jsonpath={{..capacity.memory}}").split()
-    assert memory == [f"{MACHINE_KIB}Ki"] * 2
+    assert memory == ["2Gi"] * 2
     # The machines' packets to other networks pass firewalld's chain for forwarded packets.
     assert enter(host, f"{KUBECTL} exec hello -- nc -w 60 {qemu.HOST_ADDRESS} {host.port}").startswith("SSH-")
     assert "Name:" in enter(host, f"{KUBECTL} exec hello -- nslookup kubernetes.default.svc.cluster.local")
@@ -43,6 +42,8 @@ def test_the_lab_works_also_after_a_reboot_of_its_host(needs, tmp_path):
         assert "The cluster kfs is ready" in enter(host, create)
         assert enter(host, first_pod).endswith("Hello from hello\n")
         check_cluster(host)
+        host.ssh("firewall-cmd --reload")
+        check_cluster(host)
         host.shut_down()
 
     with qemu.running(disk, tmp_path, HOST_MB, ("-smp", "2")) as host:
@@ -50,6 +51,6 @@ def test_the_lab_works_also_after_a_reboot_of_its_host(needs, tmp_path):
         greet = f"until {KUBECTL} exec hello -- wget -qO- 127.0.0.1; do sleep 5; done"
         assert enter(host, f"timeout 600 sh -c '{greet}'").endswith("Hello from hello\n")
         check_cluster(host)
-        assert host.ssh(ZONE).split() == ["kfs-br0"]
+        assert "kfs-br0" in host.ssh(TRACES)
         enter(host, "make lab-down")
-        assert host.ssh(f"{ZONE}; find /sys/fs/cgroup -maxdepth 1 -name 'kfs-*'").split() == []
+        assert "kfs-" not in host.ssh(TRACES)

@@ -8,7 +8,6 @@ Two details are important. An `accept` in our nftables chain is not final: if Do
 FORWARD chain is DROP, so that chain needs our rules, too. And with bridge-nf-call-iptables, the host's rules also apply
 to packets that only cross the bridge, including those of pods. All rules are in a table and a chain named after the
 lab, so that removing them changes nothing else. firewalld has its own table too, so the bridge joins one of its zones.
-That lasts until the lab is removed or the host reboots.
 
 With IPv6, this host has an address on the bridge, too, but it does not forward IPv6 packets to other networks: a host
 that forwards them ignores router advertisements, and could lose its own connection.
@@ -20,6 +19,7 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.provisioning.cluster.decisions.routes import is_default_route
 from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
@@ -32,8 +32,7 @@ IPTABLES = ("iptables", "ip6tables")
 FAST_ARP = {"retrans_time_ms": "100", "mcast_solicit": "30", "ucast_solicit": "30"}
 """By default, this host would find a booting machine up to a second late. It still gives up after 3 s."""
 FIREWALLD = "firewall-cmd"
-FIREWALLD_ZONE = "--zone=trusted"
-"""firewalld accepts all packets from the interfaces of this zone."""
+FIREWALLD_ZONES = Path("/etc/firewalld/zones")
 
 
 def check_ranges(spec: ClusterSpec, leads_to_machines: Callable[[str | None], bool]) -> None:
@@ -114,7 +113,7 @@ def ensure(spec: ClusterSpec, state_directory: StateDirectory) -> None:
     for program in programs:
         _ensure_iptables(program, bridge_name(spec), chain)
     if _has_firewalld():
-        run([FIREWALLD, FIREWALLD_ZONE, f"--change-interface={bridge_name(spec)}"])
+        _ensure_firewalld(bridge_name(spec))
 
 
 def find(spec: ClusterSpec) -> NetworkRecord | None:
@@ -137,8 +136,9 @@ def remove(state_directory: StateDirectory) -> None:
                 continue
             attempt([program, "-w", "-F", network.iptables_chain])
             attempt([program, "-w", "-X", network.iptables_chain])
+    (FIREWALLD_ZONES / f"{network.bridge}.xml").unlink(missing_ok=True)
     if _has_firewalld():
-        attempt([FIREWALLD, FIREWALLD_ZONE, f"--remove-interface={network.bridge}"])
+        attempt([FIREWALLD, f"--remove-interface={network.bridge}"])
     # The kernel removes a machine's network namespace with a delay, and its end of the network cable with it.
     for link in _list_bridge_ports(network.bridge):
         attempt(["ip", "link", "delete", link])
@@ -206,6 +206,15 @@ def _ensure_iptables(program: str, bridge: str, chain: str) -> None:
     if [rule for rule in rules if rule.startswith("-A")][:1] != [jump]:
         attempt([program, "-w", "-D", "FORWARD", "-j", chain])
         run([program, "-w", "-I", "FORWARD", "1", "-j", chain])
+
+
+def _ensure_firewalld(bridge: str) -> None:
+    """A reload of firewalld would discard the temporary rules of the host's owner. So the bridge joins the zone `trusted`
+    now, and a zone of its own takes over after the next reload.
+    """
+    zone = f'<zone target="ACCEPT"><short>A lab of k8sfromscratch</short><interface name="{bridge}"/></zone>\n'
+    replace_file(FIREWALLD_ZONES / f"{bridge}.xml", zone.encode(), 0o644)
+    run([FIREWALLD, "--zone=trusted", f"--change-interface={bridge}"])
 
 
 def _has_firewalld() -> bool:

@@ -70,7 +70,9 @@ def test_the_parts_of_a_default_route_take_no_range(monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.parametrize("is_running", [True, False])
-def test_firewalld_trusts_the_bridge_as_long_as_the_lab_exists(state_directory, monkeypatch, is_running: bool) -> None:
+def test_firewalld_trusts_the_bridge_as_long_as_the_lab_exists(
+    state_directory, tmp_path, monkeypatch, is_running
+) -> None:
     calls = []
 
     def run(argv, **_):
@@ -82,7 +84,10 @@ def test_firewalld_trusts_the_bridge_as_long_as_the_lab_exists(state_directory, 
     monkeypatch.setattr(network, "is_installed", lambda program: program == "firewall-cmd")
     monkeypatch.setattr(network, "read_sysctl", lambda _: "1")
     monkeypatch.setattr(network, "set_sysctl", lambda *_: None)
+    monkeypatch.setattr(network, "FIREWALLD_ZONES", tmp_path)
     network.ensure(ClusterSpec(), state_directory)
+    assert (tmp_path / "kfs-br0.xml").exists() == is_running
     network.remove(state_directory)
-    changes = [f"firewall-cmd --zone=trusted --{verb}-interface=kfs-br0" for verb in ("change", "remove")]
-    assert [call for call in calls if "--zone" in call] == (changes if is_running else [])
+    assert not (tmp_path / "kfs-br0.xml").exists()
+    changes = ["firewall-cmd --zone=trusted --change-interface=kfs-br0", "firewall-cmd --remove-interface=kfs-br0"]
+    assert [call for call in calls if "-interface" in call] == (changes if is_running else [])
