@@ -161,7 +161,7 @@ e2e-lab:
 	@$(MAKE) --no-print-directory lab
 	$(WITHOUT_MAKE) $(BIN)/python -m pytest tests/real/provisioner/lab $(TEST_FLAGS)
 
-# mypy reads the types of all packages that the tests import.
+# mypy reads the types of all packages that the benchmarks and scripts import.
 check: $(FOR_TESTS) $(call parts,browser check clients format) ## check format, lint, types, layers, conventions and wording
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .

@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple
 from urllib.parse import SplitResult, urlencode, urlsplit
 
+from k8sfromscratch import __version__
 from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.core.kubelet.images.names import ImageName, parse_image_name
 from k8sfromscratch.native_runtime.documents import (
@@ -131,6 +132,7 @@ class _Registry:
         self._redirects = _Redirects()
         self._opener = urllib.request.OpenerDirector()
         """Has no handlers for files and FTP, unlike urllib's default."""
+        self._opener.addheaders = [("User-Agent", f"k8sfromscratch/{__version__}")]  # some servers reject urllib's
         for handler in (
             urllib.request.ProxyHandler({} if server.url.startswith("http:") else None),
             urllib.request.HTTPHandler(),

@@ -3,15 +3,15 @@
 A request that gets no connection, or a status such as 503, is repeated after growing pauses, or after `Retry-After`.
 """
 
-import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache, partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
 from urllib.request import url2pathname
 
 from k8sfromscratch import __version__
+from k8sfromscratch.component_base.tls.lenient import create_default_context
 
 if TYPE_CHECKING:
     import requests
@@ -53,13 +53,18 @@ def open_session() -> "requests.Session":
     import requests  # loads slowly, and a filled cache does not need it
     from urllib3 import Retry
 
+    context = create_default_context()  # requests would ignore the CAs of this host, and reject those of many proxies
+
+    class Adapter(requests.adapters.HTTPAdapter):
+        def build_connection_pool_key_attributes(self, *arguments: Any, **keywords: Any) -> Any:
+            host, options = super().build_connection_pool_key_attributes(*arguments, **keywords)
+            return host, {**options, "ssl_context": context} if host["scheme"] == "https" else options
+
     session = requests.Session()
     # Some servers reject the default names of Python's libraries.
     session.headers["User-Agent"] = f"k8sfromscratch/{__version__}"
     # A checksum describes the file as the server stores it.
     session.headers["Accept-Encoding"] = "identity"
-    trusted = ssl.get_default_verify_paths()
-    session.verify = trusted.cafile or trusted.capath or True  # requests would ignore the CAs of this host
     retry = Retry(
         total=RETRIES,
         connect=SILENT_RETRIES,
@@ -70,7 +75,7 @@ def open_session() -> "requests.Session":
         status_forcelist=TEMPORARY_STATUSES,
         raise_on_status=False,
     )
-    adapter = requests.adapters.HTTPAdapter(pool_maxsize=CONNECTIONS, pool_block=True, max_retries=retry)
+    adapter = Adapter(pool_maxsize=CONNECTIONS, pool_block=True, max_retries=retry)
     for scheme in ("http://", "https://"):
         session.mount(scheme, adapter)
     return session

@@ -63,7 +63,7 @@ DIRECTORIES = {
     "/var/log/kube-apiserver": Needs(50, is_for_masters=True),
     "/var/log/pods": Needs(50),
 }
-"""Where the roles and the services write. Each can be a file system of its own."""
+"""The directories to which the roles and the services write. Each can be a file system of its own."""
 NODE_UNITS = ("kubelet.service", "kube-proxy.service", "flanneld.service")
 MASTER_UNITS = tuple(f"{name}.service" for name in USERS)
 

@@ -1,9 +1,11 @@
 """Downloads survive a server's short failures."""
 
+import ssl
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
+import requests
 import urllib3
 
 from k8sfromscratch.provisioning import downloads
@@ -57,3 +59,13 @@ def test_a_missing_file_is_requested_once_and_the_error_has_no_password(server):
     with pytest.raises(ProvisioningError, match="404") as raised:
         _fetch(server.url.replace("//", "//me:hush@"))
     assert len(server.agents) == 1 and "hush" not in str(raised.value)
+
+
+def test_https_trusts_this_host_and_accepts_the_certificates_that_go_accepts():
+    request = requests.Request("GET", "https://mirror.example/file").prepare()
+    _, options = downloads.open_session().get_adapter(request.url).build_connection_pool_key_attributes(request, True)
+    context = options["ssl_context"]
+    assert context.verify_mode == ssl.CERT_REQUIRED and context.check_hostname
+    assert (
+        context.verify_flags & (ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN) == ssl.VERIFY_X509_PARTIAL_CHAIN
+    )

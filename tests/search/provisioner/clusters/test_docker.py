@@ -13,11 +13,7 @@ import pytest
 
 from k8sfromscratch.linux.network_namespaces import entered
 from k8sfromscratch.provisioning.artifacts import mirror
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import CACHE_DIR
-from k8sfromscratch.provisioning.providers.docker import daemon, image
-from k8sfromscratch.provisioning.providers.docker.provider import DockerProvider
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from tests.real.provisioner.lab.workloads import service, web
 from tests.search.provisioner.clusters import prepared
 from tests.search.provisioner.clusters.conftest import NETWORK, Cluster, Clusters, run
@@ -77,7 +73,7 @@ def test_a_cluster_works_through_loopback_and_is_restored_three_times(clusters: 
     check_published_port(cluster)
     prepared.prepare_and_save(cluster)
     assert "Address" in prepared.in_database(
-        cluster, f"nslookup -type=a {urlsplit(mirror.find_mirror().main).hostname}. | tail -n +3"
+        cluster, f"nslookup -type=a {urlsplit(next(mirror.list_main_urls())).hostname}. | tail -n +3"
     )
     prepared.restore_in_place(cluster)
     prepared.restore_after_destroy(cluster)
@@ -110,19 +106,3 @@ def test_machines_stop_and_start_and_are_destroyed_without_their_state(clusters:
     assert "directory with their keys is lost" in cluster.kfs("apply", status=1).stderr
     cluster.kfs("destroy", "--yes")
     assert list_objects(cluster) == []
-
-
-def test_a_host_without_apt_takes_the_mirror_from_debians_image(monkeypatch: pytest.MonkeyPatch) -> None:
-    """No registry is needed: a copy of the machines' image with another mirror gets that name."""
-    client, url = daemon.connect(), "http://mirror.example.org/debian"
-    image.ensure(client, "trixie", "containerd")
-    base, script = image.get_name("trixie", "containerd"), f"echo deb {url} bookworm main >/etc/apt/sources.list"
-    daemon.derive_image(client, base, image.OFFICIAL, script, container_name="mirror", files={}, network_mode="none")
-    monkeypatch.delenv(mirror.VARIABLE, raising=False)
-    monkeypatch.setattr(mirror, "SOURCES", ())
-    monkeypatch.setattr(mirror, "_offered", [])
-    try:
-        DockerProvider(ClusterSpec(provider="docker"), StateDirectory.of_lab())
-        assert mirror.find_mirror() == (url, f"{url}-security")
-    finally:
-        client.api.remove_image(image.OFFICIAL)

@@ -132,7 +132,7 @@ def test_a_control_host_without_linux_deploys_to_docker_and_to_own_machines(
 ) -> None:
     needs("dockerd", "docker", "iptables", root=True)
     temporary = Path(clusters.cleanup.enter_context(tempfile.TemporaryDirectory(dir="/tmp")))
-    variables = without_linux.build_variables(temporary) | {mirror.VARIABLE: mirror.find_mirror().main}
+    variables = without_linux.build_variables(temporary) | {mirror.VARIABLE: next(mirror.list_main_urls())}
     variables["KFS_CACHE_DIR"] = str(temporary / "cache")
     own = clusters.own(clusters.boot(release="trixie"))
     own.environment |= variables
