@@ -32,7 +32,7 @@ from k8sfromscratch.roles.etcd import etcd
 from k8sfromscratch.roles.log_collector import log_collector
 from k8sfromscratch.roles.node import node
 from k8sfromscratch.roles.pki import pki
-from k8sfromscratch.roles.registry import registry, registry_login
+from k8sfromscratch.roles.registry import registry
 from k8sfromscratch.roles.renewal import renewal
 from k8sfromscratch.roles.runtime import runtime
 
@@ -65,7 +65,6 @@ def cluster() -> None:
 
     # Each machine is a node.
     runtime()
-    registry_login()
     node()
     log_collector()
 

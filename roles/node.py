@@ -10,6 +10,8 @@ import math
 from dataclasses import replace
 from typing import Any
 
+from pyinfra.context import host
+
 from k8sfromscratch.components.balancer.config import BalancerFlags
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
@@ -21,6 +23,7 @@ from k8sfromscratch.machine_tool.layout import (
     CNI_PLUGINS,
     KUBERNETES,
     PKI,
+    REGISTRY_PORT,
 )
 from k8sfromscratch.provisioning.cluster.decisions.reserves import (
     select_memory_reserve_mib,
@@ -30,8 +33,11 @@ from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import select_checks
 from k8sfromscratch.provisioning.cluster.sections.nodes import format_taint
 from k8sfromscratch.provisioning.cluster.sections.programs import KUBELET_CONFIGURATION, build_kubelet_configuration
+from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import PUBLIC, File
 from k8sfromscratch.provisioning.operations.decorators import role
+from k8sfromscratch.provisioning.operations.facts import Texts
+from k8sfromscratch.provisioning.operations.files import files
 from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
 from k8sfromscratch.provisioning.operations.units import Part, Service, combined_service, component
 from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
@@ -47,11 +53,15 @@ DESCRIPTIONS = {
     "kube-proxy": "Kubernetes service proxy",
     "flanneld": "Overlay network of the pods",
 }
+NODE_LOGINS = "/var/lib/kubelet/config.json"
+"""A kubelet uses these credentials for the images of all pods, and needs no restart after a change."""
 
 
 @role("Node")
 def node(machine: Machine) -> None:
     """Runs the kubelet, kube-proxy and flanneld. Call it on all machines, after `runtime` and `control_plane`."""
+    if machine.settings.registry:
+        _add_registry_login(machine)
     if machine.uses_balancer:
         services("apiserver-balancer", _balancer(machine))
         healthy("An apiserver is reachable", *select_checks(machine, "apiserver-balancer"))
@@ -176,3 +186,14 @@ def _balancer(machine: Machine) -> Service:
     backends = [f"{master.address}:{API_PORT}" for master in machine.deployment.masters]
     flags = BalancerFlags(port=BALANCER_PORT, backends=backends, certificate_authority=authority.path)
     return component(machine, "apiserver-balancer", "Load balancer for the Kubernetes API servers", flags, [authority])
+
+
+def _add_registry_login(machine: Machine) -> None:
+    """Keeps the other entries of the kubelet's credentials."""
+    address = f"{machine.deployment.masters[0].address}:{REGISTRY_PORT}"
+    present = host.get_fact(Texts, items=[NODE_LOGINS]).get(NODE_LOGINS, "")
+    try:
+        text = machine.pki.login("registry").add_to_docker_config(present, address)
+    except ValueError as error:
+        raise StepFailed(f"{NODE_LOGINS} cannot get the registry's password: {error}. Correct or delete it") from error
+    files("The registry's password", [File(NODE_LOGINS, text)])

@@ -5,10 +5,8 @@
 Its certificate is from the cluster's CA, which the runtimes of all machines trust for this address. A registry of
 our own would have to support every client that pushes images.
 
-Pushing and pulling need a password. Users read it from a Secret of the role `addons`, and kubelets from a file.
+Pushing and pulling need a password. Users read it from a Secret of the role `addons`, and kubelets from a file of the role `node`.
 """
-
-from pyinfra.context import host
 
 from k8sfromscratch.machine_tool.layout import (
     PKI,
@@ -18,10 +16,8 @@ from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import http_check
 from k8sfromscratch.provisioning.cluster.logins import USER
-from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
 from k8sfromscratch.provisioning.operations.decorators import role
-from k8sfromscratch.provisioning.operations.facts import Texts
 from k8sfromscratch.provisioning.operations.files import files
 from k8sfromscratch.provisioning.operations.node_bundle import bundle_layers
 from k8sfromscratch.provisioning.operations.services import healthy, removed_services, services
@@ -30,8 +26,6 @@ from k8sfromscratch.provisioning.operations.users import build_users_file, users
 
 NAME = system.REGISTRY_USER
 """The name of the service and of its user."""
-NODE_LOGINS = "/var/lib/kubelet/config.json"
-"""A kubelet uses these credentials for the images of all pods, and needs no restart after a change."""
 
 
 @role("Registry")
@@ -56,17 +50,3 @@ def registry(machine: Machine) -> None:
     services("Registry", service(NAME, inputs, user=NAME, layer=layer.root))
     url = f"https://{machine.address}:{REGISTRY_PORT}/"  # the only page without a password
     healthy("The registry is healthy", http_check(NAME, url, ca=machine.pki.authority().path))
-
-
-@role("Node")
-def registry_login(machine: Machine) -> None:
-    """Adds the registry's password to the kubelet's credentials. Call it on all machines, before `node`."""
-    if not machine.settings.registry:
-        return
-    address = f"{machine.deployment.masters[0].address}:{REGISTRY_PORT}"
-    present = host.get_fact(Texts, items=[NODE_LOGINS]).get(NODE_LOGINS, "")
-    try:
-        text = machine.pki.login("registry").add_to_docker_config(present, address)
-    except ValueError as error:
-        raise StepFailed(f"{NODE_LOGINS} cannot get the registry's password: {error}. Correct or delete it") from error
-    files("The registry's password", [File(NODE_LOGINS, text)])

@@ -12,7 +12,7 @@ from k8sfromscratch.core.lifecycle import rotation
 from k8sfromscratch.core.lifecycle.keys import PASSWORDS, KeySet
 from k8sfromscratch.machine_tool.layout import MANIFESTS
 from k8sfromscratch.provisioning.files import File
-from k8sfromscratch.roles.registry import NODE_LOGINS
+from k8sfromscratch.roles.node import NODE_LOGINS
 from tests.support.deploys.run import build_hosts, cluster_data, run_cluster
 
 
