@@ -28,6 +28,11 @@ NAMESPACE = "kube-system"
 DNS_ADDRESS = "10.96.0.10"
 LOAD_BALANCER_RANGE = "198.51.100.0/24"
 """Addresses of Services of type LoadBalancer. No machine has an address of this range (RFC 5737)."""
+ADDON_TOLERATIONS = [
+    {"key": "CriticalAddonsOnly", "operator": "Exists"},
+    {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"},
+]
+"""Those of kubeadm's CoreDNS. A pod that tolerated all taints would return to a drained node, and stay on a lost one."""
 
 
 async def create_system_workloads(client: Client) -> None:
@@ -82,13 +87,17 @@ def _list_simulated_objects() -> Iterator[tuple[Resource, Object]]:
         ("metrics-server", metrics, 1, "100m", "200Mi"),
     ):
         yield SERVICE_ACCOUNTS, {"metadata": _metadata(name, labels)}
-        template = _template(name, labels, "system-cluster-critical", {"cpu": cpu, "memory": memory})
+        template = _template(
+            name, labels, "system-cluster-critical", {"cpu": cpu, "memory": memory}, tolerations=ADDON_TOLERATIONS
+        )
         spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
         yield DEPLOYMENTS, {"metadata": _metadata(name, labels), "spec": spec}
     pools = f"address-pools:\n- name: default\n  protocol: layer2\n  addresses: [{LOAD_BALANCER_RANGE}]\n"
     yield CONFIG_MAPS, {"metadata": _metadata("load-balancer-pools", {}), "data": {"config": pools}}
     yield SERVICE_ACCOUNTS, {"metadata": _metadata("kube-proxy", proxy)}
-    template = _template("kube-proxy", proxy, "system-node-critical", {}, hostNetwork=True)
+    template = _template(
+        "kube-proxy", proxy, "system-node-critical", {}, hostNetwork=True, tolerations=[{"operator": "Exists"}]
+    )
     yield (
         DAEMON_SETS,
         {
@@ -118,7 +127,6 @@ def _template(name: str, labels: Object, priority_class: str, requests: Object, 
         "spec": {
             "serviceAccountName": name,
             "priorityClassName": priority_class,
-            "tolerations": [{"operator": "Exists"}],
             "containers": [container],
             **spec,
         },
