@@ -3,9 +3,11 @@
     GET  /, /assets/…              the page
     POST /console/session          exchanges the key in the opened address for a token (`sign_in`)
     /console/openid/…              signs in with an OpenID provider (`openid_sessions`)
+    POST /console/openid/end       ends a session of either kind, and closes its WebSockets
     GET  /console/callback         the page again: the provider redirects the browser to it
     GET  /console/why              the answer of `kfs why` for an object
     GET  /console/needs            the drawing of the start order
+    /console/text/…                objects as YAML, for the editor (`editing`)
     /api, /apis, /openapi, …       the apiserver's answer for the user whose token the request contains
 
 Other websites and other users of the machine must not use the kubeconfig's credentials. Therefore:
@@ -19,24 +21,30 @@ Other websites and other users of the machine must not use the kubeconfig's cred
 The page receives watches and followed logs by WebSocket, since browsers open only 6 other connections to one server.
 """
 
+import asyncio
 import base64
 import binascii
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from functools import partial
+from http import HTTPStatus
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
 import orjson
 
-from k8sfromscratch.api.errors import BadRequest, Forbidden, NotFound, ServiceUnavailable, Unauthorized
+from k8sfromscratch.api.errors import BadRequest, Forbidden, NotFound, ServiceUnavailable, Unauthorized, from_status
+from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.client.kubeconfig import Access, transport_for
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.component_base.http.messages import Connection as Browser
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.http.routing import find_route
+from k8sfromscratch.component_base.supervision import run_until_first
 from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
+from k8sfromscratch.tools.console import editing
 from k8sfromscratch.tools.console.sign_in import SignIn
 from k8sfromscratch.tools.console.websocket import relay
 from k8sfromscratch.tools.explain.answer import explain
@@ -87,16 +95,20 @@ class Gateway:
         self._own = transport_for(access)
         self._without_credentials = transport_for(access.without_credentials())
         self._openid = openid
+        self._sockets: dict[asyncio.Event, str] = {}
+        """For each open WebSocket, the event that closes it, and the token of its page."""
         files = {**assets, CALLBACK_PATH: assets["/"]}
         self._routes = {
             **{f"/{first}/{{rest...}}": Route(API_METHODS, self._forward) for first in API_PATHS},
+            f"{editing.PREFIX}/api/{{rest...}}": Route(("GET", "POST", "PUT"), self._answer_text),
+            f"{editing.PREFIX}/apis/{{rest...}}": Route(("GET", "POST", "PUT"), self._answer_text),
             "/console/why": Route(("GET",), partial(self._answer_question, answer_why)),
             "/console/needs": Route(("GET",), partial(self._answer_question, answer_needs)),
             "/console/session": Route(("POST",), self._start_session, is_public=True),
             "/console/openid/issuer": Route(("GET",), self._describe_issuer, is_public=True),
             "/console/openid/begin": Route(("POST",), self._begin_openid, is_public=True),
             "/console/openid/finish": Route(("POST",), self._finish_openid, is_public=True),
-            "/console/openid/end": Route(("POST",), self._end_openid, is_public=True),
+            "/console/openid/end": Route(("POST",), self._end_session, is_public=True),
             **{path: Route(("GET", "HEAD"), partial(_send_file, file), is_public=True) for path, file in files.items()},
         }
 
@@ -123,9 +135,22 @@ class Gateway:
     async def _forward(self, request: Request, token: str) -> Response | Upgrade:
         transport, headers = self._authorize(token)
         if request.headers.get("upgrade", "").lower() == "websocket":
-            _, protocols = read_token(request.headers)
-            return Upgrade(lambda browser: relay(browser, request, transport, headers, protocols))
+            return Upgrade(partial(self._relay, request, transport, headers))
         return await forward(request, transport, headers)
+
+    async def _relay(
+        self, request: Request, transport: HttpsTransport, credentials: Mapping[str, str], browser: Browser
+    ) -> None:
+        signed_out = asyncio.Event()
+        self._sockets[signed_out], protocols = read_token(request.headers)
+        try:
+            await run_until_first(relay(browser, request, transport, credentials, protocols), signed_out.wait())
+        finally:
+            del self._sockets[signed_out]
+
+    async def _answer_text(self, request: Request, token: str) -> Response:
+        content = await editing.answer_text(request, partial(send_object, *self._authorize(token)))
+        return Response(200, orjson.dumps(content), headers=dict(NOT_A_PAGE))
 
     async def _start_session(self, request: Request, _: str) -> Response:
         """Does not wait for a large body, because a valid code is short."""
@@ -148,9 +173,14 @@ class Gateway:
         attempt, _, query = request.body.decode(errors="replace").partition("?")
         return self._describe_session(await self._get_openid().finish(attempt, query))
 
-    async def _end_openid(self, request: Request, _: str) -> Response:
-        if self._openid is not None:  # every page sends this request
-            await self._openid.end(read_token(request.headers)[0])
+    async def _end_session(self, request: Request, _: str) -> Response:
+        token, _protocols = read_token(request.headers)
+        self._sign_in.end(token)
+        for signed_out, owner in self._sockets.items():
+            if owner == token:
+                signed_out.set()
+        if self._openid is not None:
+            await self._openid.end(token)
         return _answer_json({})
 
     def _get_openid(self) -> "OpenIdSessions":
@@ -227,6 +257,22 @@ async def forward(request: Request, transport: HttpsTransport, credentials: Mapp
     returned = {name: reply.headers[name] for name in RETURNED if name in reply.headers}
     content_type = reply.headers.get("content-type", "application/json")
     return Response(reply.status, reply.body, content_type, returned | NOT_A_PAGE)
+
+
+async def send_object(
+    transport: HttpsTransport, credentials: Mapping[str, str], method: str, path: str, body: bytes, media_type: str
+) -> Object:
+    """Returns the object with which the apiserver answers. Raises ApiError."""
+    headers = {"Accept": "application/json", **({"Content-Type": media_type} if body else {}), **credentials}
+    try:
+        reply = await transport.request(method, path, headers=headers, body=body)
+    except TransportError as error:
+        raise ServiceUnavailable(f"the apiserver does not answer: {error}") from error
+    is_json = "json" in reply.headers.get("content-type", "")
+    content: Object = orjson.loads(reply.body) if is_json else {"message": reply.body.decode(errors="replace")}
+    if reply.status >= HTTPStatus.MULTIPLE_CHOICES:
+        raise from_status(content, reply.status)
+    return content
 
 
 async def answer_why(request: Request, client: Client) -> Response:
