@@ -16,3 +16,11 @@ export function formatAge(since: string | undefined, nowMs: number): string {
   const years = Math.floor(days / 365);
   return years < 8 ? join(`${years}y`, days % 365, "d") : `${years}y`;
 }
+
+const SECONDS: Record<string, number> = { s: 1, m: 60, h: 3600, d: 86_400, y: 365 * 86_400 };
+
+/** Returns the seconds of such a text, or undefined for any other one. */
+export function parseAge(text: string): number | undefined {
+  if (!/^(\d+[smhdy])+$/.test(text)) return undefined;
+  return [...text.matchAll(/(\d+)(\D)/g)].reduce((sum, [, count, unit = ""]) => sum + Number(count) * (SECONDS[unit] ?? 0), 0);
+}

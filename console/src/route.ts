@@ -30,11 +30,20 @@ export function parseRoute(hash: string): Route {
   const [first = "", group = "", plural = "", namespace = "", name = "", tab = "", ...options] = hash
     .replace(/^#\/?/, "")
     .split("/")
-    .map(decodeURIComponent);
+    .map(decodeWord);
   const place = { group: group === "core" ? "" : group, plural, namespace: namespace === "-" ? "" : namespace, name, tab, options };
   if (first === "create" || first === "start-order") return { page: first, ...place };
   if (first !== "types") return { page: "overview", ...place };
   return { page: name ? "object" : plural ? "list" : "types", ...place };
+}
+
+/** Users also type addresses. A % that begins no valid escape stands for itself. */
+function decodeWord(word: string): string {
+  try {
+    return decodeURIComponent(word);
+  } catch {
+    return word;
+  }
 }
 
 export type TypeName = Pick<ResourceType, "group" | "plural">;
@@ -48,7 +57,8 @@ export function linkToObject(type: TypeName, namespace: string | undefined, name
   return `${linkToType(type)}/${words.map(encodeURIComponent).join("/")}`;
 }
 
-export const PODS: TypeName = { group: "", plural: "pods" };
+export const PODS = { group: "", plural: "pods", namespaced: true };
+export const EVENTS = { group: "", version: "v1", plural: "events", namespaced: true };
 export const NODES: TypeName = { group: "", plural: "nodes" };
 export const SERVICES: TypeName = { group: "", plural: "services" };
 export const DEPLOYMENTS: TypeName = { group: "apps", plural: "deployments" };

@@ -1,4 +1,4 @@
-/** Label selectors. */
+/** Label and field selectors. */
 
 type Labels = Record<string, string>;
 
@@ -15,6 +15,9 @@ export function formatSelector({ matchLabels = {}, matchExpressions = [] }: Sele
   });
   return [...Object.entries(matchLabels).map(([key, value]) => `${key}=${value}`), ...expressions].join(",");
 }
+
+/** Returns the encoded parameter `fieldSelector` for one value. Names of roles, for example, can contain `=` and `,`. */
+export const matchField = (field: string, value: string) => encodeURIComponent(`${field}=${value.replace(/[\\,=]/g, "\\$&")}`);
 
 export function isSelected({ matchLabels = {}, matchExpressions = [] }: Selector, labels: Labels = {}): boolean {
   return (

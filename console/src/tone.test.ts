@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { toneOfPod, toneOfStatus } from "./tone";
+import { toneOfCondition, toneOfPod, toneOfStatus } from "./tone";
 
 test.each([
   ["Running", "good"],
@@ -12,6 +12,18 @@ test.each([
   ["Completed", "idle"],
   ["ClusterIP", null],
 ])("%s is %s", (status, tone) => expect(toneOfStatus(status)).toBe(tone));
+
+test.each([
+  ["Ready", "True", "good"],
+  ["NotReady", "True", "busy"],
+  ["NoError", "True", "good"],
+  ["Degraded", "True", "bad"],
+  ["Degraded", "False", "good"],
+  ["DisruptionAllowed", "False", "busy"],
+  ["DisruptionTarget", "True", "busy"],
+  ["MemoryPressure", "Unknown", "bad"],
+  ["OnFire", "True", "idle"],
+])("the condition %s=%s is %s", (type, status, tone) => expect(toneOfCondition({ type, status })).toBe(tone));
 
 test("a running pod is good only if all its containers are ready", () => {
   expect(toneOfPod("2/2", "Running")).toBe("good");

@@ -5,7 +5,9 @@ import { request } from "./session";
 export interface ResourceType {
   /** Empty for the core group. */
   group: string;
+  /** The preferred one of `versions`. */
   version: string;
+  versions: string[];
   plural: string;
   kind: string;
   namespaced: boolean;
@@ -47,11 +49,13 @@ export function readTypes(document: DiscoveredGroups): ResourceType[] {
     const group = metadata?.name ?? "";
     for (const { version, resources } of versions) {
       for (const found of resources ?? []) {
-        const isKnown = types.some((type) => type.group === group && type.plural === found.resource);
-        if (isKnown || !found.verbs.includes("list")) continue;
+        const known = types.find((type) => type.group === group && type.plural === found.resource);
+        known?.versions.push(version);
+        if (known || !found.verbs.includes("list")) continue;
         types.push({
           group,
           version,
+          versions: [version],
           plural: found.resource,
           kind: found.responseKind.kind,
           namespaced: found.scope === "Namespaced",
@@ -79,6 +83,8 @@ export function findKind(types: ResourceType[], apiVersion: string, kind: string
 
 /** Returns whether users have added the type. Kubernetes' own groups have no dot, or end in k8s.io. */
 export const isCustom = ({ group }: ResourceType) => group.includes(".") && !group.endsWith(".k8s.io");
+
+export const isEvent = ({ group, plural }: ResourceType) => plural === "events" && ["", "events.k8s.io"].includes(group);
 
 /** Returns `NetworkPolicies` for `NetworkPolicy`. */
 export function nameOfMany(kind: string): string {

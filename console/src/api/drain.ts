@@ -21,12 +21,20 @@ export function describeLoss(pod: KubeObject): string {
   return pod.spec.volumes?.some((volume: { emptyDir?: object }) => volume.emptyDir) ? "its emptyDir volumes are deleted" : "";
 }
 
+export interface Drained {
+  evicted: string[];
+  /** Pods that have come to the node during the drain. They tolerate the cordon, or name the node. */
+  arrived: string[];
+}
+
+const nameOf = ({ metadata }: KubeObject) => `${metadata.namespace}/${metadata.name}`;
+
 /**
  * Cordons the node, evicts its pods, and returns when they have ended. Throws ApiError, and Error also if `signal` aborts.
  * @param acceptsLoss whether the user accepts what `describeLoss` returns.
  * @param report receives a line for each remaining pod.
  */
-export async function drain(node: string, acceptsLoss: boolean, signal: AbortSignal, report: (lines: string[]) => void) {
+export async function drain(node: string, acceptsLoss: boolean, signal: AbortSignal, report: (lines: string[]) => void): Promise<Drained> {
   const list = async (): Promise<KubeObject[]> => (await request(pathOfPodsOn(node))).items.filter(mustLeave);
   await cordon(node, true);
   let pods = await list();
@@ -34,12 +42,16 @@ export async function drain(node: string, acceptsLoss: boolean, signal: AbortSig
   if (lost && !acceptsLoss) throw new Error(`The node is cordoned, but ${lost.metadata.name} stays: ${describeLoss(lost)}.`);
   // A replacement that tolerates the cordon can get the same node. Evicting it too would never end.
   const uids = new Set(pods.map((pod) => pod.metadata.uid));
+  const drained: Drained = { evicted: pods.map(nameOf), arrived: [] };
   while (pods.length) {
     signal.throwIfAborted();
-    report(await Promise.all(pods.map(async (pod) => `${pod.metadata.name}: ${await evict(pod)}`)));
+    report(await Promise.all(pods.map(async (pod) => `${nameOf(pod)}: ${await evict(pod)}`)));
     await new Promise((resume) => setTimeout(resume, PAUSE_MS));
-    pods = (await list()).filter((pod) => uids.has(pod.metadata.uid));
+    const present = await list();
+    pods = present.filter((pod) => uids.has(pod.metadata.uid));
+    drained.arrived = present.filter((pod) => !uids.has(pod.metadata.uid)).map(nameOf);
   }
+  return drained;
 }
 
 /** Returns why the pod still exists. */
@@ -50,7 +62,8 @@ async function evict({ metadata: { name, namespace, uid, deletionTimestamp } }: 
     if (!deletionTimestamp) await request(path, { method: "POST", body: JSON.stringify(body) });
   } catch (error) {
     if (!(error instanceof ApiError) || ![404, 409, 429].includes(error.status)) throw error;
-    if (error.status === 429) return error.message;
+    // Only the cause names the budget.
+    if (error.status === 429) return [error.message, ...error.causes.map(({ message }) => message)].join(" ");
   }
   return "ending";
 }

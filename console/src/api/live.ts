@@ -6,7 +6,8 @@
  * Watches use WebSockets, since browsers open only 6 other connections to one server. Events there contain complete
  * objects. A list with the server's columns (a Table) therefore reads the Table again after a change.
  *
- * If the server does not answer, a list keeps its latest objects and tries again.
+ * If the server does not answer, a list keeps its latest objects and tries again. It also repeats a refused request,
+ * because an administrator can grant the permission.
  */
 
 import type { KubeObject, Row, Table } from "./objects";
@@ -33,8 +34,8 @@ const RETRY_MS = 1000;
 const RETRY_MS_MAX = 5000;
 /** Changes within this time are displayed together. */
 const GATHER_MS = 100;
-/** The page spends at most a fifth of its time with reading a Table again. */
-const REST_FACTOR = 4;
+/** The page spends at most a fifth of its time with reading an answer again. */
+export const REST_FACTOR = 4;
 
 /** Calls `onChange` with the objects at a path, now and after each change, until the returned function is called. */
 export function followObjects<T extends KubeObject>(path: string, onChange: (listing: Listing<T>) => void): () => void {
@@ -90,19 +91,19 @@ export function followTable(path: string, onChange: (listing: Listing<Row>) => v
 }
 
 /** The lists that wait for an answer of the server after a failure. */
-const waiting = new Set<Source>();
-let onOutage: (isOut: boolean) => void = () => {};
+const waiting = new Map<Source, ApiError>();
+let onOutage: (failure: ApiError | undefined) => void = () => {};
 
-/** Calls the function when the server no longer answers, and when it answers again. */
-export function watchOutages(listener: (isOut: boolean) => void) {
+/** Calls the function with the failure when the server no longer answers, and without one when it answers again. */
+export function watchOutages(listener: typeof onOutage) {
   onOutage = listener;
-  listener(waiting.size > 0);
+  listener([...waiting.values()].at(-1));
 }
 
-function noteAnswer(source: Source, hasAnswered: boolean) {
-  if (hasAnswered) waiting.delete(source);
-  else waiting.add(source);
-  onOutage(waiting.size > 0);
+function noteAnswer(source: Source, failure?: ApiError) {
+  waiting.delete(source);
+  if (failure) waiting.set(source, failure);
+  onOutage([...waiting.values()].at(-1));
 }
 
 interface Source {
@@ -127,7 +128,7 @@ function follow(path: string, source: Source): () => void {
       if (isStopped) return;
       isLoading = false;
       retryMs = RETRY_MS;
-      noteAnswer(source, true);
+      noteAnswer(source);
       source.publish({ isLoading });
       watch(version);
     } catch (error) {
@@ -138,9 +139,9 @@ function follow(path: string, source: Source): () => void {
   function fail(error: unknown) {
     if (isStopped) return;
     if (!(error instanceof ApiError)) throw error;
-    noteAnswer(source, error.isRefusal);
+    noteAnswer(source, error.isRefusal ? undefined : error);
     if (error.isRefusal) source.publish({ isLoading: false, error });
-    else restart();
+    restart();
   }
 
   function restart() {
@@ -156,7 +157,8 @@ function follow(path: string, source: Source): () => void {
     let isWaiting = false;
     opened.onmessage = (message: MessageEvent<string>) => {
       const event: WatchEvent = JSON.parse(message.data);
-      if (event.type === "BOOKMARK") return;
+      // A bookmark comes each minute. It renews the ages in the cells of a Table.
+      if (event.type === "BOOKMARK" && !source.refresh) return;
       if (event.type === "ERROR") return opened.close(); // the version is too old
       source.apply(event);
       if (isWaiting) return;
@@ -181,7 +183,7 @@ function follow(path: string, source: Source): () => void {
   start();
   return () => {
     isStopped = true;
-    noteAnswer(source, true);
+    noteAnswer(source);
     window.clearTimeout(timer);
     socket?.close();
   };

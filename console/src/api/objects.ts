@@ -29,8 +29,13 @@ export interface Condition {
   lastTransitionTime?: string;
 }
 
+type Reference = Partial<Record<"apiVersion" | "kind" | "name" | "namespace", string>>;
+
+/** The group events.k8s.io has the fields `regarding` and `deprecatedLastTimestamp`. */
 export interface EventObject extends KubeObject {
-  involvedObject: { kind: string; name: string; namespace?: string; uid?: string };
+  involvedObject?: Reference;
+  regarding?: Reference;
+  deprecatedLastTimestamp?: string;
   type?: string;
   reason?: string;
   message?: string;
@@ -69,6 +74,7 @@ export function eventTime(event: EventObject): string {
   return (
     event.series?.lastObservedTime ??
     event.lastTimestamp ??
+    event.deprecatedLastTimestamp ??
     event.eventTime ??
     event.firstTimestamp ??
     event.metadata.creationTimestamp ??

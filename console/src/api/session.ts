@@ -28,6 +28,11 @@ export class ApiError extends Error {
     super(message);
   }
 
+  /** True if the request has not reached `kfs console`. */
+  get isConsoleDown(): boolean {
+    return this.status === 0;
+  }
+
   /** True if repeating the request does not help. */
   get isRefusal(): boolean {
     return this.status >= 400 && this.status < 500 && this.status !== 429;
@@ -35,7 +40,7 @@ export class ApiError extends Error {
 }
 
 const STORED = "kfs-session";
-const NO_ANSWER = "`kfs console` does not answer. Start it again in your terminal.";
+const NO_ANSWER = "The command `kfs console` does not answer. Start it again in your terminal, and open the address that it prints.";
 /** Chromium fails requests when an address of the machine changes, for example at the start of a container. */
 const ATTEMPTS_MAX = 4;
 const RETRY_MS = 250;
@@ -60,7 +65,7 @@ export async function signInWithAddress(): Promise<void> {
   const key = location.hash.startsWith("#key=") ? location.hash.slice("#key=".length) : "";
   if (!key) return;
   history.replaceState(null, "", "/");
-  storeSession(null);
+  await signOut();
   // The key works once, so a repeated request does no harm.
   storeSession(await read(await send("/console/session", { method: "POST", body: key }, true)));
 }
@@ -73,10 +78,14 @@ export async function signInWithToken(token: string): Promise<void> {
   storeSession({ token, server: session?.server ?? "", namespace: "default" });
 }
 
-export function signOut(message = "") {
-  // The gateway forgets the tokens of an OpenID provider. Users need not wait for this.
-  const headers = { Authorization: `Bearer ${session?.token}` };
-  fetch("/console/openid/end", { method: "POST", headers, keepalive: true }).catch(() => {});
+/** Ends the session at the gateway, so that its token is worthless, and then in this tab. */
+export async function signOut(message = ""): Promise<void> {
+  const ended = session;
+  if (!ended) return;
+  const headers = { Authorization: `Bearer ${ended.token}` };
+  // A gateway that does not answer has stopped, and all its sessions with it.
+  await send("/console/openid/end", { method: "POST", headers, keepalive: true }, true).catch(() => {});
+  if (session !== ended) return;
   storeSession(null);
   onSignOut(message);
 }
@@ -103,7 +112,7 @@ export async function request(path: string, options: Options = {}): Promise<any>
   const response = await send(path, { method: options.method, headers, body: options.body });
   // A late answer to the request of an earlier session must not end the present one.
   if (response.status === 401 && session && session === sender) {
-    signOut("The cluster no longer accepts your credentials. Sign in again.");
+    await signOut("The cluster no longer accepts your credentials. Sign in again.");
   }
   return read(response);
 }

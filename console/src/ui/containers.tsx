@@ -8,14 +8,23 @@ interface Props {
   onChange(name: string): void;
 }
 
-export function ContainerChoice({ pod, value, onChange }: Props) {
+function listNames(pod: KubeObject): string[] {
   const { containers, initContainers = [], ephemeralContainers = [] } = pod.spec;
-  const names = [...containers, ...initContainers, ...ephemeralContainers].map(({ name }: { name: string }) => name);
+  return [...containers, ...initContainers, ...ephemeralContainers].map(({ name }: { name: string }) => name);
+}
+
+/** Returns the container that kubectl selects: the one in the annotation if it exists, or the first one. */
+export function findDefaultContainer(pod: KubeObject): string {
+  const wanted = pod.metadata.annotations?.["kubectl.kubernetes.io/default-container"];
+  return listNames(pod).find((name) => name === wanted) ?? pod.spec.containers[0].name;
+}
+
+export function ContainerChoice({ pod, value, onChange }: Props) {
   return (
     <label>
       Container
       <select value={value} onChange={(event) => onChange(event.currentTarget.value)}>
-        {names.map((name) => (
+        {listNames(pod).map((name) => (
           <option key={name}>{name}</option>
         ))}
       </select>

@@ -6,15 +6,18 @@ import { Failure } from "./parts";
 
 interface Props {
   title: string;
-  action: string;
+  /** Without one, the dialog only reports something. */
+  action?: string;
   isDangerous?: boolean;
   /** Runs the action. An error stays visible in the dialog. */
-  onConfirm(): Promise<void>;
+  onConfirm?(): Promise<void>;
+  /** True if the caller replaces the dialog with the result of the action. */
+  staysOpen?: boolean;
   onClose(): void;
   children: ComponentChildren;
 }
 
-export function Dialog({ title, action, isDangerous, onConfirm, onClose, children }: Props) {
+export function Dialog({ title, action, isDangerous, onConfirm, staysOpen, onClose, children }: Props) {
   const element = useRef<HTMLDialogElement>(null);
   const [failure, setFailure] = useState("");
   const [isBusy, setIsBusy] = useState(false);
@@ -23,9 +26,10 @@ export function Dialog({ title, action, isDangerous, onConfirm, onClose, childre
   async function confirm(event: Event) {
     event.preventDefault();
     setIsBusy(true);
+    setFailure("");
     try {
-      await onConfirm();
-      onClose();
+      await onConfirm?.();
+      if (!staysOpen) onClose();
     } catch (error) {
       setFailure((error as Error).message);
       setIsBusy(false);
@@ -40,11 +44,13 @@ export function Dialog({ title, action, isDangerous, onConfirm, onClose, childre
         {failure && <Failure message={failure} />}
         <div class="actions">
           <button type="button" onClick={onClose}>
-            Cancel
+            {action ? "Cancel" : "Close"}
           </button>
-          <button type="submit" class={isDangerous ? "danger" : "primary"} disabled={isBusy}>
-            {action}
-          </button>
+          {action && (
+            <button type="submit" class={isDangerous ? "danger" : "primary"} disabled={isBusy}>
+              {action}
+            </button>
+          )}
         </div>
       </form>
     </dialog>

@@ -1,15 +1,16 @@
 /** Creates objects from YAML, like `kubectl create`. A text can contain several documents. */
 
 import { useState } from "preact/hooks";
-import type { Document } from "yaml";
-import { type ResourceType, fetchTypes, findKind, pathOf } from "../api/discovery";
-import type { KubeObject } from "../api/objects";
-import { ApiError, request } from "../api/session";
+import { type ResourceType, fetchTypes, findKind } from "../api/discovery";
+import { ApiError } from "../api/session";
+import { createFromText } from "../api/texts";
 import { useCluster } from "../cluster";
+import { useDraft } from "../drafts";
 import { linkToObject } from "../route";
 import { Editor } from "../ui/editor";
+import { type Entry, findDefinedKinds, findObjects } from "../yaml/entries";
 import { exampleOf } from "../yaml/examples";
-import { type Problem, findLine, locateError, parseText } from "../yaml/problems";
+import { type Problem, locateError, parseText } from "../yaml/problems";
 
 const WEB = [
   { group: "apps", version: "v1", kind: "Deployment" },
@@ -21,26 +22,11 @@ const WEB = [
 const DEFINITION_ATTEMPTS_MAX = 50;
 const DEFINITION_PAUSE_MS = 200;
 
-/** One object of the text. `place` is its path in the document, which is empty unless the document is a list. */
-interface Entry {
-  object: KubeObject;
-  document: Document;
-  place: (string | number)[];
+interface Draft {
+  text: string;
+  /** Links to the created objects, by the keys of their entries. A corrected text may contain them again. */
+  created: Map<string, string>;
 }
-
-/** Returns all objects. A document can be a list of them, as `kubectl get -o yaml` prints it. */
-export function findObjects(documents: Document[]): Entry[] {
-  return documents.flatMap((document): Entry[] => {
-    const object = document.toJS();
-    if (!object?.kind?.endsWith("List") || !Array.isArray(object.items)) return [{ object, document, place: [] }];
-    return object.items.map((item: KubeObject, index: number) => ({ object: item, document, place: ["items", index] }));
-  });
-}
-
-const isDefinitionOf = (object: unknown, kind: string) => {
-  const { kind: own, spec } = (object ?? {}) as { kind?: string; spec?: { names?: { kind?: string } } };
-  return own === "CustomResourceDefinition" && spec?.names?.kind === kind;
-};
 
 /** Reads the types again. The cluster needs a moment until it serves a type that the same text has defined. */
 async function findNewKind(version: string, kind: string, isDefinedHere: boolean): Promise<ResourceType | undefined> {
@@ -55,50 +41,48 @@ async function findNewKind(version: string, kind: string, isDefinedHere: boolean
 /** `wanted` is the type whose example the page shows first. */
 export function Create({ wanted }: { wanted: ResourceType | undefined }) {
   const { types, namespace } = useCluster();
-  const [text, setText] = useState(() => (wanted ? exampleOf(wanted) : WEB));
+  const [draft, setDraft] = useDraft<Draft>(`create ${wanted?.group} ${wanted?.plural}`);
+  const { text, created } = draft ?? { text: wanted ? exampleOf(wanted) : WEB, created: new Map<string, string>() };
   const [problems, setProblems] = useState<Problem[]>([]);
-  /** Links to the created objects, with their texts. A corrected text may contain them again. */
-  const [created, setCreated] = useState<Map<string, string>>(new Map());
+  const [isCreating, setIsCreating] = useState(false);
+
+  /** Returns the link to the new object. Throws ApiError. */
+  async function createObject(entry: Entry, isDefinedHere: boolean): Promise<string> {
+    const { apiVersion, kind } = entry;
+    if (!apiVersion || !kind) throw new ApiError(400, "An object needs the fields apiVersion and kind.");
+    const reject = (field: string) => new ApiError(404, "", "", [{ field, message: `The cluster does not know ${apiVersion} ${kind}.` }]);
+    const type = findKind(types, apiVersion, kind) ?? (await findNewKind(apiVersion, kind, isDefinedHere));
+    if (!type) throw reject("kind");
+    const version = apiVersion.slice(apiVersion.indexOf("/") + 1);
+    if (!type.versions.includes(version)) throw reject("apiVersion");
+    const place = type.namespaced ? entry.namespace || namespace || "default" : "";
+    return linkToObject(type, place, await createFromText({ ...type, version }, place, entry.text, entry.item));
+  }
 
   async function create(event: Event) {
     event.preventDefault();
     const { documents, lines, problems: found } = parseText(text);
-    if (!documents.length) found.push({ line: 1, message: "The text contains no object." });
+    const entries = found.length ? [] : findObjects(documents);
+    if (!found.length && !entries.length) found.push({ line: 1, message: "The list contains no object." });
     setProblems(found);
     if (found.length) return;
-    const [done, page] = [new Map(created), location.hash];
-    const entries = findObjects(documents);
-    for (const { object, document, place: inDocument } of entries) {
-      const content = JSON.stringify(object);
-      if (done.has(content)) continue;
-      const [version, kind] = [object?.apiVersion ?? "", object?.kind ?? ""];
-      const isDefinedHere = entries.some(({ object }) => isDefinitionOf(object, kind));
-      const type = findKind(types, version, kind) ?? (await findNewKind(version, kind, isDefinedHere));
-      if (!type) {
-        const wanted = object?.kind ? `${object.apiVersion} ${object.kind}` : "an object without kind";
-        setProblems([{ line: findLine(document, lines, inDocument), message: `The cluster does not know ${wanted}.` }]);
-        return;
-      }
-      const place = type.namespaced ? (object.metadata?.namespace ?? (namespace || "default")) : "";
+    const [done, page, defined] = [new Map(created), location.hash, findDefinedKinds(entries)];
+    setIsCreating(true);
+    for (const entry of entries.filter(({ key }) => !done.has(key))) {
       try {
-        const path = `${pathOf(type, place)}?fieldValidation=Strict`;
-        const answer = await request(path, { method: "POST", body: content });
-        done.set(content, linkToObject(type, place, answer.metadata.name));
-        setCreated(new Map(done));
+        done.set(entry.key, await createObject(entry, defined.some(({ kind }) => kind === entry.kind)));
+        setDraft({ text, created: new Map(done) });
       } catch (error) {
+        setIsCreating(false);
         if (!(error instanceof ApiError)) throw error;
-        setProblems(locateError(error, document, lines, inDocument));
+        setProblems(locateError(error, entry.document, lines, entry.item === undefined ? [] : ["items", entry.item]));
         return;
       }
     }
-    // The next page reads the types once, so the cluster must serve the new ones by then.
-    for (const { object } of entries) {
-      if (object.kind !== "CustomResourceDefinition") continue;
-      const { group, names, versions } = object.spec;
-      const served = versions.find((version: { served: boolean }) => version.served);
-      // The objects exist even if this request fails.
-      if (served) await findNewKind(`${group}/${served.name}`, names.kind, true).catch(() => {});
-    }
+    // The next page reads the types once, so the cluster must serve the new ones by then. The objects exist even if this fails.
+    for (const { apiVersion, kind } of defined) await findNewKind(apiVersion, kind, true).catch(() => {});
+    // The form stays disabled until the next page replaces it.
+    setDraft(undefined);
     if (location.hash === page) location.hash = [...done.values()][0] ?? "";
   }
 
@@ -108,10 +92,20 @@ export function Create({ wanted }: { wanted: ResourceType | undefined }) {
         <h1>Create</h1>
         <span class="quiet">in the namespace {namespace || "default"}, if the text names no other</span>
       </div>
-      <Editor text={text} problems={problems} onChange={setText} />
+      <Editor text={text} problems={problems} isReadOnly={isCreating} onChange={(edited) => setDraft({ text: edited, created })} />
       <div class="actions">
-        <button type="submit" class="primary">
+        <button type="submit" class="primary" disabled={isCreating}>
           Create
+        </button>
+        <button
+          type="button"
+          disabled={!draft || isCreating}
+          onClick={() => {
+            setDraft(undefined);
+            setProblems([]);
+          }}
+        >
+          Discard
         </button>
         {created.size > 0 && (
           <span role="status">

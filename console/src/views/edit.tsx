@@ -5,113 +5,152 @@
  * text would move the cursor and end the selection, so that the next key would change another place.
  */
 
-import { useState } from "preact/hooks";
-import { stringify } from "yaml";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { type ResourceType, pathOf } from "../api/discovery";
+import { useAnswer } from "../api/hooks";
 import type { KubeObject } from "../api/objects";
-import { ApiError, patch, request } from "../api/session";
+import { ApiError } from "../api/session";
+import { type Conflict, type ObjectText, fetchText, saveText } from "../api/texts";
+import { useDraft } from "../drafts";
 import { Editor } from "../ui/editor";
-import { type Content, applyChanges, findChanges, findConflicts, withoutServerFields } from "../yaml/changes";
-import { DIALECT } from "../yaml/dialect";
-import { type Problem, locateError, parseText } from "../yaml/problems";
+import { Failure, Loading } from "../ui/parts";
+import { type Problem, findLine, locateError, parseText } from "../yaml/problems";
 
-/** Controllers can write an object several times in a row. */
-const ATTEMPTS_MAX = 20;
+const ONLY_ONE = "The editor saves only this object. Move the others to the page Create.";
 
-/** Returns the YAML in the usual order, without the managed fields, which no user reads. */
-export function formatObject(object: KubeObject): string {
-  const { name, namespace, labels, annotations, managedFields: _, ...others } = object.metadata;
-  const { apiVersion, kind, metadata: __, status, ...rest } = object;
-  const metadata = { name, namespace, labels, annotations, ...others };
-  return stringify({ apiVersion, kind, metadata, ...rest, status }, { ...DIALECT, lineWidth: 0 });
+interface Draft {
+  original: ObjectText;
+  text: string;
 }
 
-const versionOf = (object: KubeObject) => Number(object.metadata.resourceVersion);
+/** Removes the status and the resourceVersion, whose changes do not concern the user's edit. */
+const withoutState = ({ text }: ObjectText) => text.replace(/^status:.*\n( .*\n|\n)*|^ {2}resourceVersion:.*\n/gm, "");
 
-export function EditObject({ type, object: watched }: { type: ResourceType; object: KubeObject }) {
-  // The answer to a request can be newer than the latest event of the watch.
-  const [answered, setAnswered] = useState(watched);
-  const object = versionOf(answered) > versionOf(watched) ? answered : watched;
-  const [base, setBase] = useState(object);
-  const [text, setText] = useState(() => formatObject(object));
+export function EditObject({ type, object: { metadata } }: { type: ResourceType; object: KubeObject }) {
+  const path = pathOf(type, metadata.namespace, metadata.name);
+  const { answer, error } = useAnswer(() => fetchText(path), [metadata.resourceVersion]);
+  const [draft] = useDraft<Draft>(path);
+  const fetched = answer ?? draft?.original;
+  if (!fetched) return error ? <Failure message={error.message} /> : <Loading />;
+  return <EditText type={type} path={path} fetched={fetched} />;
+}
+
+function EditText({ type, path, fetched }: { type: ResourceType; path: string; fetched: ObjectText }) {
+  const [draft, setDraft] = useDraft<Draft>(path);
+  /** The text that stays since the user has entered the editor. */
+  const [held, setHeld] = useState(draft?.original);
   const [problems, setProblems] = useState<Problem[]>([]);
+  const [conflicts, setConflicts] = useState<Conflict[]>([]);
   const [message, setMessage] = useState("");
-  const [isEntered, setIsEntered] = useState(false);
   const [isSaving, setIsSaving] = useState(false);
-  const isEdited = text !== formatObject(base);
-  const isOutdated = object.metadata.resourceVersion !== base.metadata.resourceVersion;
-  if (isOutdated && !isEntered && !isEdited) load(object);
-  const editable = (content: object) => withoutServerFields(content as Content, type.subresources.includes("status"));
-  const theirChanges = isOutdated ? findChanges(editable(base), editable(object)) : {};
+  const original = held ?? fetched;
+  const text = draft?.text ?? original.text;
+  // The answer to a save can be newer than the latest event of the watch.
+  const isOutdated = Number(fetched.version) > Number(original.version);
+  const hasOtherEdit = isOutdated && withoutState(fetched) !== withoutState(original);
 
-  function load(latest: KubeObject) {
-    setBase(latest);
-    setText(formatObject(latest));
+  function load(loaded: ObjectText, report = "") {
+    setHeld(loaded);
+    setDraft(undefined);
     setProblems([]);
+    setConflicts([]);
+    setMessage(report);
   }
 
   function change(edited: string) {
-    setText(edited);
+    setHeld(original);
+    setDraft(edited === original.text ? undefined : { original, text: edited });
     setMessage("");
   }
 
-  async function save(event: Event) {
-    event.preventDefault();
+  async function save(accepted: Conflict[]) {
     setMessage("");
     const { documents, lines, problems: found } = parseText(text);
+    const [parsed, another] = documents;
+    if (another) found.push({ line: findLine(another.document, lines, []), message: ONLY_ONE });
     setProblems(found);
-    const [document] = documents;
-    if (found.length || !document) return;
-    const changes = findChanges(editable(base), editable(document.toJS()));
+    if (found.length || !parsed) return;
     setIsSaving(true);
     try {
-      await send(changes, object, ATTEMPTS_MAX);
+      const answer = await saveText(type, path, { original: original.text, edited: parsed.text, accepted });
+      if ("conflicts" in answer) setConflicts(answer.conflicts);
+      else load(answer, `Saved. ${answer.note}`);
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
-      setProblems(locateError(error, document, lines));
+      setProblems(locateError(error, parsed.document, lines));
     } finally {
       setIsSaving(false);
     }
   }
 
-  /** Saves the changes unless they conflict with `latest`. If the server has a newer object, repeats with that one. */
-  async function send(changes: Content, latest: KubeObject, attempts: number): Promise<void> {
-    const conflicts = findConflicts(changes, findChanges(editable(base), editable(latest)));
-    if (conflicts.length) {
-      setAnswered(latest);
-      setBase(latest);
-      setText(formatObject(applyChanges({ ...latest }, changes) as unknown as KubeObject));
-      setMessage(`Another client has changed ${conflicts.join(", ")} since you began. Save again to keep your values.`);
-      return;
-    }
-    const { namespace, name, resourceVersion } = latest.metadata;
-    const path = pathOf(type, namespace, name);
-    const metadata = { ...(changes.metadata as Content), resourceVersion };
-    try {
-      const saved = await patch(`${path}?fieldValidation=Strict`, { ...changes, metadata });
-      setAnswered(saved);
-      load(saved);
-      setMessage("Saved.");
-    } catch (error) {
-      if (!(error instanceof ApiError) || error.reason !== "Conflict" || attempts <= 1) throw error;
-      await send(changes, await request(path), attempts - 1);
-    }
-  }
-
   return (
-    <form onSubmit={save}>
-      <Editor text={text} problems={problems} isReadOnly={isSaving} onChange={change} onFocus={() => setIsEntered(true)} />
+    <form
+      onSubmit={(event) => {
+        event.preventDefault();
+        save([]);
+      }}
+    >
+      {draft && conflicts.length > 0 && <Conflicts conflicts={conflicts} isSaving={isSaving} onAccept={() => save(conflicts)} />}
+      <Editor text={text} problems={problems} isReadOnly={isSaving} onChange={change} onFocus={() => setHeld(original)} />
       <div class="actions">
-        <button type="submit" class="primary" disabled={!isEdited || isSaving}>
+        <button type="submit" class="primary" disabled={!draft || isSaving}>
           Save
         </button>
-        <button type="button" disabled={isSaving || !(isEdited || isOutdated)} onClick={() => load(object)}>
-          {isOutdated && !isEdited ? "Show the latest version" : "Discard"}
+        <button type="button" disabled={isSaving || !(draft || isOutdated)} onClick={() => load(isOutdated ? fetched : original)}>
+          {isOutdated && !draft ? "Show the latest version" : "Discard"}
         </button>
         <span role="status">
-          {message || (Object.keys(theirChanges).length > 0 && "Another client has changed this object since you began.")}
+          {message || (hasOtherEdit && "Another client has changed this object since you began.")}
         </span>
       </div>
     </form>
+  );
+}
+
+function Conflicts({ conflicts, isSaving, onAccept }: { conflicts: Conflict[]; isSaving: boolean; onAccept(): void }) {
+  useLayoutEffect(() => window.scrollTo(0, 0), [conflicts]);
+  const isReplaced = conflicts.some(({ field }) => field === "metadata.uid");
+  return (
+    <section class="panel conflicts" role="alert" aria-label="Conflicts">
+      <h2>Not saved: another client has {isReplaced ? "replaced this object" : "changed the same fields"}</h2>
+      {conflicts.map(({ field, edited, latest }) => (
+        <div key={field} class="versions">
+          <code>{field}</code>
+          <Version title="Yours" text={edited} />
+          <Version title="In the cluster" text={latest} />
+        </div>
+      ))}
+      <div class="actions">
+        {/* This button can appear below the pointer during a double click on Save. */}
+        <button type="button" class="danger" disabled={isSaving} onClick={({ detail }) => detail < 2 && onAccept()}>
+          Save with my values
+        </button>
+        <span class="quiet">The other changes in the cluster stay. To keep its value of a field, copy it into your text.</span>
+      </div>
+    </section>
+  );
+}
+
+const Version = ({ title, text }: { title: string; text: string }) => (
+  <figure>
+    <figcaption class="quiet">{title}</figcaption>
+    <pre>{text || <em>removed</em>}</pre>
+  </figure>
+);
+
+/** Shows the unsaved edit of an object that the page cannot show anymore, so that the user can copy it. */
+export function OrphanedDraft({ path }: { path: string }) {
+  const [draft, setDraft] = useDraft<Draft>(path);
+  if (!draft) return null;
+  return (
+    <>
+      <div class="actions">
+        <span>You have not saved this edit.</span>
+        <button type="button" onClick={() => setDraft(undefined)}>
+          Discard
+        </button>
+      </div>
+      <Editor text={draft.text} problems={[]} onChange={(text) => setDraft({ ...draft, text })} />
+    </>
   );
 }

@@ -7,6 +7,7 @@ import type { KubeObject } from "../api/objects";
 import { useCluster } from "../cluster";
 import { NODES, linkToObject } from "../route";
 import { type Fact, Facts, Panel, Words } from "../ui/parts";
+import { InvolvedObject } from "./involved";
 
 const showWords = (words: string[] | undefined) => Boolean(words?.length) && <Words words={words ?? []} />;
 
@@ -39,6 +40,8 @@ const OF_KIND: Record<string, (object: KubeObject) => Fact[]> = {
     ["Address", showWords(spec.clusterIPs) || spec.externalName],
     ["Ports", showWords(spec.ports?.map(({ port, protocol, targetPort }: Record<string, string>) => `${port}/${protocol} → ${targetPort}`))],
   ],
+  "v1 Event": (event) => [["Object", <InvolvedObject event={event} />]],
+  "events.k8s.io/v1 Event": (event) => [["Object", <InvolvedObject event={event} />]],
   "apps/v1 Deployment": ({ spec }) => [["Strategy", spec.strategy?.type]],
 };
 

@@ -1,13 +1,14 @@
 /** All objects of a type, with the columns of `kubectl get`. */
 
-import { formatAge } from "../age";
-import { type ResourceType, nameOfMany, pathOf } from "../api/discovery";
+import { formatAge, parseAge } from "../age";
+import { type ResourceType, isEvent, nameOfMany, pathOf } from "../api/discovery";
 import { useClock, useTable } from "../api/hooks";
-import type { Column, Row } from "../api/objects";
+import { type Column, type EventObject, type Row, eventTime } from "../api/objects";
 import { useCluster } from "../cluster";
 import { linkToCreate, linkToObject, usePageState, useScrollPosition } from "../route";
 import { Loading, Status } from "../ui/parts";
 import { VisibleRows } from "../ui/rows";
+import { InvolvedObject } from "./involved";
 import { formatUsage, useLatestUsage } from "./pods";
 import { Refused } from "./refused";
 import { MEASURES } from "./usage";
@@ -23,7 +24,8 @@ interface Shown {
 export function List({ type }: { type: ResourceType }) {
   const { namespace } = useCluster();
   const scope = type.namespaced ? namespace : "";
-  const listing = useTable(pathOf(type, scope));
+  // The cells of an event contain neither its exact time nor the type of its object.
+  const listing = useTable(`${pathOf(type, scope)}${isEvent(type) ? "?includeObject=Object" : ""}`);
   const [filter, setFilter] = usePageState("filter", "");
   const [sorted, setSorted] = usePageState("sorted", { index: -1, isDescending: false });
   useScrollPosition(!listing.isLoading);
@@ -31,16 +33,13 @@ export function List({ type }: { type: ResourceType }) {
   const isMeasured = type.group === "" && (type.plural === "pods" || type.plural === "nodes");
   const findUsage = useLatestUsage(type.plural === "pods" ? "pods" : "nodes");
   if (listing.isLoading) return <Loading />;
-  if (listing.error) return <Refused what={type.plural} error={listing.error} isClusterWide={!type.namespaced} />;
+  if (listing.error) return <Refused type={type} namespace={scope} error={listing.error} followsSelection />;
   const columns: Shown[] = (listing.table?.columnDefinitions ?? [])
     .map((column, index) => ({ column, index }))
     .filter(({ column }) => column.priority === 0 || column.name === "Node" || column.name === "IP");
-  const rows = sortRows(
-    listing.items.filter((row) => matches(row, filter)),
-    sorted.index,
-    sorted.isDescending,
-    listing.table?.columnDefinitions[sorted.index]?.name === "Age",
-  );
+  const matching = listing.items.filter((row) => matches(row, filter));
+  const order = columns.find(({ index }) => index === sorted.index);
+  const rows = order ? sortRows(type, matching, order, sorted.isDescending) : matching;
   const withNamespace = type.namespaced && !namespace;
   return (
     <>
@@ -71,7 +70,7 @@ export function List({ type }: { type: ResourceType }) {
           <table>
             <thead>
               <tr>
-                {withNamespace && <th class="optional">Namespace</th>}
+                {withNamespace && <th>Namespace</th>}
                 {columns.map(({ column, index }) => (
                   <th
                     key={column.name}
@@ -94,7 +93,7 @@ export function List({ type }: { type: ResourceType }) {
             <VisibleRows items={rows} columns={columns.length + Number(withNamespace) + (isMeasured ? MEASURES.length : 0)}>
               {(row) => (
                 <tr key={row.object.metadata.uid}>
-                  {withNamespace && <td class="quiet optional">{row.object.metadata.namespace}</td>}
+                  {withNamespace && <td class="quiet">{row.object.metadata.namespace}</td>}
                   {columns.map((shown) => (
                     <td key={shown.index}>{renderCell(type, row, shown, nowMs)}</td>
                   ))}
@@ -109,11 +108,19 @@ export function List({ type }: { type: ResourceType }) {
   );
 }
 
+/** Returns the time whose age a column shows, if the row contains it. The server's text would not advance. */
+function findTime(type: ResourceType, { object }: Row, column: Column): string | undefined {
+  if (isEvent(type) && column.name === "Last Seen") return eventTime(object as EventObject);
+  return column.name === "Age" ? object.metadata.creationTimestamp : undefined;
+}
+
 function renderCell(type: ResourceType, row: Row, { column, index }: Shown, nowMs: number) {
-  const { name, namespace, creationTimestamp } = row.object.metadata;
+  const { name, namespace } = row.object.metadata;
   const text = String(row.cells[index] ?? "");
   if (column.format === "name") return <a href={linkToObject(type, namespace, name)}>{text}</a>;
-  if (column.name === "Age" && creationTimestamp) return formatAge(creationTimestamp, nowMs);
+  if (isEvent(type) && column.name === "Object") return <InvolvedObject event={row.object as EventObject} text={text} />;
+  const time = findTime(type, row, column);
+  if (time) return formatAge(time, nowMs);
   return STATE_COLUMNS.includes(column.name) ? <Status text={text} /> : text;
 }
 
@@ -127,11 +134,14 @@ export function matches(row: Row, filter: string): boolean {
   return words.every((word) => text.includes(word));
 }
 
-export function sortRows(rows: Row[], index: number, isDescending: boolean, isAge: boolean): Row[] {
-  if (index < 0) return rows;
-  const keyOf = (row: Row) => (isAge ? (row.object.metadata.creationTimestamp ?? "") : String(row.cells[index] ?? ""));
+/** Sorts ages and durations by their length, and other texts as people read them: `2` comes before `10`. */
+function sortRows(type: ResourceType, rows: Row[], { column, index }: Shown, isDescending: boolean): Row[] {
+  const nowMs = Date.now();
+  const keyed = rows.map((row) => {
+    const [time, text] = [findTime(type, row, column), String(row.cells[index] ?? "")];
+    const seconds = time ? Math.max(0, Math.floor((nowMs - Date.parse(time)) / 1000)) : parseAge(text);
+    return { row, key: column.format === "name" ? text : String(seconds ?? text) };
+  });
   const compare = new Intl.Collator(undefined, { numeric: true }).compare;
-  // The youngest object has the latest time.
-  const direction = isDescending === isAge ? 1 : -1;
-  return [...rows].sort((one, other) => direction * compare(keyOf(one), keyOf(other)));
+  return keyed.sort((one, other) => (isDescending ? -1 : 1) * compare(one.key, other.key)).map(({ row }) => row);
 }

@@ -1,7 +1,7 @@
 /** What only nodes have: capacity, and the actions cordon and drain. */
 
 import { useEffect, useState } from "preact/hooks";
-import { cordon, describeLoss, drain, mustLeave, pathOfPodsOn } from "../api/drain";
+import { type Drained, cordon, describeLoss, drain, mustLeave, pathOfPodsOn } from "../api/drain";
 import { useObjects } from "../api/hooks";
 import { type KubeObject, isFinished } from "../api/objects";
 import { formatAmount, parseQuantity, sumRequests } from "../resources";
@@ -56,15 +56,18 @@ function Drain({ name, onClose }: { name: string; onClose(): void }) {
   const lost = useObjects(pathOfPodsOn(name)).items.filter(mustLeave).filter(describeLoss);
   const [acceptsLoss, setAcceptsLoss] = useState(false);
   const [remaining, setRemaining] = useState<string[]>([]);
+  const [drained, setDrained] = useState<Drained>();
   const [controller] = useState(() => new AbortController());
   useEffect(() => () => controller.abort(), []);
+  if (drained) return <DrainResult name={name} {...drained} onClose={onClose} />;
   return (
     <Dialog
       title={`Drain ${name}?`}
       action="Drain"
       isDangerous
       onClose={onClose}
-      onConfirm={() => drain(name, acceptsLoss, controller.signal, setRemaining)}
+      onConfirm={() => drain(name, acceptsLoss, controller.signal, setRemaining).then(setDrained)}
+      staysOpen
     >
       <p>
         This cordons the node and evicts its pods, except static pods and those of DaemonSets. Cancel stops the evictions, and the
@@ -84,6 +87,23 @@ function Drain({ name, onClose }: { name: string; onClose(): void }) {
           <strong>Waiting for:</strong>
           <Lines lines={remaining} />
         </div>
+      )}
+    </Dialog>
+  );
+}
+
+function DrainResult({ name, evicted, arrived, onClose }: Drained & { name: string; onClose(): void }) {
+  return (
+    <Dialog title={arrived.length ? `${name} is cordoned, but has new pods` : `${name} is drained`} onClose={onClose}>
+      <p role="status">
+        {evicted.length === 1 ? "1 pod was" : `${evicted.length} pods were`} evicted. The node stays cordoned until you select Uncordon.
+      </p>
+      {evicted.length > 0 && <Lines lines={evicted} />}
+      {arrived.length > 0 && (
+        <>
+          <p>These pods came during the drain, because they tolerate the cordon or name the node:</p>
+          <Lines lines={arrived} />
+        </>
       )}
     </Dialog>
   );

@@ -5,11 +5,11 @@ import { formatAge } from "../age";
 import { type ResourceType, nameOfMany, pathOf } from "../api/discovery";
 import { useClock, useObjects } from "../api/hooks";
 import { type EventObject, type KubeObject, eventTime } from "../api/objects";
-import { useCluster } from "../cluster";
-import { linkToObject, linkToType } from "../route";
+import { EVENTS, linkToObject, linkToType } from "../route";
+import { matchField } from "../selector";
 import { Loading, Status } from "../ui/parts";
 import { Actions } from "./actions";
-import { EditObject } from "./edit";
+import { EditObject, OrphanedDraft } from "./edit";
 import { Logs } from "./logs";
 import { Refused } from "./refused";
 import { Summary } from "./summary";
@@ -24,23 +24,34 @@ interface Props {
 }
 
 export function ObjectPage({ type, namespace, name, tab, options }: Props) {
-  const path = `${pathOf(type, namespace)}?fieldSelector=metadata.name%3D${encodeURIComponent(name)}`;
+  const path = `${pathOf(type, namespace)}?fieldSelector=${matchField("metadata.name", name)}`;
   const { items, isLoading, error } = useObjects(path);
   const [last, setLast] = useState<KubeObject>();
   const present = items[0];
   if (present && present !== last) setLast(present);
   if (isLoading) return <Loading />;
-  if (error) return <Refused what={type.plural} error={error} isClusterWide={!type.namespaced} />;
+  const draft = <OrphanedDraft path={pathOf(type, namespace, name)} />;
+  if (error) {
+    return (
+      <>
+        <Refused type={type} namespace={namespace} error={error} />
+        {draft}
+      </>
+    );
+  }
   // The object stays visible after its deletion, so that the user can read why.
   const object = present ?? last;
   if (!object) {
     return (
-      <section class="panel notice">
-        <h2>{name} does not exist</h2>
-        <p>
-          It may have been deleted. <a href={linkToType(type)}>Show all {type.plural}</a>
-        </p>
-      </section>
+      <>
+        <section class="panel notice">
+          <h2>{name} does not exist</h2>
+          <p>
+            It may have been deleted. <a href={linkToType(type)}>Show all {type.plural}</a>
+          </p>
+        </section>
+        {draft}
+      </>
     );
   }
   const isPod = type.group === "" && type.plural === "pods";
@@ -70,24 +81,22 @@ export function ObjectPage({ type, namespace, name, tab, options }: Props) {
           </a>
         ))}
       </nav>
-      {tab === "yaml" && <EditObject key={object.metadata.uid} type={type} object={complete} />}
+      {tab === "yaml" && <EditObject type={type} object={complete} />}
       {tab === "events" && <Events object={object} />}
       {tab === "logs" && <Logs key={[object.metadata.uid, ...options].join()} pod={object} options={options} />}
       {tab === "terminal" && <Terminal key={object.metadata.uid} pod={object} />}
-      {tab === "" && <Summary type={type} object={complete} />}
+      {tab === "" && <Summary key={object.metadata.uid} type={type} object={complete} />}
     </>
   );
 }
 
 function Events({ object }: { object: KubeObject }) {
   const { namespace = "", uid } = object.metadata;
-  const { types } = useCluster();
-  const events = types.find((type) => type.group === "" && type.plural === "events");
-  const path = events ? `${pathOf(events, namespace)}?fieldSelector=involvedObject.uid%3D${uid}` : null;
+  const path = `${pathOf(EVENTS, namespace)}?fieldSelector=${matchField("involvedObject.uid", uid)}`;
   const { items, isLoading, error } = useObjects<EventObject>(path);
   const nowMs = useClock(5);
   if (isLoading) return <Loading />;
-  if (error) return <Refused what="events" error={error} />;
+  if (error) return <Refused type={EVENTS} namespace={namespace} error={error} />;
   if (!items.length) return <p class="panel quiet empty">No events. The cluster keeps them for one hour.</p>;
   return (
     <div class="scroll">

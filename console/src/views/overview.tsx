@@ -20,7 +20,7 @@ export function Overview() {
   const pods = useTable(pathOf({ ...PODS, version: "v1" }, namespace));
   const deployments = useObjects(pathOf({ ...DEPLOYMENTS, version: "v1" }, namespace));
   if (pods.isLoading) return <Loading />;
-  if (pods.error) return <Refused what="pods" error={pods.error} />;
+  if (pods.error) return <Refused type={PODS} namespace={namespace} error={pods.error} followsSelection />;
   const shown = readPods(pods);
   const troubled = [...shown.filter(({ tone }) => tone === "bad"), ...shown.filter(({ tone }) => tone === "busy")];
   const isEmpty = shown.every((pod) => pod.namespace.startsWith("kube-"));

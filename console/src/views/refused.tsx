@@ -3,46 +3,55 @@
 import { useState } from "preact/hooks";
 import type { ApiError } from "../api/session";
 import { useCluster } from "../cluster";
+import { buildGrant } from "../grant";
+import type { TypeName } from "../route";
 
 interface Props {
-  what: string;
+  type: TypeName & { namespaced: boolean };
+  /** The namespace of the refused request. Empty for all. */
+  namespace: string;
   error: ApiError;
-  /** True for objects that are in no namespace, such as nodes. */
-  isClusterWide?: boolean;
+  /** True if the page shows the selected namespace, so that another selection can help. */
+  followsSelection?: boolean;
 }
 
-export function Refused({ what, error, isClusterWide }: Props) {
-  const { user, namespace, selectNamespace } = useCluster();
-  const [wanted, setWanted] = useState("");
+export function Refused({ type, namespace, error, followsSelection }: Props) {
+  const { user } = useCluster();
   if (error.status !== 403) {
     return (
       <section class="panel notice" role="alert">
-        <h2>The cluster cannot show {what}</h2>
+        <h2>The cluster cannot show {type.plural}</h2>
         <p>{error.message}</p>
       </section>
     );
   }
-  const name = user.split(":").at(-1);
-  if (isClusterWide) {
-    return (
-      <section class="panel notice" role="alert">
-        <h2>You may not read {what}</h2>
-        <p>
-          You are signed in as <strong>{user}</strong>. The {what} belong to the whole cluster. An administrator can let you
-          read them.
-        </p>
-        <p class="quiet">The cluster's answer: {error.message}</p>
-      </section>
-    );
-  }
+  const place = namespace ? ` in the namespace ${namespace}` : " of all namespaces";
   return (
     <section class="panel notice" role="alert">
       <h2>
-        You may not read {what} {namespace ? `in the namespace ${namespace}` : "of all namespaces"}
+        You may not read {type.plural}
+        {type.namespaced && place}
       </h2>
       <p>
-        You are signed in as <strong>{user}</strong>. Your permissions may cover other namespaces. Enter the name of one:
+        You are signed in as <strong>{user}</strong>. {!type.namespaced && `The ${type.plural} belong to the whole cluster.`}
       </p>
+      {type.namespaced && followsSelection && <OtherNamespace />}
+      <details>
+        <summary>Ask an administrator for access</summary>
+        <p>These commands let you read them:</p>
+        <pre>{buildGrant(user, type, namespace).join("\n")}</pre>
+        <p class="quiet">The cluster's answer: {error.message}</p>
+      </details>
+    </section>
+  );
+}
+
+function OtherNamespace() {
+  const { selectNamespace } = useCluster();
+  const [wanted, setWanted] = useState("");
+  return (
+    <>
+      <p>Your permissions may cover other namespaces. Enter the name of one:</p>
       <form
         class="inline"
         onSubmit={(event) => {
@@ -59,18 +68,6 @@ export function Refused({ what, error, isClusterWide }: Props) {
         />
         <button type="submit">Open</button>
       </form>
-      <details>
-        <summary>Ask an administrator for access</summary>
-        <p>This command lets you read most objects of a namespace:</p>
-        <pre>{`kubectl create rolebinding ${name}-view --clusterrole=view ${subjectOf(user)} --namespace=${namespace || "NAMESPACE"}`}</pre>
-        <p class="quiet">The cluster's answer: {error.message}</p>
-      </details>
-    </section>
+    </>
   );
-}
-
-/** Returns the flag of `kubectl create rolebinding` for a user or a service account. */
-function subjectOf(user: string): string {
-  const [, namespace, name] = user.match(/^system:serviceaccount:([^:]+):([^:]+)$/) ?? [];
-  return name ? `--serviceaccount=${namespace}:${name}` : `--user=${user}`;
 }

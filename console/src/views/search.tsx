@@ -1,37 +1,28 @@
-/** Finds objects by their names, and resource types. */
+/** Finds objects of all types by their names, and resource types. */
 
-import { useRef, useState } from "preact/hooks";
-import { type ResourceType, isCustom, pathOf } from "../api/discovery";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { type ResourceType, fetchTypes, pathOf } from "../api/discovery";
+import { useAnswer } from "../api/hooks";
 import type { Metadata } from "../api/objects";
-import { request } from "../api/session";
+import { ApiError, request } from "../api/session";
 import { useCluster } from "../cluster";
 import { linkToObject, linkToType } from "../route";
+import { type Entry, findEntries, selectSearched } from "../search";
 
-const SEARCHED = ["pods", "deployments", "statefulsets", "daemonsets", "jobs", "services", "ingresses", "configmaps", "nodes"];
-const FOUND_MAX = 12;
+const SHOWN_MAX = 50;
 const NAMES_ONLY = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io";
 
-interface Entry {
-  kind: string;
-  name: string;
-  link: string;
-}
-
 export function Search() {
-  const { types, namespace } = useCluster();
+  const { namespace } = useCluster();
   const [text, setText] = useState("");
-  const [entries, setEntries] = useState<Entry[]>([]);
+  const [isSubmitted, setIsSubmitted] = useState(false);
   const form = useRef<HTMLFormElement>(null);
 
-  /** Reads the names when the user begins to search, so that each search sees the present objects. */
-  async function read() {
-    const searched = types.filter((type) => SEARCHED.includes(type.plural) && !isCustom(type));
-    const lists = await Promise.all(searched.map((type) => readNames(type, namespace)));
-    const known = types.map((type) => ({ kind: "type", name: type.kind, link: linkToType(type) }));
-    setEntries([...known, ...lists.flat()]);
+  function change(changed: string) {
+    setText(changed);
+    setIsSubmitted(false);
   }
 
-  const found = text ? entries.filter(({ name }) => name.toLowerCase().includes(text.toLowerCase())) : [];
   return (
     <form
       class="search"
@@ -39,49 +30,77 @@ export function Search() {
       ref={form}
       onSubmit={(event) => {
         event.preventDefault();
-        if (found[0]) location.hash = found[0].link;
-        setText("");
+        setIsSubmitted(true);
       }}
-      onKeyDown={(event) => event.key === "Escape" && setText("")}
+      onKeyDown={(event) => event.key === "Escape" && change("")}
       onFocusOut={(event) => {
-        if (!form.current?.contains(event.relatedTarget as Node | null)) setText("");
+        if (!form.current?.contains(event.relatedTarget as Node | null)) change("");
       }}
     >
-      <input
-        type="search"
-        placeholder="Search"
-        aria-label="Search"
-        value={text}
-        onFocus={read}
-        onInput={(event) => setText(event.currentTarget.value)}
-      />
-      {text && (
-        <ul class="panel plain">
-          {found.slice(0, FOUND_MAX).map(({ kind, name, link }) => (
-            <li key={link}>
-              <a href={link} onClick={() => setText("")}>
-                {name}
-              </a>
-              <small>{kind}</small>
-            </li>
-          ))}
-          {found.length === 0 && <li class="quiet">Nothing found.</li>}
-        </ul>
-      )}
+      <input type="search" placeholder="Search" aria-label="Search" value={text} onInput={(event) => change(event.currentTarget.value)} />
+      {text.trim() && <Results key={namespace} text={text} isSubmitted={isSubmitted} onClose={() => change("")} />}
     </form>
   );
 }
 
-/** Returns nothing for types that the user may not read. */
+/** Reads the names when it appears, so that each search sees the present objects. Enter waits for them. */
+function Results({ text, isSubmitted, onClose }: { text: string; isSubmitted: boolean; onClose(): void }) {
+  const { namespace } = useCluster();
+  const { answer, error } = useAnswer(() => readEntries(namespace), []);
+  const found = findEntries(answer?.entries ?? [], text);
+  useLayoutEffect(() => {
+    if (!isSubmitted || !found[0]) return;
+    location.hash = found[0].link;
+    onClose();
+  }, [isSubmitted, answer]);
+  return (
+    <div class="panel results" tabIndex={-1}>
+      <p class="quiet" role="status">
+        {answer ? describeCount(found.length, namespace) : (error?.message ?? "Searching …")}
+      </p>
+      <ul class="plain">
+        {found.slice(0, SHOWN_MAX).map((entry) => (
+          <li key={entry.link}>
+            <a href={entry.link} onClick={onClose}>
+              {entry.name}
+            </a>
+            <small>{entry.namespace ? `${entry.kind} in ${entry.namespace}` : entry.kind}</small>
+          </li>
+        ))}
+      </ul>
+      {answer && answer.unread.length > 0 && (
+        <small title={answer.unread.join(", ")}>Without {answer.unread.length} of the types, which the cluster does not list for you.</small>
+      )}
+    </div>
+  );
+}
+
+function describeCount(count: number, namespace: string): string {
+  const place = namespace ? ` in the namespace ${namespace}` : "";
+  const advice = count > SHOWN_MAX ? ` The first ${SHOWN_MAX} follow. Add a namespace or a kind.` : "";
+  return `${count || "Nothing"} found${place}.${advice}`;
+}
+
+/** `unread` are the kinds whose list has failed. Throws ApiError if the cluster does not answer. */
+async function readEntries(namespace: string): Promise<{ entries: Entry[]; unread: string[] }> {
+  const types = await fetchTypes();
+  const unread: string[] = [];
+  const read = (type: ResourceType) =>
+    readNames(type, namespace).catch((error) => {
+      if (!(error instanceof ApiError)) throw error;
+      unread.push(type.kind);
+      return [];
+    });
+  const lists = await Promise.all(selectSearched(types).map(read));
+  return { entries: [...lists.flat(), ...types.map((type) => ({ kind: "type", name: type.kind, link: linkToType(type) }))], unread };
+}
+
 async function readNames(type: ResourceType, namespace: string): Promise<Entry[]> {
-  try {
-    const list = await request(pathOf(type, type.namespaced ? namespace : ""), { accept: NAMES_ONLY });
-    return list.items.map(({ metadata }: { metadata: Metadata }) => ({
-      kind: type.kind,
-      name: metadata.name,
-      link: linkToObject(type, metadata.namespace, metadata.name),
-    }));
-  } catch {
-    return [];
-  }
+  const list = await request(pathOf(type, type.namespaced ? namespace : ""), { accept: NAMES_ONLY });
+  return (list.items ?? []).map(({ metadata }: { metadata: Metadata }) => ({
+    kind: type.kind,
+    name: metadata.name,
+    namespace: metadata.namespace,
+    link: linkToObject(type, metadata.namespace, metadata.name),
+  }));
 }

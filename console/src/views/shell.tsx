@@ -5,7 +5,7 @@ import type { ResourceType } from "../api/discovery";
 import { type Listing, watchOutages } from "../api/live";
 import { MetricsReader } from "../api/metrics";
 import type { KubeObject } from "../api/objects";
-import { currentSession, signOut } from "../api/session";
+import { type ApiError, currentSession, signOut } from "../api/session";
 import { type Cluster, ClusterContext } from "../cluster";
 import { type Route, useRoute } from "../route";
 import icon from "../icon.svg";
@@ -31,10 +31,10 @@ interface Props {
 
 export function Shell({ types, user, listing, onNavigate }: Props) {
   const route = useRoute();
-  const [namespace, setNamespace] = useState(sessionStorage.getItem(STORED_NAMESPACE));
+  const [selected, setSelected] = useState(sessionStorage.getItem(STORED_NAMESPACE));
   const [isMenuOpen, setIsMenuOpen] = useState(false);
-  const [isOut, setIsOut] = useState(false);
-  useLayoutEffect(() => watchOutages(setIsOut), []);
+  const [outage, setOutage] = useState<ApiError>();
+  useLayoutEffect(() => watchOutages(setOutage), []);
   useLayoutEffect(() => {
     setIsMenuOpen(false);
     if (route.page !== "list") window.scrollTo(0, 0);
@@ -42,18 +42,18 @@ export function Shell({ types, user, listing, onNavigate }: Props) {
     onNavigate();
   }, [route.page, route.plural, route.name]);
 
-  const mayList = !listing.error;
-  const cluster: Cluster = {
-    types,
-    user,
-    server: currentSession()?.server ?? "",
-    namespace: namespace ?? (mayList ? "" : guessNamespace(user)),
-    namespaces: mayList ? listing.items.map((item) => item.metadata.name).sort() : null,
-    selectNamespace(name) {
-      sessionStorage.setItem(STORED_NAMESPACE, name);
-      setNamespace(name);
-    },
-  };
+  function selectNamespace(name: string) {
+    sessionStorage.setItem(STORED_NAMESPACE, name);
+    setSelected(name);
+  }
+
+  const namespaces = listing.error ? null : listing.items.map((item) => item.metadata.name).sort();
+  const isDeleted = Boolean(selected && namespaces && !namespaces.includes(selected));
+  useLayoutEffect(() => {
+    if (isDeleted) selectNamespace("");
+  }, [isDeleted]);
+  const namespace = selected ?? (namespaces ? "" : guessNamespace(user));
+  const cluster: Cluster = { types, user, server: currentSession()?.server ?? "", namespace, namespaces, selectNamespace };
   return (
     <ClusterContext.Provider value={cluster}>
       <button type="button" class="skip" onClick={() => document.querySelector("main")?.focus()}>
@@ -97,9 +97,9 @@ export function Shell({ types, user, listing, onNavigate }: Props) {
           </div>
         </details>
       </header>
-      {isOut && (
+      {outage && (
         <p class="banner" role="status">
-          The cluster does not answer. This page shows its last known state and tries again.
+          {outage.isConsoleDown ? outage.message : "The cluster does not answer."} This page shows its last known state and tries again.
         </p>
       )}
       <div class="frame">
@@ -119,7 +119,7 @@ function Page({ route, types }: { route: Route; types: ResourceType[] }) {
   if (route.page === "start-order") return <StartOrder />;
   if (route.page === "types") return <Types />;
   const type = types.find(({ group, plural }) => group === route.group && plural === route.plural);
-  if (route.page === "create") return <Create key={route.plural} wanted={type} />;
+  if (route.page === "create") return <Create key={`${route.group}/${route.plural}`} wanted={type} />;
   if (!type) {
     return (
       <section class="panel notice">

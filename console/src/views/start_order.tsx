@@ -1,15 +1,13 @@
 /** Draws what the workloads of a namespace need before they start. An arrow leads to the object that comes later. */
 
-import { useEffect, useState } from "preact/hooks";
-import { type ApiError, request } from "../api/session";
+import { useAnswer } from "../api/hooks";
+import { request } from "../api/session";
 import { useCluster } from "../cluster";
 import { linkToObject } from "../route";
 import type { Tone } from "../tone";
 import { Failure, Loading, Panel } from "../ui/parts";
 import "./start_order.css";
 
-/** The answer joins many types, so the page asks again instead of watching each of them. */
-const REFRESH_MS = 2000;
 const [WIDTH, HEIGHT, GAP_X, GAP_Y] = [184, 68, 44, 20];
 
 interface Box {
@@ -73,31 +71,19 @@ function placeBoxes(columns: Map<string, number>, arrows: Arrow[]): Map<string, 
 
 export function StartOrder() {
   const { namespace } = useCluster();
-  const [drawings, setDrawings] = useState<Drawing[] | null>(null);
-  const [problem, setProblem] = useState("");
-  useEffect(() => {
-    let timer = 0;
-    let isCurrent = true;
-    async function refresh() {
-      const answer = await request(`/console/needs?${new URLSearchParams({ namespace })}`).catch((error: ApiError) => error);
-      if (!isCurrent) return;
-      setProblem(answer instanceof Error ? answer.message : "");
-      if (!(answer instanceof Error)) setDrawings(answer.drawings);
-      timer = window.setTimeout(refresh, REFRESH_MS);
-    }
-    setDrawings(null);
-    refresh();
-    return () => {
-      isCurrent = false;
-      window.clearTimeout(timer);
-    };
-  }, [namespace]);
+  return <Drawings key={namespace} namespace={namespace} />;
+}
+
+function Drawings({ namespace }: { namespace: string }) {
+  // The answer joins many types, so the page asks again instead of watching each of them.
+  const { answer, error } = useAnswer<{ drawings: Drawing[] }>(() => request(`/console/needs?${new URLSearchParams({ namespace })}`), [], true);
+  const drawings = answer?.drawings;
   return (
     <>
       <div class="heading">
         <h1>Start order</h1>
       </div>
-      {problem ? <Failure message={problem} /> : !drawings && <Loading />}
+      {error ? <Failure message={error.message} /> : !drawings && <Loading />}
       {drawings?.length === 0 && (
         <p class="panel quiet empty">
           No workload waits for another one. An annotation declares that:{" "}

@@ -3,10 +3,11 @@
 import { type ResourceType, isCustom, pathOf } from "../api/discovery";
 import { pathOfPodsOn } from "../api/drain";
 import type { Condition, KubeObject } from "../api/objects";
-import { parseQuantity, sumRequests } from "../resources";
+import { formatAmount, parseQuantity, sumRequests } from "../resources";
 import { PODS } from "../route";
 import { type Selector, formatSelector, isSelected } from "../selector";
-import { Panel, Progress, Status } from "../ui/parts";
+import { toneOfCondition } from "../tone";
+import { Facts, Panel, Progress, Status } from "../ui/parts";
 import { Containers, Volumes } from "./containers";
 import { ObjectFacts } from "./facts";
 import { Capacity } from "./node";
@@ -39,7 +40,7 @@ export function Summary({ type, object }: { type: ResourceType; object: KubeObje
         {(kind === "ConfigMap" || kind === "Secret") && <Data object={object} />}
       </div>
       <div class="narrow">
-        {typeof spec?.replicas === "number" && <Replicas object={object} />}
+        {typeof spec?.replicas === "number" && <Replicas object={object} kind={kind} />}
         <ObjectFacts object={object} />
         {Array.isArray(status?.conditions) && <Conditions conditions={status.conditions} />}
       </div>
@@ -83,37 +84,35 @@ function SelectedPods({ namespace, selector }: { namespace?: string; selector: S
   );
 }
 
-function Replicas({ object }: { object: KubeObject }) {
-  const { spec, status = {} } = object;
+/** `kind` is empty for a custom type. Built-in ones omit a count of 0, but a custom one may not count at all. */
+function Replicas({ object, kind }: { object: KubeObject; kind: string }) {
+  const { replicas } = object.spec;
+  const { updatedReplicas, readyReplicas = kind ? 0 : undefined } = object.status ?? {};
   return (
-    <Panel title={object.kind === "Deployment" && !isRolledOut(object) ? "Rolling out" : "Replicas"}>
-      {status.updatedReplicas !== undefined && (
-        <Progress label="With the latest template" value={status.updatedReplicas} max={spec.replicas} />
+    <Panel title={kind === "Deployment" && !isRolledOut(object) ? "Rolling out" : "Replicas"}>
+      {typeof updatedReplicas === "number" && <Progress label="With the latest template" value={updatedReplicas} max={replicas} />}
+      {typeof readyReplicas === "number" ? (
+        <Progress label="Ready" value={readyReplicas} max={replicas} />
+      ) : (
+        <Facts facts={[["Wanted", String(replicas)]]} />
       )}
-      <Progress label="Ready" value={status.readyReplicas ?? 0} max={spec.replicas} />
     </Panel>
   );
 }
-
-/** Conditions with these types are good if they are false. */
-const BAD_IF_TRUE = /Pressure$|Unavailable$|Failed$|Failure$|Remaining$|^Disruption/;
 
 function Conditions({ conditions }: { conditions: Condition[] }) {
   return (
     <Panel title="Conditions">
       <ul class="plain">
-        {conditions.map(({ type, status, reason, message }) => {
-          const isGood = BAD_IF_TRUE.test(type) ? status === "False" : status === "True";
-          return (
-            <li key={type}>
-              <span>
-                <strong>{type}</strong>
-                <small>{message || reason}</small>
-              </span>
-              <Status text={status} tone={isGood ? "good" : status === "Unknown" ? "bad" : "busy"} />
-            </li>
-          );
-        })}
+        {conditions.map((condition) => (
+          <li key={condition.type}>
+            <span>
+              <strong>{condition.type}</strong>
+              <small>{condition.message || condition.reason}</small>
+            </span>
+            <Status text={String(condition.status)} tone={toneOfCondition(condition)} />
+          </li>
+        ))}
       </ul>
     </Panel>
   );
@@ -121,21 +120,29 @@ function Conditions({ conditions }: { conditions: Condition[] }) {
 
 /** The keys of a ConfigMap with their values. Values of Secrets stay hidden until the user opens them. */
 function Data({ object }: { object: KubeObject }) {
-  const { data = {} } = object as KubeObject & { data?: Record<string, string> };
+  const { data = {}, binaryData = {} } = object as KubeObject & Partial<Record<"data" | "binaryData", Record<string, string>>>;
   const isSecret = object.kind === "Secret";
+  const encoded = Object.entries(isSecret ? data : binaryData).map(([key, value]) => [key, decodeBase64(value)]);
+  const entries = [...Object.entries(isSecret ? {} : data), ...encoded];
   return (
     <Panel title="Data">
-      {Object.keys(data).length === 0 && <p class="quiet">No data.</p>}
-      {Object.entries(data).map(([key, value]) => (
+      {entries.length === 0 && <p class="quiet">No data.</p>}
+      {entries.map(([key, value]) => (
         <details key={key} open={!isSecret}>
           <summary>{key}</summary>
-          <pre>{isSecret ? decodeBase64(value) : value}</pre>
+          <pre>{value}</pre>
         </details>
       ))}
     </Panel>
   );
 }
 
-function decodeBase64(text: string): string {
-  return new TextDecoder().decode(Uint8Array.from(atob(text), (character) => character.charCodeAt(0)));
+/** Returns the text, or the size of bytes that are no UTF-8. */
+function decodeBase64(encoded: string): string {
+  const bytes = Uint8Array.from(atob(encoded), (character) => character.charCodeAt(0));
+  try {
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    return `(${formatAmount("memory", bytes.length)} of binary data)`;
+  }
 }

@@ -6,13 +6,13 @@ import { EXEC_PROTOCOLS, decodeMessage, encodeInput, encodeSize } from "../api/e
 import type { KubeObject } from "../api/objects";
 import { type ApiError, openSocket, request } from "../api/session";
 import { PODS } from "../route";
-import { ContainerChoice } from "../ui/containers";
+import { ContainerChoice, findDefaultContainer } from "../ui/containers";
 
 /** Images contain bash or only sh. */
 const SHELL = "command -v bash >/dev/null && exec bash || exec sh";
 
 export function Terminal({ pod }: { pod: KubeObject }) {
-  const [container, setContainer] = useState<string>(pod.spec.containers[0].name);
+  const [container, setContainer] = useState(findDefaultContainer(pod));
   const [started, setStarted] = useState(0);
   const [state, setState] = useState("");
   const place = useRef<HTMLDivElement>(null);

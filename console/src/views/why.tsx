@@ -1,14 +1,12 @@
 /** The answer of `kfs why` for an object, with links to the pages that help. */
 
-import { useEffect, useState } from "preact/hooks";
 import { type ResourceType, findKind } from "../api/discovery";
+import { useAnswer } from "../api/hooks";
 import { type KubeObject, controllerOf } from "../api/objects";
-import { type ApiError, request } from "../api/session";
+import { request } from "../api/session";
 import { useCluster } from "../cluster";
 import { linkRemedy } from "../remedy";
 import { DEPLOYMENTS, linkToObject } from "../route";
-
-const RETRY_MS = 2000;
 
 interface Explanation {
   cause: string;
@@ -17,31 +15,12 @@ interface Explanation {
 }
 
 export function Why({ type, object }: { type: ResourceType; object: KubeObject }) {
-  const [answer, setAnswer] = useState<Explanation | null>(null);
   const { name, namespace = "" } = object.metadata;
-  // A new answer is needed only if the object's state changes.
+  const query = new URLSearchParams({ target: `${type.plural}/${name}`, namespace });
+  // The answer also depends on other objects, such as the pods of a Service, so the page keeps asking.
   const state = JSON.stringify([object.spec, object.status]);
-  useEffect(() => {
-    let isCurrent = true;
-    const query = new URLSearchParams({ target: `${type.plural}/${name}`, namespace });
-    let timer = 0;
-    function ask() {
-      request(`/console/why?${query}`).then(
-        (answered) => isCurrent && setAnswer(answered),
-        ({ isRefusal }: ApiError) => {
-          if (!isCurrent) return;
-          setAnswer(null);
-          if (!isRefusal) timer = window.setTimeout(ask, RETRY_MS);
-        },
-      );
-    }
-    ask();
-    return () => {
-      isCurrent = false;
-      window.clearTimeout(timer);
-    };
-  }, [state]);
-  if (!answer) return null;
+  const { answer, error } = useAnswer<Explanation>(() => request(`/console/why?${query}`), [state], true);
+  if (!answer || error) return null;
   return (
     <section class={`panel why ${answer.remedy ? "needs-action" : ""}`}>
       <h2>Why?</h2>

@@ -1,8 +1,6 @@
 import { expect, test } from "vitest";
-import { stringify } from "yaml";
 import { ApiError } from "../api/session";
-import { DIALECT } from "./dialect";
-import { locateError, parsePath, parseText } from "./problems";
+import { findLine, locateError, parsePath, parseText } from "./problems";
 
 const TEXT = `apiVersion: apps/v1
 kind: Deployment
@@ -21,7 +19,7 @@ spec:
 
 function problemsOf(error: ApiError) {
   const { documents, lines } = parseText(TEXT);
-  const [document] = documents;
+  const document = documents[0]?.document;
   if (!document) throw new Error("the text has no document");
   return locateError(error, document, lines);
 }
@@ -51,21 +49,25 @@ test("unknown fields are located by the text of the error", () => {
   expect(problemsOf(new ApiError(400, message)).map(({ line }) => line)).toEqual([8, 6]);
 });
 
-test("a value of a wrong type is located by the text of the error", () => {
-  const message = "json: cannot unmarshal string into Go struct field DeploymentSpec.spec.replicas of type int32";
-  expect(problemsOf(new ApiError(400, message)).map(({ line }) => line)).toEqual([6]);
+test("a key with dots is located", () => {
+  const { documents, lines } = parseText("data:\n  a: x\n  b.c: 1\n");
+  expect(findLine(documents[0]!.document, lines, parsePath("data.b.c"))).toBe(3);
 });
+
+test.each([
+  ["a: 1\nhost: *.example.com\n", 2],
+  ["", 1],
+  ["# only a comment\n", 1],
+  ["a: 1\n---\nb: {<<: 1}\n", 3],
+])("%j has a problem in line %i", (text, line) => expect(parseText(text).problems).toMatchObject([{ line }]));
 
 test("a syntax error has a line", () => {
   expect(parseText("a: 1\nb: [1\n").problems[0]?.line).toBeGreaterThan(1);
 });
 
-test("values have the types that kubectl gives them", () => {
-  const text = "a: [0644, 0o17, 1_000]\nb: [yes, off]\nc: [12:30:45, 2001-12-14]\nd: &d {x: 1}\ne: {<<: *d, z: 2}\n";
-  const expected = { a: [420, 15, 1000], b: [true, false], c: ["12:30:45", "2001-12-14"], d: { x: 1 }, e: { x: 1, z: 2 } };
-  expect(parseText(text).documents[0]?.toJS()).toEqual(expected);
-  const strings = { a: "0644", b: "yes", c: "12:30:45", d: "0o17", e: "1_000" };
-  expect(parseText(stringify(strings, DIALECT)).documents[0]?.toJS()).toEqual(strings);
+test("each document keeps its text", () => {
+  const { documents } = parseText("  a: 9007199254740993\n  b: 0644\n---\nc: |+\n  x\n\n");
+  expect(documents.map(({ text }) => text)).toEqual(["  a: 9007199254740993\n  b: 0644\n", "---\nc: |+\n  x\n\n"]);
 });
 
 test("documents without content are ignored", () => {

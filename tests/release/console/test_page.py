@@ -144,8 +144,8 @@ def test_edits_of_two_users_are_combined(page: Page, cluster: BlockingCluster) -
     scale(cluster, "shared", 5)
     expect(page.get_by_text("Another client has changed this object since you began.")).to_be_visible()
     save.click()
-    expect(page.get_by_text("Another client has changed spec.replicas since you began.")).to_be_visible()
-    save.click()
+    expect(page.get_by_role("alert")).to_contain_text("spec.replicas")
+    page.get_by_role("button", name="Save with my values").click()
     expect(page.get_by_text("Saved.")).to_be_visible()
     assert cluster.get("deployment/shared")["spec"]["replicas"] == 4
 

@@ -97,10 +97,9 @@ def test_the_editor_reports_a_conflict_while_the_watch_is_late(page: Page, clust
     edit(page, "color: red", "color: green")
     cluster.apply(config_map("contested", "blue"))
     save.click()
-    expect(page.get_by_role("status")).not_to_be_empty()
-    assert "Another client has changed data.color" in page.get_by_role("status").inner_text()
+    expect(page.get_by_role("alert")).to_contain_text("data.color")
     assert cluster.get("configmap/contested")["data"] == {"color": "blue"}
-    save.click()
+    page.get_by_role("button", name="Save with my values").click()
     expect(page.get_by_text("Saved.")).to_be_visible()
     assert cluster.get("configmap/contested")["data"] == {"color": "green"}
 
@@ -131,7 +130,7 @@ def test_the_editor_accepts_no_keys_that_the_answer_would_remove(page: Page, clu
     go(page, "/types/core/configmaps/default/slow/yaml")
     edit(page, "color: red", "color: green")
     held: list[Route] = []
-    page.route("**/configmaps/slow?*", lambda route: held.append(route))
+    page.route("**/configmaps/slow", lambda route: held.append(route), times=1)
     page.get_by_role("button", name="Save").click()
     expect(page.get_by_role("textbox", name="YAML")).not_to_be_editable()
     while not held:
