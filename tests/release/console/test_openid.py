@@ -197,6 +197,20 @@ def test_an_expired_token_is_replaced(up: Up, provider: OpenIdProvider, secret: 
         assert gateway.fetch_user(token) == (201, "ann@example.com")
 
 
+def test_the_page_works_while_its_token_is_refreshed_twice(
+    page: Page, up: Up, provider: OpenIdProvider, secret: str
+) -> None:
+    with open_gateway(up, provider, "brief", secret) as gateway:
+        page.goto(f"http://{gateway.authority}/#/types/core/configmaps")
+        sign_in_at_provider(page, "ann")
+        open_namespace(page, "shop")
+        for name in ("after-one-lifetime", "after-two-lifetimes"):
+            page.wait_for_timeout((BRIEF_LIFETIME_S + 1) * 1000)
+            up.run("kubectl", "create", "configmap", name, "--namespace=shop")
+            page.reload()
+            expect(page.get_by_role("link", name=name)).to_be_visible()
+
+
 def test_a_token_that_the_cluster_rejects_is_explained(up: Up, provider: OpenIdProvider) -> None:
     with open_gateway(up, provider, "other") as gateway:
         status, answer = gateway.sign_in()
