@@ -23,6 +23,7 @@ from pyinfra.connectors.util import CommandOutput
 from k8sfromscratch.provisioning.cluster.load import check_names
 from k8sfromscratch.provisioning.cluster.state_directory import IS_MANAGED, KEEPS_STOPPED, NEW_MACHINES, StateDirectory
 from k8sfromscratch.provisioning.connections.keepalive import keep_alive
+from k8sfromscratch.provisioning.connections.login_limits import build_timeouts
 from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.providers import fixed_fields, loader
@@ -30,8 +31,6 @@ from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 
-LOGIN_S = {"timeout": 10, "banner_timeout": 15, "auth_timeout": 30}
-"""The defaults of pyinfra and paramiko. An emulated machine on a busy host needs more."""
 OTHER_KEYS = (
     "the machine has other keys than the lab's folder ssh: restore them, or destroy the lab and create it again"
 )
@@ -126,11 +125,6 @@ class LabConnector(SSHConnector):
             if self.run_shell_command(link)[0]:
                 return True
         return super().put_file(filename_or_io, remote_filename, *more, **arguments)
-
-
-def build_timeouts(timeout_factor: int) -> dict[str, int]:
-    """Returns paramiko's time limits for a login."""
-    return {name: limit_s * timeout_factor for name, limit_s in LOGIN_S.items()}
 
 
 @cache

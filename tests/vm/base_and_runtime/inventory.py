@@ -2,8 +2,8 @@
 
 import os
 
+from k8sfromscratch.provisioning.connections.login_limits import build_timeouts
 from k8sfromscratch.provisioning.providers.base import Provider
-from k8sfromscratch.provisioning.providers.connector import build_timeouts
 
 masters = [
     (

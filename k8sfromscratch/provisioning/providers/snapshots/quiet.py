@@ -16,8 +16,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.times import format_time
@@ -183,12 +184,14 @@ class _Paramiko(SshCommand):
     def _connect(self, timeout_s: float) -> None:
         import paramiko
 
+        from k8sfromscratch.provisioning.connections.login_limits import LOGIN_S, create_transport
+
         access = self.access
         self.client.load_system_host_keys(str(access.known_hosts))
         key = paramiko.Ed25519Key.from_private_key_file(str(access.key))
-        self.client.connect(
-            access.address, access.port, access.user, pkey=key, timeout=timeout_s, banner_timeout=timeout_s
-        )
+        limits: dict[str, Any] = dict.fromkeys(LOGIN_S, timeout_s)
+        factory = partial(create_transport, timeout_s)
+        self.client.connect(access.address, access.port, access.user, pkey=key, transport_factory=factory, **limits)
         keep_alive(self.client)
 
 

@@ -3,6 +3,7 @@ command.
 """
 
 import itertools
+import socket
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -34,6 +35,8 @@ def test_a_virtual_machine_has_more_time_for_a_login(monkeypatch: pytest.MonkeyP
     monkeypatch.setenv("LAB_PROVIDER", "libvirt")
     ((_, data, _),) = LabConnector.make_names_data("worker-1")
     assert data["ssh_paramiko_connect_kwargs"]["timeout"] == 60
+    with socket.socket() as connection:
+        assert data["ssh_paramiko_connect_kwargs"]["transport_factory"](connection).handshake_timeout == 90
 
 
 def test_without_a_name_all_machines_are_listed() -> None:
