@@ -144,7 +144,7 @@ def _describe_pod(pod: Object, ready_nodes: Iterable[str], now_s: float) -> dict
     else:
         reason, message = _explain(pod)
     containers = status_of(pod).get("containerStatuses", ())
-    unproven = [container for container in _list_unprobed(pod) if _has_just_started(container, now_s)]
+    unproven = list_unproven(pod, now_s)
     if not reason and any(map(_has_ended_early, unproven)):
         reason = "it ends again and again"
     return {
@@ -156,6 +156,11 @@ def _describe_pod(pod: Object, ready_nodes: Iterable[str], now_s: float) -> dict
         "containers": " ".join(container.get("containerID", "") for container in containers).strip(),
         "claims": [f"{namespace}/{claim['claimName']}" for claim in claims if claim],
     }
+
+
+def list_unproven(pod: Object, now_s: float) -> list[Object]:
+    """Returns the statuses of the containers that count as ready only because they have just started."""
+    return [container for container in _list_unprobed(pod) if _has_just_started(container, now_s)]
 
 
 def _list_unprobed(pod: Object) -> list[Object]:

@@ -9,6 +9,7 @@ included. The signature also shows which of the mirrors in `mirror` works.
 import hashlib
 import logging
 import lzma
+import os
 import sys
 import threading
 import time
@@ -244,10 +245,11 @@ def _fetch(url: str, step: LongStep | None = None) -> bytes:
             problem = error
             if not has_response:
                 break
+    other = f"check the mirror in {MIRROR_VARIABLE}" if os.environ.get(MIRROR_VARIABLE) else f"set {MIRROR_VARIABLE}"
     raise ProvisioningError(
         hide_secrets(
-            f"cannot download {url}: {problem}: check this host's network, set http_proxy or {MIRROR_VARIABLE}, or use"
-            " a bundle (`kfs cluster bundle`)"
+            f"cannot download {url}: {str(problem).removesuffix(f' for url: {url}')}: check this host's network and"
+            f" http_proxy, {other}, or use a bundle (`kfs cluster bundle`)"
         ),
         code=Code.DOWNLOAD_FAILED,
     ) from problem

@@ -217,6 +217,8 @@ class ClusterFile:
             hint = f" (with values from {', '.join(dict.fromkeys(self.origins.values()))})"
         if problem["type"] == "string_type" and isinstance(problem["input"], int | float):
             hint += ": put it in quotes"
+        elif problem["type"] in ("string_type", "string_pattern_mismatch"):
+            hint += _describe_field(fields, problem["loc"])
         if problem["type"] == "extra_forbidden":
             *section, name = map(str, problem["loc"])
             if close := get_close_matches(name, _find_fields(fields, section), 1, 0.75):
@@ -240,6 +242,16 @@ def describe_input(problem: Any) -> str:
         if isinstance(value, str | int | float)
         else ""
     )
+
+
+def _describe_field(fields: Mapping[str, Any], location: Iterable[object]) -> str:
+    """Returns the description of the innermost field at a location, for a message."""
+    description = None
+    for part in map(str, location):
+        if part in fields:
+            description = fields[part].description
+            fields = _find_model_fields(fields[part].annotation)
+    return f". It needs: {description}" if description else ""
 
 
 def _find_fields(fields: Mapping[str, Any], section: Iterable[str]) -> Mapping[str, Any]:

@@ -15,7 +15,7 @@ from typing import Any
 
 import yaml
 import yamlcore
-from yaml.composer import Composer
+from yaml.composer import Composer, ComposerError
 from yaml.constructor import BaseConstructor, ConstructorError, SafeConstructor
 
 from k8sfromscratch.api.encoding import yaml_body
@@ -28,6 +28,12 @@ Location = tuple[str, ...]
 LEADING_ZERO = re.compile(r"[-+]?0[0-9_]+")
 _TEXT = "tag:yaml.org,2002:str"
 _HELM_VALUES = "!values"
+_QUOTE = "put a text that begins with `*`, `&` or `!` in quotes"
+_UNFINISHED = {
+    "could not find expected ':'": "a field needs a colon and a space after its name",
+    "found unexpected end of stream": "the quote that begins in this line has no end",
+}
+"""The parser notices these problems only in a later line."""
 
 
 class _Types:
@@ -58,7 +64,12 @@ class _Loader(_Types, Composer, yamlcore.CCoreLoader):  # type: ignore[misc]
         return self._meter.count(super().get_event())
 
     def compose_scalar_node(self, anchor: Any) -> yaml.ScalarNode:
-        is_tagged_text = self.peek_event().tag == _TEXT
+        event = self.peek_event()
+        if (event.tag or "").startswith("!") or (event.anchor and not event.value and not event.style):
+            raise ComposerError(
+                problem=f"a value has an unknown tag, or only an anchor: {_QUOTE}", problem_mark=event.start_mark
+            )
+        is_tagged_text = event.tag == _TEXT
         node = super().compose_scalar_node(anchor)
         node.style = '"' if is_tagged_text else node.style  # otherwise, Helm would get `!!str yes` without its tag
         return node
@@ -143,6 +154,11 @@ def explain(error: Exception, text: str) -> tuple[int, str]:
     reason = ", ".join(filter(None, (error.context, error.problem)))
     if isinstance(error, RepeatedKey):
         return mark.line + 1, reason
+    if re.search(r"undefined alias|duplicate anchor|constructor for the tag", reason):  # these repeat the name
+        reason = f"an alias, an anchor or a tag is unknown or repeated: {_QUOTE}"
+    elif error.context_mark and error.problem in _UNFINISHED:
+        mark = error.context_mark
+        reason = _UNFINISHED[str(error.problem)]
     lines = text.split("\n")[: mark.line + 1]
     if "\t" in lines[-1][: mark.column + 1]:
         reason += "; replace the tabs in this line with spaces"

@@ -224,3 +224,24 @@ def test_the_file_of_a_backup_keeps_its_meaning_as_the_users_file() -> None:
     restored = parse(stored.build_original(), LAB_PROVIDER="nspawn")
     assert restored == parse_file(stored)
     assert restored.manifests[0].values == {"at": 1350, "a": "n", "b": "0o7", "c": 1.5, "d": -1}
+
+
+@pytest.mark.parametrize("password", ["*S3CRET", "!S3CRET", "&S3CRET"])
+@pytest.mark.parametrize("start", ["ssh:\n  password: ", "manifests:\n- chart: a\n  values:\n    password: "])
+def test_a_password_that_yaml_reads_as_a_name_is_refused_and_not_repeated(start, password):
+    with pytest.raises(SpecError, match="in quotes") as raised:
+        parse(f"{OWN}{start}{password}\n")
+    assert "S3CRET" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("http_proxy=http://proxy.example", ":3: .* a colon and a space"),
+        ('http_proxy: "http://proxy.example', ":3: .* has no end"),
+        ("load_balancer_addresses: [192.0.2.200/29]", ":3: .*It needs: free addresses"),
+    ],
+)
+def test_a_typing_error_is_reported_at_its_line_with_the_right_form(line, message):
+    with pytest.raises(SpecError, match=message):
+        parse(f"{OWN}{line}\n\nregistry: true\n")

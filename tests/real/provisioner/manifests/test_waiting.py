@@ -66,3 +66,11 @@ def test_resting_objects_are_no_failure_but_a_failed_job_is(site: Site) -> None:
     failing = build_job("migrate", {"k8sfromscratch.io/simulated-exit-code": "3"}, backoffLimit=0)
     with pytest.raises(ProvisioningError, match=r"(?s)Job/migrate in shop is not ready.*exit code 3"):
         site.deploy(first, site.write(failing, wait=None))
+
+
+def test_a_container_that_ends_soon_after_its_start_is_not_ready(site: Site) -> None:
+    annotations = {"k8sfromscratch.io/simulated-exit-code": "7", "k8sfromscratch.io/simulated-run-s": "2"}
+    template = PODS["template"] | {"metadata": PODS["template"]["metadata"] | {"annotations": annotations}}
+    web = build("Deployment", "web", "apps/v1", spec=PODS | {"template": template})
+    with pytest.raises(ProvisioningError, match=r"(?s)web in shop is not ready.*exit code 7"):
+        site.deploy(site.write(SPACE, web, wait=None, timeout_s=2))
