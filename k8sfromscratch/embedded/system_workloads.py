@@ -5,9 +5,10 @@ Their pods are simulated. They show clients the usual objects, but serve nothing
 itself.
 """
 
+import logging
 from collections.abc import Iterable, Iterator
 
-from k8sfromscratch.api.errors import NotFound
+from k8sfromscratch.api.errors import ApiError, NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import (
     API_SERVICES,
@@ -24,6 +25,8 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.core.dns.default import build_corefile
 from k8sfromscratch.core.telemetry.metrics.objects import GROUP, VERSIONS
 
+log = logging.getLogger(__name__)
+
 NAMESPACE = "kube-system"
 DNS_ADDRESS = "10.96.0.10"
 LOAD_BALANCER_RANGE = "198.51.100.0/24"
@@ -38,6 +41,21 @@ ADDON_TOLERATIONS = [
 async def create_system_workloads(client: Client) -> None:
     """Creates the objects of a cluster with simulated pods."""
     await create_missing(client, (*list_shared_objects(), *_list_simulated_objects()))
+    for name in ("coredns", "metrics-server"):
+        await _narrow_tolerations(client, name)
+
+
+async def _narrow_tolerations(client: Client, name: str) -> None:
+    """In a data directory of an earlier release, the Deployment tolerates all taints. Other tolerations are a user's."""
+    patch = {"spec": {"template": {"spec": {"tolerations": ADDON_TOLERATIONS}}}}
+    try:
+        deployment = await client.get(DEPLOYMENTS, name, NAMESPACE)
+        if deployment["spec"]["template"]["spec"].get("tolerations") == [{"operator": "Exists"}]:
+            await client.patch(DEPLOYMENTS, name, patch, NAMESPACE)
+    except ApiError as error:  # a user's admission webhook must not stop the cluster
+        log.warning(
+            "pods of %s can return to a drained node; the next start tries again to prevent it: %s", name, error
+        )
 
 
 async def create_missing(client: Client, objects: Iterable[tuple[Resource, Object]]) -> None:
