@@ -22,5 +22,6 @@ test.each([
     "Run `kubectl rollout resume deployment web`.",
     "Open [the YAML of web](#/types/core/deployment/shop/web/yaml), and remove spec.paused.",
   ],
+  ["Change it: `kubectl edit pdb a --namespace=b`.", "Change it: [the YAML of a](#/types/core/pdb/b/a/yaml)."],
   ["Run `kubectl delete pod web --force`.", "Run <kubectl delete pod web --force>."],
 ])("%s", (remedy, shown) => expect(show(remedy)).toBe(shown));

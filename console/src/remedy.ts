@@ -19,10 +19,10 @@ interface Link {
 export type FindType = (name: string) => (TypeName & { namespaced: boolean }) | undefined;
 
 export function linkRemedy(remedy: string, namespace: string, findType: FindType): Part[] {
-  const page = (kind: string, name: string, tab = ""): Link | undefined => {
+  const page = (kind: string, name: string, tab = "", place = namespace): Link | undefined => {
     const type = findType(kind);
     const text = `the ${tab ? "YAML" : "page"} of ${name}`;
-    return type && { text, href: linkToObject(type, type.namespaced ? namespace : "", name, tab) };
+    return type && { text, href: linkToObject(type, type.namespaced ? place : "", name, tab) };
   };
 
   /** Returns the link, and what the user must do there. */
@@ -39,6 +39,8 @@ export function linkRemedy(remedy: string, namespace: string, findType: FindType
       }
       case "kubectl describe":
         return [page(first, second)];
+      case "kubectl edit":
+        return [page(first, second, "yaml", flag("namespace"))];
       case "kubectl get":
       case "kubectl top": {
         const type = findType(first);

@@ -2,8 +2,9 @@
 
 from k8sfromscratch.api.conditions import condition_of, conditions_by_type, conditions_of
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object, controller_of, is_deleting, key_of, spec_of
+from k8sfromscratch.api.objects import Object, controller_of, is_deleting, key_of, labels_of, spec_of
 from k8sfromscratch.api.registry import NODES, POD_DISRUPTION_BUDGETS, PODS
+from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.apiserver.verbs.disruption import judge_eviction
 from k8sfromscratch.tools.explain.types import Explanation, Snapshot, as_sentence, describe_count
@@ -58,15 +59,24 @@ def _restart_kubelet(name: str) -> str:
 
 
 def _explain_cordoned(node: Object, snapshot: Snapshot) -> Explanation:
-    """Explains a cordoned node. If budgets protect its pods, `kubectl drain` waits for them."""
+    """Explains a cordoned node. If budgets protect its pods, `kubectl drain` waits, except for DaemonSets."""
     name = objects.name(node)
     for pod in _pods_on(node, snapshot):
-        problem = explain_refused_eviction(pod, snapshot)
-        if problem:
+        is_ignored = (controller_of(pod) or {}).get("kind") == "DaemonSet"
+        if not is_ignored and (problem := explain_refused_eviction(pod, snapshot)):
             cause = f"Node {name} is cordoned and cannot be drained, because pod {key_of(pod)} cannot be evicted."
-            remedy = "Add replicas to the workload of this pod, or change its PodDisruptionBudget."
-            return Explanation(cause, remedy, (problem,))
+            return Explanation(cause, _allow_eviction(pod, snapshot), (problem,))
     return Explanation(f"Node {name} is cordoned, so it runs no new pods.", f"Run `kubectl uncordon {name}`.")
+
+
+def _allow_eviction(pod: Object, snapshot: Snapshot) -> str:
+    namespace = objects.namespace(pod)
+    commands = " and ".join(
+        f"`kubectl edit pdb {objects.name(budget)} --namespace={namespace}`"
+        for budget in snapshot.list(POD_DISRUPTION_BUDGETS, namespace)
+        if matches(spec_of(budget).get("selector"), labels_of(pod))
+    )
+    return f"Add replicas to the workload of this pod, or change its PodDisruptionBudget: {commands}."
 
 
 def explain_refused_eviction(pod: Object, snapshot: Snapshot) -> str:
@@ -80,13 +90,11 @@ def explain_refused_eviction(pod: Object, snapshot: Snapshot) -> str:
 
 
 def _pods_on(node: Object, snapshot: Snapshot) -> list[Object]:
-    """Returns the node's pods that have not ended, without those of DaemonSets, which a drain ignores."""
+    """Returns the node's pods that have not ended."""
     return [
         pod
         for pod in snapshot.list(PODS)
-        if spec_of(pod).get("nodeName") == objects.name(node)
-        and objects.is_pod_active(pod)
-        and (controller_of(pod) or {}).get("kind") != "DaemonSet"
+        if spec_of(pod).get("nodeName") == objects.name(node) and objects.is_pod_active(pod)
     ]
 
 

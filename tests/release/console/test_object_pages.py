@@ -138,6 +138,7 @@ def test_a_drain_waits_for_a_budget_and_asks_before_a_loss(
     expect(page.get_by_role("dialog").get_by_role("status")).to_contain_text("The disruption budget one needs 1")
     take_screenshot(page, screenshots, "drain")
     expect(page.locator(".why")).to_contain_text("cannot be drained")
+    expect(page.locator(".why a")).to_have_attribute("href", "#/types/policy/poddisruptionbudgets/default/one/yaml")
     cluster.delete("pdb/one")
     expect(page.get_by_role("dialog", name="node-3 is drained")).to_contain_text("default/guarded")
     take_screenshot(page, screenshots, "drained")

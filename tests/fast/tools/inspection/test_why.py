@@ -549,13 +549,16 @@ def test_taints_cordons_and_budgets_are_explained(own_cluster: BlockingCluster, 
     assert lines[0].startswith(f"Pod {name} is ready on the node {node}") and not lines[1]
     assert "It cannot be evicted now: The disruption budget web needs 1 healthy pods and has 1 currently." in lines
     assert any(re.fullmatch(rf"{node}  score \d+", line) for line in lines)
+    pods = [each for each in cluster.list("pods", namespace="kube-system") if each["spec"].get("nodeName") == node]
+    assert f"runs {len(pods) + 1} pods" in why(f"node/{node}")[0]  # with kube-proxy, which a drain ignores
 
     cluster.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node}, "spec": {"unschedulable": True}})
     taint = {"key": "team", "value": "a", "effect": "NoSchedule"}
     cluster.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": other}, "spec": {"taints": [taint]}})
     cluster.advance(seconds=5)
     drained = rf"Node {node} is cordoned and cannot be drained, because pod default/web-\S+ cannot be evicted\."
-    assert re.fullmatch(drained, why(f"node/{node}")[0])
+    cause, remedy, *_ = why(f"node/{node}")
+    assert re.fullmatch(drained, cause) and remedy.endswith("`kubectl edit pdb web --namespace=default`.")
     cluster.apply(pod("late"))
     cluster.advance(seconds=5)
     cause, remedy, *_ = why("pod/late")
