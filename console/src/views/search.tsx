@@ -1,6 +1,6 @@
 /** Finds objects of all types by their names, and resource types. */
 
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type ResourceType, fetchTypes, pathOf } from "../api/discovery";
 import { useAnswer } from "../api/hooks";
 import type { Metadata } from "../api/objects";
@@ -10,6 +10,8 @@ import { linkToObject, linkToType } from "../route";
 import { type Entry, findEntries, selectSearched } from "../search";
 
 const SHOWN_MAX = 50;
+/** A user who presses no key for this time has finished the text. */
+const TYPING_MS = 1000;
 const NAMES_ONLY = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io";
 
 export function Search() {
@@ -43,20 +45,37 @@ export function Search() {
   );
 }
 
-/** Reads the names when it appears, so that each search sees the present objects. Enter waits for them. */
+/**
+ * Reads the names for the first text. A later text filters the known names at once, and `isCurrent` is false until they are
+ * read again. That happens once, after the previous answer: when the user stops typing, or at once if `isUrgent`.
+ */
+function useNames(namespace: string, text: string, isUrgent: boolean) {
+  /** A new object for each change, also for one that returns to an earlier text. */
+  const typed = useMemo(() => ({ atMs: performance.now() }), [text]);
+  const [asked, setAsked] = useState(typed);
+  const { answer, error } = useAnswer(async () => ({ ...(await readEntries(namespace)), asked }), [asked]);
+  useEffect(() => {
+    if (answer?.asked !== asked || asked === typed) return;
+    const timer = window.setTimeout(() => setAsked(typed), isUrgent ? 0 : typed.atMs + TYPING_MS - performance.now());
+    return () => window.clearTimeout(timer);
+  }, [answer, asked, typed, isUrgent]);
+  return { answer, error, isCurrent: answer?.asked === typed };
+}
+
+/** Enter waits for the present names, unless the text contains a known one. */
 function Results({ text, isSubmitted, onClose }: { text: string; isSubmitted: boolean; onClose(): void }) {
   const { namespace } = useCluster();
-  const { answer, error } = useAnswer(() => readEntries(namespace), []);
+  const { answer, error, isCurrent } = useNames(namespace, text, isSubmitted);
   const found = findEntries(answer?.entries ?? [], text);
   useLayoutEffect(() => {
-    if (!isSubmitted || !found[0]) return;
+    if (!isSubmitted || !found[0] || !(isCurrent || text.split(/\s+/).includes(found[0].name))) return;
     location.hash = found[0].link;
     onClose();
   }, [isSubmitted, answer]);
   return (
     <div class="panel results" tabIndex={-1}>
       <p class="quiet" role="status">
-        {answer ? describeCount(found.length, namespace) : (error?.message ?? "Searching …")}
+        {isCurrent ? describeCount(found.length, namespace) : (error?.message ?? "Searching …")}
       </p>
       <ul class="plain">
         {found.slice(0, SHOWN_MAX).map((entry) => (

@@ -52,7 +52,8 @@ export function Shell({ types, user, listing, onNavigate }: Props) {
   useLayoutEffect(() => {
     if (isDeleted) selectNamespace("");
   }, [isDeleted]);
-  const namespace = selected ?? (namespaces ? "" : guessNamespace(user));
+  // A select whose value is not among its options becomes blank, and stays so.
+  const namespace = (isDeleted ? "" : selected) ?? (namespaces ? "" : guessNamespace(user));
   const cluster: Cluster = { types, user, server: currentSession()?.server ?? "", namespace, namespaces, selectNamespace };
   return (
     <ClusterContext.Provider value={cluster}>

@@ -67,6 +67,23 @@ def test_the_search_finds_each_type_and_reports_nothing_too_early(page: Page, cl
     expect(search(page, "no-such-name")).to_contain_text("Nothing found.")
 
 
+def test_a_changed_search_finds_new_objects_with_one_more_list(page: Page, cluster: BlockingCluster) -> None:
+    lists: list[str] = []
+    page.on("request", lambda sent: sent.url.endswith("/api/v1/configmaps") and lists.append(sent.url))
+    results = search(page, "no-such-name")
+    expect(results).to_contain_text("Nothing found.")
+    kubectl(cluster, "create", "configmap", "latecomer")
+    page.keyboard.press("Control+a")
+    page.keyboard.type("latecomer")
+    expect(results.get_by_role("status")).to_have_text("1 found.")
+    expect(results.get_by_role("listitem")).to_have_text("latecomerConfigMap in default")
+    assert len(lists) == 2
+    kubectl(cluster, "create", "configmap", "late")
+    search(page, "late")
+    page.keyboard.press("Enter")  # the known names contain only "latecomer"
+    expect(page).to_have_url(re.compile("/configmaps/default/late$"))
+
+
 def test_the_search_shows_namespaces_a_count_and_exact_names_first(
     page: Page, cluster: BlockingCluster, screenshots: Path | None
 ) -> None:
@@ -146,7 +163,11 @@ def test_a_deleted_namespace_does_not_stay_selected(page: Page, cluster: Blockin
     expect(page.get_by_text("No pods yet.")).to_be_visible()
     cluster.delete("namespace/brief")
     expect(panel(page, "Topology").get_by_role("link", name="coredns-").first).to_be_visible()
-    expect(page.get_by_label("Namespace")).to_have_value("")
+    selected = page.get_by_label("Namespace").locator("option:checked")
+    expect(selected).to_have_text("All namespaces")
+    page.evaluate("sessionStorage.setItem('kfs-namespace', 'brief')")
+    page.reload()
+    expect(selected).to_have_text("All namespaces")
 
 
 def test_a_summary_shows_no_false_state(page: Page, cluster: BlockingCluster) -> None:
