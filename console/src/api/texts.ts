@@ -9,8 +9,12 @@ export interface ObjectText {
   text: string;
   /** The resourceVersion of the object. */
   version: string;
-  /** What the user must know about a saved edit. */
-  note?: string;
+}
+
+export interface Saved extends ObjectText {
+  /** The parts of the text that the cluster has not stored as the user wrote them. */
+  notes: string[];
+  isChanged: boolean;
 }
 
 /** A field that the user and another client have changed, with both values as YAML. The text of a missing value is empty. */
@@ -30,13 +34,19 @@ interface Edit {
 }
 
 /** Saves nothing if it returns conflicts. */
-export function saveText(type: ResourceType, path: string, edit: Edit): Promise<ObjectText | { conflicts: Conflict[] }> {
+export function saveText(type: ResourceType, path: string, edit: Edit): Promise<Saved | { conflicts: Conflict[] }> {
   const body = JSON.stringify({ ...edit, hasStatus: type.subresources.includes("status") });
   return request(`${PREFIX}${path}`, { method: "PUT", body });
 }
 
-/** Returns the name of the new object. `item` is its index, if the text is a list. */
-export async function createFromText(type: ResourceType, namespace: string, text: string, item?: number): Promise<string> {
+interface Created {
+  name: string;
+  /** The parts of the text that the cluster has not stored. */
+  notes: string[];
+}
+
+/** `item` is the index of the object, if the text is a list. */
+export function createFromText(type: ResourceType, namespace: string, text: string, item?: number): Promise<Created> {
   const path = `${PREFIX}${pathOf(type, namespace)}${item === undefined ? "" : `?item=${item}`}`;
-  return (await request(path, { method: "POST", body: text, contentType: "application/yaml" })).name;
+  return request(path, { method: "POST", body: text, contentType: "application/yaml" });
 }

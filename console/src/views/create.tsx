@@ -8,6 +8,7 @@ import { useCluster } from "../cluster";
 import { useDraft } from "../drafts";
 import { linkToObject } from "../route";
 import { Editor } from "../ui/editor";
+import { Notes } from "../ui/notes";
 import { type Entry, findDefinedKinds, findObjects } from "../yaml/entries";
 import { exampleOf } from "../yaml/examples";
 import { type Problem, locateError, parseText } from "../yaml/problems";
@@ -22,10 +23,16 @@ const WEB = [
 const DEFINITION_ATTEMPTS_MAX = 50;
 const DEFINITION_PAUSE_MS = 200;
 
+interface Result {
+  name: string;
+  link: string;
+  notes: string[];
+}
+
 interface Draft {
   text: string;
-  /** Links to the created objects, by the keys of their entries. A corrected text may contain them again. */
-  created: Map<string, string>;
+  /** The created objects, by the keys of their entries. A corrected text may contain them again. */
+  created: Map<string, Result>;
 }
 
 /** Reads the types again. The cluster needs a moment until it serves a type that the same text has defined. */
@@ -42,12 +49,14 @@ async function findNewKind(version: string, kind: string, isDefinedHere: boolean
 export function Create({ wanted }: { wanted: ResourceType | undefined }) {
   const { types, namespace } = useCluster();
   const [draft, setDraft] = useDraft<Draft>(`create ${wanted?.group} ${wanted?.plural}`);
-  const { text, created } = draft ?? { text: wanted ? exampleOf(wanted) : WEB, created: new Map<string, string>() };
+  const { text, created } = draft ?? { text: wanted ? exampleOf(wanted) : WEB, created: new Map<string, Result>() };
   const [problems, setProblems] = useState<Problem[]>([]);
   const [isCreating, setIsCreating] = useState(false);
+  /** The page shows them instead of opening the first object, if the cluster has not stored the whole text. */
+  const [results, setResults] = useState<Result[]>();
 
-  /** Returns the link to the new object. Throws ApiError. */
-  async function createObject(entry: Entry, isDefinedHere: boolean): Promise<string> {
+  /** Throws ApiError. */
+  async function createObject(entry: Entry, isDefinedHere: boolean): Promise<Result> {
     const { apiVersion, kind } = entry;
     if (!apiVersion || !kind) throw new ApiError(400, "An object needs the fields apiVersion and kind.");
     const reject = (field: string) => new ApiError(404, "", "", [{ field, message: `The cluster does not know ${apiVersion} ${kind}.` }]);
@@ -56,7 +65,8 @@ export function Create({ wanted }: { wanted: ResourceType | undefined }) {
     const version = apiVersion.slice(apiVersion.indexOf("/") + 1);
     if (!type.versions.includes(version)) throw reject("apiVersion");
     const place = type.namespaced ? entry.namespace || namespace || "default" : "";
-    return linkToObject(type, place, await createFromText({ ...type, version }, place, entry.text, entry.item));
+    const { name, notes } = await createFromText({ ...type, version }, place, entry.text, entry.item);
+    return { name, link: linkToObject(type, place, name), notes: notes.map((note) => `${kind} ${name}: ${note}`) };
   }
 
   async function create(event: Event) {
@@ -81,9 +91,29 @@ export function Create({ wanted }: { wanted: ResourceType | undefined }) {
     }
     // The next page reads the types once, so the cluster must serve the new ones by then. The objects exist even if this fails.
     for (const { apiVersion, kind } of defined) await findNewKind(apiVersion, kind, true).catch(() => {});
-    // The form stays disabled until the next page replaces it.
     setDraft(undefined);
-    if (location.hash === page) location.hash = [...done.values()][0] ?? "";
+    const all = [...done.values()];
+    if (all.some(({ notes }) => notes.length)) {
+      setResults(all);
+      setIsCreating(false);
+    } else if (location.hash === page) {
+      // The form stays disabled until the next page replaces it.
+      location.hash = all[0]?.link ?? "";
+    }
+  }
+
+  if (results) {
+    return (
+      <>
+        <Notes title="Created, but not all as you wrote it" notes={results.flatMap(({ notes }) => notes)} />
+        <div class="actions">
+          <button type="button" onClick={() => setResults(undefined)}>
+            Create more
+          </button>
+          <Links results={results} />
+        </div>
+      </>
+    );
   }
 
   return (
@@ -107,17 +137,19 @@ export function Create({ wanted }: { wanted: ResourceType | undefined }) {
         >
           Discard
         </button>
-        {created.size > 0 && (
-          <span role="status">
-            Created:{" "}
-            {[...created.values()].map((link) => (
-              <a key={link} href={link}>
-                {decodeURIComponent(link.split("/").at(-1) ?? "")}{" "}
-              </a>
-            ))}
-          </span>
-        )}
+        {created.size > 0 && <Links results={[...created.values()]} />}
       </div>
     </form>
   );
 }
+
+const Links = ({ results }: { results: Result[] }) => (
+  <span role="status">
+    Created:{" "}
+    {results.map(({ name, link }) => (
+      <a key={link} href={link}>
+        {name}{" "}
+      </a>
+    ))}
+  </span>
+);

@@ -10,9 +10,10 @@ import { type ResourceType, pathOf } from "../api/discovery";
 import { useAnswer } from "../api/hooks";
 import type { KubeObject } from "../api/objects";
 import { ApiError } from "../api/session";
-import { type Conflict, type ObjectText, fetchText, saveText } from "../api/texts";
+import { type Conflict, type ObjectText, type Saved, fetchText, saveText } from "../api/texts";
 import { useDraft } from "../drafts";
 import { Editor } from "../ui/editor";
+import { Notes } from "../ui/notes";
 import { Failure, Loading } from "../ui/parts";
 import { type Problem, findLine, locateError, parseText } from "../yaml/problems";
 
@@ -41,7 +42,7 @@ function EditText({ type, path, fetched }: { type: ResourceType; path: string; f
   const [held, setHeld] = useState(draft?.original);
   const [problems, setProblems] = useState<Problem[]>([]);
   const [conflicts, setConflicts] = useState<Conflict[]>([]);
-  const [message, setMessage] = useState("");
+  const [saved, setSaved] = useState<Saved>();
   const [isSaving, setIsSaving] = useState(false);
   const original = held ?? fetched;
   const text = draft?.text ?? original.text;
@@ -49,22 +50,23 @@ function EditText({ type, path, fetched }: { type: ResourceType; path: string; f
   const isOutdated = Number(fetched.version) > Number(original.version);
   const hasOtherEdit = isOutdated && withoutState(fetched) !== withoutState(original);
 
-  function load(loaded: ObjectText, report = "") {
+  function load(loaded: ObjectText) {
     setHeld(loaded);
     setDraft(undefined);
     setProblems([]);
     setConflicts([]);
-    setMessage(report);
+    setSaved(undefined);
   }
 
   function change(edited: string) {
     setHeld(original);
     setDraft(edited === original.text ? undefined : { original, text: edited });
-    setMessage("");
+    // The notes stay while the user corrects the text.
+    if (!saved?.notes.length) setSaved(undefined);
   }
 
   async function save(accepted: Conflict[]) {
-    setMessage("");
+    setSaved(undefined);
     const { documents, lines, problems: found } = parseText(text);
     const [parsed, another] = documents;
     if (another) found.push({ line: findLine(another.document, lines, []), message: ONLY_ONE });
@@ -73,8 +75,9 @@ function EditText({ type, path, fetched }: { type: ResourceType; path: string; f
     setIsSaving(true);
     try {
       const answer = await saveText(type, path, { original: original.text, edited: parsed.text, accepted });
-      if ("conflicts" in answer) setConflicts(answer.conflicts);
-      else load(answer, `Saved. ${answer.note}`);
+      if ("conflicts" in answer) return setConflicts(answer.conflicts);
+      load(answer);
+      setSaved(answer);
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       setProblems(locateError(error, parsed.document, lines));
@@ -91,6 +94,9 @@ function EditText({ type, path, fetched }: { type: ResourceType; path: string; f
       }}
     >
       {draft && conflicts.length > 0 && <Conflicts conflicts={conflicts} isSaving={isSaving} onAccept={() => save(conflicts)} />}
+      {saved && saved.notes.length > 0 && (
+        <Notes title={saved.isChanged ? "Saved, but not all as you wrote it" : "Nothing has changed"} notes={saved.notes} />
+      )}
       <Editor text={text} problems={problems} isReadOnly={isSaving} onChange={change} onFocus={() => setHeld(original)} />
       <div class="actions">
         <button type="submit" class="primary" disabled={!draft || isSaving}>
@@ -100,7 +106,7 @@ function EditText({ type, path, fetched }: { type: ResourceType; path: string; f
           {isOutdated && !draft ? "Show the latest version" : "Discard"}
         </button>
         <span role="status">
-          {message || (hasOtherEdit && "Another client has changed this object since you began.")}
+          {saved?.notes.length === 0 ? "Saved." : hasOtherEdit && "Another client has changed this object since you began."}
         </span>
       </div>
     </form>

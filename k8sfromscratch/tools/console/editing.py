@@ -6,6 +6,7 @@
 
 The page handles only texts, because JavaScript would round large numbers. The values come from the apiserver's parser.
 Errors are the apiserver's. Those about a wrong type name no exact field, so this module adds it from the schema.
+The answer to a write has `notes` about the parts of the text that are not stored (`unstored`).
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -21,14 +22,12 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.schema.decode import Schema, find_definition_name, find_schema
 from k8sfromscratch.api.schema.wording import build_decode_message, format_path, sort_by_position
 from k8sfromscratch.component_base.http.messages import Request
-from k8sfromscratch.tools.console.merge import Conflict, is_equal, merge, pair_items
+from k8sfromscratch.tools.console.merge import Conflict, merge, pair_items
+from k8sfromscratch.tools.console.unstored import SERVER_METADATA, describe_creation, describe_edit
 
 PREFIX = "/console/text"
 ATTEMPTS_MAX = 20
 """Controllers can write an object several times in a row."""
-SERVER_METADATA = ("creationTimestamp", "generation", "managedFields", "resourceVersion", "uid")
-"""No user edits these fields."""
-STATUS_IGNORED = "The cluster has ignored your change of the status, which its controllers write."
 
 Send = Callable[[str, str, bytes, str], Awaitable[Object]]
 """Sends a method, a path, a body and its media type to the apiserver. Returns the answer. Raises ApiError."""
@@ -62,7 +61,9 @@ async def _create(path: str, text: bytes, item: str, send: Send) -> Object:
         created = await send("POST", f"{path}?fieldValidation=Strict", text, "application/yaml")
     except (errors.BadRequest, errors.Invalid) as error:
         raise _locate(error, obj, obj) from error
-    return {"name": created["metadata"]["name"]}
+    schema = _find_schema(created)
+    notes = describe_creation(obj, created, schema.root if schema else None)
+    return {"name": created["metadata"]["name"], "notes": notes}
 
 
 async def _save(
@@ -90,8 +91,9 @@ async def _save(
             continue
         except (errors.BadRequest, errors.Invalid) as error:
             raise _locate(error, merged, edited) from error
-        is_ignored = has_status and "status" in edited and not is_equal(original.get("status"), edited["status"])
-        return _describe(saved) | {"note": STATUS_IGNORED if is_ignored else ""}
+        notes = describe_edit(original, edited, saved, schema.root if schema else None)
+        is_changed = saved["metadata"].get("resourceVersion") != latest["metadata"].get("resourceVersion")
+        return _describe(saved) | {"notes": notes, "isChanged": is_changed}
     raise errors.Conflict("other clients change this object all the time: save again")
 
 

@@ -50,9 +50,9 @@ def pair_items(
     if isinstance(merged, dict) and isinstance(edited, dict):
         for key in merged.keys() & edited.keys():
             yield from pair_items(
-                merged[key], edited[key], schema.child(key), _join(in_merged, key), _join(in_edited, key)
+                merged[key], edited[key], schema.child(key), join_path(in_merged, key), join_path(in_edited, key)
             )
-    elif (items := _index_items(merged, schema)) and (own := _index_items(edited, schema)):
+    elif (items := index_items(merged, schema)) and (own := index_items(edited, schema)):
         positions = {key: position for position, key in enumerate(own)}
         for position, key in enumerate(items):
             if key in own:
@@ -73,7 +73,7 @@ class _Merger:
             return self._merge_maps(original or {}, edited, latest, schema, field)
         if is_equal(original, latest):
             return edited
-        old, own, other = (_index_items(value, schema) for value in (original or [], edited, latest))
+        old, own, other = (index_items(value, schema) for value in (original or [], edited, latest))
         if schema is None or old is None or own is None or other is None or _is_order_contested(old, own, other):
             self.conflicts.append(Conflict(field, edited, latest))
             return edited
@@ -89,14 +89,14 @@ class _Merger:
         merged = {}
         for key in latest | edited:
             child = schema.child(key) if schema else None
-            value = self.merge(original.get(key), edited.get(key), latest.get(key), child, _join(field, key))
+            value = self.merge(original.get(key), edited.get(key), latest.get(key), child, join_path(field, key))
             is_stored_null = key in latest and latest[key] is None and (key in edited or key not in original)
             if value is not None or is_stored_null:
                 merged[key] = value
         return merged
 
 
-def _index_items(value: Any, schema: SchemaNode | None) -> dict[str, Object] | None:
+def index_items(value: Any, schema: SchemaNode | None) -> dict[str, Object] | None:
     """Returns the items of a list by their merge keys, or None if the keys do not identify them.
 
     For example, the merge key of ports is their number, which TCP and UDP can share.
@@ -127,5 +127,5 @@ def _order_keys(edited: list[str], latest: list[str]) -> list[str]:
     return ordered + others
 
 
-def _join(field: str, key: str) -> str:
+def join_path(field: str, key: str) -> str:
     return f"{field}.{key}" if field else key

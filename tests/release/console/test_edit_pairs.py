@@ -18,7 +18,7 @@ from playwright.sync_api import Page, expect
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.release.console.test_edits import LARGE, button, define_things, editor
+from tests.release.console.test_edits import LARGE, button, define_things, editor, expect_notes
 from tests.support.programs.console_page import go
 
 SEED = 1
@@ -168,6 +168,37 @@ def edit_with_kubectl(cluster: BlockingCluster, target: str, script: Path, edit:
     assert process.returncode == 0
 
 
+def write_editor(folder: Path) -> Path:
+    script = folder / "editor"
+    script.write_text('#!/bin/sh\necho "$1"\nread -r line\n')
+    script.chmod(0o755)
+    return script
+
+
+@pytest.mark.parametrize(
+    ("place", "version", "kind", "field"),
+    [("core/configmaps", "v1", "ConfigMap", "data"), ("example.com/things", "example.com/v1", "Thing", "spec")],
+)
+def test_nulls_give_kubectls_object_and_a_note(
+    page: Page, cluster: BlockingCluster, tmp_path: Path, place: str, version: str, kind: str, field: str
+) -> None:
+    def edit(text: str) -> str:
+        return yaml.safe_dump(yaml.safe_load(text) | {field: {"kept": "b", "old": None, "new": None}})
+
+    define_things(cluster)
+    for name in ("ours", "judged"):
+        cluster.apply(
+            {"apiVersion": version, "kind": kind, "metadata": {"name": name}, field: {"kept": "a", "old": "a"}}
+        )
+    go(page, f"/types/{place}/default/ours/yaml")
+    editor(page).focus()
+    editor(page).fill(edit(editor(page).input_value()))
+    button(page, "Save").click()
+    expect_notes(page, "Saved, but not all", f"{field}.new is not stored", f"{field}.old is not stored")
+    edit_with_kubectl(cluster, f"{kind.lower()}/judged", write_editor(tmp_path), edit)
+    assert cluster.get(f"{kind.lower()}/ours")[field] == cluster.get(f"{kind.lower()}/judged")[field]
+
+
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("place", KINDS)
 def test_concurrent_edits_give_kubectls_object_or_a_conflict(
@@ -176,9 +207,7 @@ def test_concurrent_edits_give_kubectls_object_or_a_conflict(
     define_things(cluster)
     page.reload()
     count, content, changes = KINDS[place]
-    script = tmp_path / "editor"
-    script.write_text('#!/bin/sh\necho "$1"\nread -r line\n')
-    script.chmod(0o755)
+    script = write_editor(tmp_path)
     outcomes = Counter[str]()
     for number in range(count):
         ours, judged = (f"{place.partition('/')[2]}/{name}-{number}" for name in ("console", "kubectl"))
@@ -200,9 +229,12 @@ def test_concurrent_edits_give_kubectls_object_or_a_conflict(
             assert read_content(cluster, ours) == before, f"pair {number}"
             outcomes["conflict"] += 1
         else:
-            assert outcome.inner_text().strip() == "Saved.", f"pair {number}"
+            # An item that the user removes and adds again gets its defaults back.
+            notes = page.get_by_role("alert").get_by_role("listitem").all_inner_texts()
+            assert all("is not removed" in note for note in notes), f"pair {number}"
             edit_with_kubectl(cluster, judged, script, lambda text, target=judged: edit(target, text))
             assert read_content(cluster, ours) == read_content(cluster, judged), f"pair {number}"
             outcomes["same object"] += 1
+            outcomes["of these with a note"] += bool(notes)
     print(f"{place}: {dict(outcomes)}")
     assert outcomes["same object"] > outcomes["conflict"] > 0

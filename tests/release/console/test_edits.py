@@ -73,6 +73,13 @@ def expect_problem(page: Page, at: str, message: str) -> None:
     assert problem.get_by_role("button").inner_text() == f"Line {line}"
 
 
+def expect_notes(page: Page, title: str, *notes: str) -> None:
+    report = page.get_by_role("alert", name="Not stored")
+    expect(report.get_by_role("heading")).to_contain_text(title)
+    expect(report.get_by_role("listitem")).to_have_text([re.compile(re.escape(note)) for note in notes])
+    expect(page.get_by_text("Saved.")).to_be_hidden()
+
+
 def open_deployment(page: Page, cluster: BlockingCluster, name: str) -> None:
     cluster.apply(deployment(name, replicas=0))
     cluster.wait_for(f"deployment/{name}", "Available", timeout_s=TIMEOUT_S)
@@ -253,5 +260,45 @@ def test_a_wrong_field_is_reported_at_its_line(page: Page, cluster: BlockingClus
 def test_a_change_of_the_status_is_reported_as_ignored(page: Page, cluster: BlockingCluster) -> None:
     open_deployment(page, cluster, "state")
     edit(page, "status:\n", "status:\n  replicas: 7\n")
+    button(page, "Save").click()
+    expect_notes(page, "Nothing has changed", "ignored your change of the status")
+
+
+def test_a_key_without_a_value_is_reported_as_not_stored(
+    page: Page, cluster: BlockingCluster, screenshots: Path | None
+) -> None:
+    define_things(cluster)
+    cluster.apply(config_map("nulls", "red"))
+    cluster.apply({"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "nulls"}, "spec": {"a": 1}})
+    go(page, "/types/core/configmaps/default/nulls/yaml")
+    edit(page, "color: red", "color: red\n  n1:")
+    button(page, "Save").click()
+    expect_notes(page, "Nothing has changed", "data.n1 is not stored, because it has no value")
+    take_screenshot(page, screenshots, "not-stored")
+    edit(page, "color: red", 'color: red\n  n1: ""')
     save(page)
-    expect(page.get_by_role("status")).to_contain_text("ignored your change of the status")
+    expect(page.get_by_role("alert")).to_be_hidden()
+    assert cluster.get("configmap/nulls")["data"] == {"color": "red", "n1": ""}
+    go(page, "/types/example.com/things/default/nulls/yaml")
+    edit(page, "  a: 1", "  a: 2\n  nul: null")
+    button(page, "Save").click()
+    expect_notes(page, "Saved, but not all", "spec.nul is not stored")
+    assert cluster.get("things.example.com/nulls")["spec"] == {"a": 2}
+
+
+def test_values_that_the_apiserver_replaces_are_reported(page: Page, cluster: BlockingCluster) -> None:
+    open_deployment(page, cluster, "replaced")
+    edit(page, "resources: {}", "resources: {limits: {cpu: 0.5}}")
+    edit(page, "dnsPolicy: ClusterFirst", "hostNetwork: false")
+    button(page, "Save").click()
+    expect_notes(page, "Saved, but not all", 'cpu is stored as "500m"', "dnsPolicy is not removed")
+
+
+def test_create_reports_what_is_not_stored(page: Page, cluster: BlockingCluster) -> None:
+    generated = kubectl(cluster, "create", "deployment", "whole", "--image=nginx", "--dry-run=client", "--output=yaml")
+    secret = "{apiVersion: v1, kind: Secret, metadata: {name: whole}, stringData: {a: b}}"
+    namespace = "{apiVersion: v1, kind: Namespace, metadata: {name: part, namespace: a}, status: {phase: Terminating}}"
+    create(page, f"{generated}---\n{secret}\n---\n{namespace}")
+    expect_notes(page, "Created, but not all", "Namespace part: metadata.namespace is not stored", "of the status")
+    page.get_by_role("status").get_by_role("link", name="part").click()
+    expect(page.get_by_role("heading", name="part", exact=True)).to_be_visible()
