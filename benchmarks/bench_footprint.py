@@ -31,7 +31,7 @@ from measuring import Figures, cpu_s, medians_of
 from reporting.table import Row, fill, format_number, report
 
 from k8sfromscratch.machine_tool.layout import RUNTIME, VENV
-from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
+from k8sfromscratch.provisioning.model.sections.programs import FLAG_SETTINGS
 from k8sfromscratch.provisioning.providers.base import Access
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.nspawn import cgroups

@@ -15,7 +15,6 @@ from k8sfromscratch.provisioning.backups import backups
 from k8sfromscratch.provisioning.backups.restore import restore_backup
 from k8sfromscratch.provisioning.backups.take_over import take_keys
 from k8sfromscratch.provisioning.check.check import check_cluster
-from k8sfromscratch.provisioning.check.support import collect_support
 from k8sfromscratch.provisioning.disruption.disruption import confirm_workloads
 from k8sfromscratch.provisioning.keys import rotation
 from k8sfromscratch.provisioning.members.reset import reset_machines
@@ -23,6 +22,7 @@ from k8sfromscratch.provisioning.operations.decorators import checks_only, proce
 from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import reboot_machines
 from k8sfromscratch.provisioning.rollout.rollback import go_back
+from k8sfromscratch.provisioning.support.support import collect_support
 from k8sfromscratch.provisioning.volumes.requested import move_claim
 from k8sfromscratch.roles.checks import checks, node_ready
 

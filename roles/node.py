@@ -25,16 +25,13 @@ from k8sfromscratch.machine_tool.layout import (
     PKI,
     REGISTRY_PORT,
 )
-from k8sfromscratch.provisioning.cluster.decisions.reserves import (
-    select_memory_reserve_mib,
-    select_protected_mib,
-)
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import select_checks
-from k8sfromscratch.provisioning.cluster.sections.nodes import format_taint
-from k8sfromscratch.provisioning.cluster.sections.programs import KUBELET_CONFIGURATION, build_kubelet_configuration
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import PUBLIC, File
+from k8sfromscratch.provisioning.model.decisions.reserves import select_memory_reserve_mib, select_protected_mib
+from k8sfromscratch.provisioning.model.sections.nodes import format_taint
+from k8sfromscratch.provisioning.model.sections.programs import KUBELET_CONFIGURATION, build_kubelet_configuration
 from k8sfromscratch.provisioning.operations.decorators import role
 from k8sfromscratch.provisioning.operations.facts import Texts
 from k8sfromscratch.provisioning.operations.files import files

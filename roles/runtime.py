@@ -21,15 +21,15 @@ from k8sfromscratch.core.network.overlay.entries import build_cni_config
 from k8sfromscratch.machine_tool.layout import CNI_PLUGINS, PAUSE_IMAGE, PYTHON, REGISTRY_PORT, RUNTIME, SERVICE_PATH
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.cluster import http_proxy
-from k8sfromscratch.provisioning.cluster.decisions.containerd_places import USUAL, Containerd
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import select_checks
-from k8sfromscratch.provisioning.cluster.registries import convert_for_docker, read_registries
 from k8sfromscratch.provisioning.cluster.runtimes import can_use_crun, manages_docker
-from k8sfromscratch.provisioning.cluster.sections.containerd import merge_config
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
+from k8sfromscratch.provisioning.model.decisions.containerd_places import USUAL, Containerd
+from k8sfromscratch.provisioning.model.registries import convert_for_docker, read_registries
+from k8sfromscratch.provisioning.model.sections.containerd import merge_config
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
 from k8sfromscratch.provisioning.operations.facts import read_fact
 from k8sfromscratch.provisioning.operations.files import Steps, files

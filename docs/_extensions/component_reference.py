@@ -26,10 +26,10 @@ from k8sfromscratch.cli.main import COMMANDS, build_parser
 from k8sfromscratch.client import component_metrics
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.provisioning.cluster.deployment import Procedure
-from k8sfromscratch.provisioning.cluster.host_data import HostData
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
-from k8sfromscratch.provisioning.cluster.sections.addons import Addons
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.model.host_data import HostData
+from k8sfromscratch.provisioning.model.sections.addons import Addons
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.providers.pools import ExtraDisk, MachineNetwork, MachinePool
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 

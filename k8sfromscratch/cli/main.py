@@ -20,7 +20,7 @@ COMMANDS = {
     "cluster": ("provisioning.commands", "create, change and remove clusters on machines, from a cluster file"),
     "completion": ("cli.completion", "print the script that completes the commands of kfs in a shell"),
     "status": (
-        "provisioning.check.commands.status",
+        "provisioning.commands.check.status",
         "name the failures that the API of a cluster shows; exit code 1 if there are any",
     ),
     "why": ("tools.inspection.why", "explain the state of an object in one sentence, with a remedy"),
@@ -39,7 +39,7 @@ COMMANDS = {
     ),
     "intercept": ("tools.develop.intercept", "send the traffic of a Service to a local program"),
     "image": (
-        "provisioning.images.commands",
+        "provisioning.commands.images",
         "copy container images to the lab and to `kfs up --runtime native`, and list them",
     ),
     "run": ("tools.run", "run a program in a container, without a container daemon; needs root"),

@@ -22,7 +22,7 @@ SYSTEM = "namespaces/kube-system"
 
 
 def read(list_items: ListItems, addon_pods: Sequence[Object]) -> dict[str, Any]:
-    """Returns the fields of `provisioning.check.decisions.observations.ApplicationObjects`."""
+    """Returns the fields of `provisioning.model.decisions.observations.ApplicationObjects`."""
 
     def list_of_users(path: str) -> list[Object]:
         """Leaves out the objects of another check that runs at the same time."""

@@ -34,7 +34,7 @@ VXLAN_HEADER_BYTES = 50
 
 
 def read(units: Sequence[str], timeout_factor: float) -> dict[str, Any]:
-    """Returns the fields of `provisioning.check.decisions.observations.Clues`."""
+    """Returns the fields of `provisioning.model.decisions.observations.Clues`."""
 
     def run(*argv: str) -> str:
         with suppress(OSError, subprocess.TimeoutExpired):

@@ -44,7 +44,7 @@ def read(
     records: Sequence[str],
     timeout_factor: float,
 ) -> dict[str, Any]:
-    """Returns the fields of `provisioning.check.decisions.observations.Examination`. `records` are names of files among the keys."""
+    """Returns the fields of `provisioning.model.decisions.observations.Examination`. `records` are names of files among the keys."""
     began_s = time.time()
     with ThreadPoolExecutor(len(checks) + len(ports) + 2) as pool:
         resolved = pool.submit(_ask_name_servers, NAME_SERVER_S * timeout_factor)

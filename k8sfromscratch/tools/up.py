@@ -229,7 +229,7 @@ def _register(named: "ProcessCluster", arguments: argparse.Namespace, nodes: int
     The data directory already contains the token and the number of nodes.
     """
     from k8sfromscratch.provisioning.errors import ProvisioningError
-    from k8sfromscratch.provisioning.managed import contexts
+    from k8sfromscratch.provisioning.runner import contexts
 
     files = ("root", "scheduler_config", "authentication_config")
     values = {name: getattr(arguments, name) for name in ("runtime", "host", "port")}

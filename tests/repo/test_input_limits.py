@@ -23,7 +23,7 @@ FIXED_ARGUMENTS = {
     "component_base/temporary_folder.py: _delete_left_once",
     "provisioning/providers/connector.py: _get_provider",
     "provisioning/providers/vagrant/machines.py: _list_running_machines",
-    "provisioning/cluster/sections/addresses.py: resolve_machine",
+    "provisioning/model/sections/addresses.py: resolve_machine",
     "provisioning/connections/shell.py: _build_adapter",
     "provisioning/connections/shell.py: _read_script",
     "provisioning/operations/units.py: hash_file",

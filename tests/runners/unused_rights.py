@@ -17,7 +17,7 @@ from typing import NamedTuple
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.machine_tool.layout import MANIFESTS
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from k8sfromscratch.provisioning.shell import run

@@ -13,7 +13,7 @@ from typing import Any
 import yaml
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source
+from k8sfromscratch.provisioning.model.sections.manifests import Source
 
 ENTRIES = ("file-1", "file-2", "chart-1", "chart-2")
 RBAC = "rbac.authorization.k8s.io"

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.provisioning.model.decisions.local_volumes import DIRECTORY as VOLUMES
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.libvirt.box import POOL, Box, add
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import DIRECTORY as VOLUMES
 from tests.support.programs import libvirtd
 from tests.support.programs.libvirtd import virsh
 

@@ -14,11 +14,11 @@ from k8sfromscratch.provisioning.backups.stored import Stored, list_bucket, repo
 from k8sfromscratch.provisioning.backups.volume_archives import list_damaged_volumes
 from k8sfromscratch.provisioning.backups.volumes import save_volumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Master, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import StoreMember
 from k8sfromscratch.provisioning.disruption.disruption import confirm
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.preflight.volume_placement import Objects
 from k8sfromscratch.storage.engine.snapshot import read_revision
 

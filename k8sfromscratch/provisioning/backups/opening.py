@@ -10,9 +10,9 @@ from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import BackupError, Cipher, Manifest
 from k8sfromscratch.core.lifecycle.keys import KeySet, parse_key_set
-from k8sfromscratch.provisioning.backups.decisions.restored_keys import IDENTITY
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, converting_file_errors
+from k8sfromscratch.provisioning.model.decisions.restored_keys import IDENTITY
 from k8sfromscratch.storage.engine.snapshot import SnapshotError, read_revision
 
 PASSPHRASE = "KFS_BACKUP_PASSPHRASE"

@@ -26,25 +26,25 @@ from k8sfromscratch.provisioning.backups.decisions.restore import (
     choose_bump,
     find_restore_problems,
 )
-from k8sfromscratch.provisioning.backups.decisions.restored_keys import list_other_keys, select_restored_keys
-from k8sfromscratch.provisioning.backups.decisions.restored_volumes import (
-    RestoredVolumes,
-    add_moved_volumes,
-    read_moved_volumes,
-)
 from k8sfromscratch.provisioning.backups.opening import Backup, open_backup
 from k8sfromscratch.provisioning.backups.restored_data import build_members
 from k8sfromscratch.provisioning.backups.volume_archives import list_missing_volumes
 from k8sfromscratch.provisioning.backups.volumes import plan_restore, upload_volumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.key_directory import install_key_set, read_key_set
+from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.directory import install_key_set, read_key_set
-from k8sfromscratch.provisioning.keys.fingerprints import has_common_authority
-from k8sfromscratch.provisioning.lock import hold_lock
-from k8sfromscratch.provisioning.members.decisions.departures import plan_replacements
-from k8sfromscratch.provisioning.members.decisions.revocations import select_restored_revocations
-from k8sfromscratch.provisioning.members.decisions.topology import Node, Refused
+from k8sfromscratch.provisioning.model.decisions.departures import plan_replacements
+from k8sfromscratch.provisioning.model.decisions.restored_keys import list_other_keys, select_restored_keys
+from k8sfromscratch.provisioning.model.decisions.restored_volumes import (
+    RestoredVolumes,
+    add_moved_volumes,
+    read_moved_volumes,
+)
+from k8sfromscratch.provisioning.model.decisions.revocations import select_restored_revocations
+from k8sfromscratch.provisioning.model.decisions.topology import Node, Refused
+from k8sfromscratch.provisioning.model.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.preflight.observed_cluster import observe_cluster
 
 CONTROL_PLANE = ("kube-controller-manager", "kube-scheduler", "kube-apiserver", "etcd")

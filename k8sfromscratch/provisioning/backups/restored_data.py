@@ -30,14 +30,10 @@ from k8sfromscratch.core.etcd.mvcc.types import KeyValue
 from k8sfromscratch.machine_tool import workloads
 from k8sfromscratch.machine_tool.nodes import DISRUPTED
 from k8sfromscratch.machine_tool.volumes import PLACEMENT_PLURALS
-from k8sfromscratch.provisioning.disruption.decisions.workloads import (
-    Workloads,
-    parse_workloads,
-    select_affected,
-)
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from k8sfromscratch.provisioning.members.decisions.revocations import Entries, merge_revocations
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import build_moved
+from k8sfromscratch.provisioning.model.decisions.local_volumes import build_moved
+from k8sfromscratch.provisioning.model.decisions.revocations import Entries, merge_revocations
+from k8sfromscratch.provisioning.model.decisions.workloads import Workloads, parse_workloads, select_affected
 from k8sfromscratch.storage.disk.lmdb_backend import CopyFailed, LmdbBackend
 from k8sfromscratch.storage.engine.engine import QUOTA_BYTES
 

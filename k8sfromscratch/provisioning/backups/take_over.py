@@ -4,13 +4,13 @@ from pathlib import Path
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, is_outdated
 from k8sfromscratch.machine_tool.layout import PKI
-from k8sfromscratch.provisioning.backups.decisions.restored_keys import list_other_keys, select_newest
 from k8sfromscratch.provisioning.backups.opening import open_backup
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.fingerprints import has_common_authority
-from k8sfromscratch.provisioning.lock import hold_lock
+from k8sfromscratch.provisioning.model.decisions.restored_keys import list_other_keys, select_newest
+from k8sfromscratch.provisioning.model.fingerprints import has_common_authority
 
 
 def take_keys(backup: Path | None, identity: str) -> Procedure:

@@ -7,7 +7,6 @@ from pathlib import Path
 from k8sfromscratch.api.objects import controller_of, key_of
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import Manifest, SavedVolume
-from k8sfromscratch.provisioning.backups.decisions.restored_volumes import RestoredVolumes
 from k8sfromscratch.provisioning.backups.opening import Backup
 from k8sfromscratch.provisioning.backups.volume_archives import find_archive_problem
 from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume
@@ -17,14 +16,15 @@ from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.disruption.disruption import Disruption
 from k8sfromscratch.provisioning.disruption.drain import require_unused
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
-from k8sfromscratch.provisioning.preflight.volume_placement import Objects, measure_room, place
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
+from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     LocalVolume,
     Space,
     list_claimed_volumes,
     list_local_volumes,
     list_users,
 )
+from k8sfromscratch.provisioning.model.decisions.restored_volumes import RestoredVolumes
+from k8sfromscratch.provisioning.preflight.volume_placement import Objects, measure_room, place
 
 
 def save_volumes(master: Master, objects: Objects, folder: Path, manifest: Manifest, *, stops_pods: bool) -> list[str]:

@@ -16,18 +16,8 @@ from k8sfromscratch.machine_tool.probe import TIMED_OUT
 from k8sfromscratch.provisioning.check.decisions.addons import judge_addons, judge_edits
 from k8sfromscratch.provisioning.check.decisions.applications import judge_applications, judge_workloads
 from k8sfromscratch.provisioning.check.decisions.clues import add_clues, needs_clues
-from k8sfromscratch.provisioning.check.decisions.findings import (
-    APPLY,
-    REPAIR_FIRST,
-    TOPICS,
-    Diagnosis,
-    Finding,
-    Topic,
-    list_broken,
-)
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.decisions.objects import describe_missing_volume, judge_disrupted, judge_objects
-from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects, Clues, Observed
 from k8sfromscratch.provisioning.check.decisions.pod_test_plan import list_skipped_addons, plan_pod_test
 from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
@@ -36,10 +26,20 @@ from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
+from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods
+from k8sfromscratch.provisioning.model.decisions.findings import (
+    APPLY,
+    REPAIR_FIRST,
+    TOPICS,
+    Diagnosis,
+    Finding,
+    Topic,
+    list_broken,
+)
+from k8sfromscratch.provisioning.model.decisions.local_volumes import LocalVolume, list_claimed_volumes
+from k8sfromscratch.provisioning.model.decisions.observations import ApplicationObjects, Clues, Observed
 from k8sfromscratch.provisioning.preflight.checks import build_requirements
 from k8sfromscratch.provisioning.preflight.requirements import review_node
-from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume, list_claimed_volumes
 
 NAMESPACES = ("kube-system", "monitoring")
 """Those of the add-ons."""

@@ -25,31 +25,31 @@ from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.cluster.clock import Clock
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.decisions.containerd_places import Containerd
-from k8sfromscratch.provisioning.cluster.decisions.reserves import MASTER_MIN_MIB, TINY_THRESHOLD_MIB
-from k8sfromscratch.provisioning.cluster.host_data import HostData, Node
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.pki import Pki
 from k8sfromscratch.provisioning.cluster.report import Report
 from k8sfromscratch.provisioning.cluster.runtimes import place_containerd
-from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, merge_flags, read_flags
-from k8sfromscratch.provisioning.cluster.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
-from k8sfromscratch.provisioning.cluster.sections.programs import Program
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import Installation, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
-from k8sfromscratch.provisioning.disruption.decisions.workloads import Record
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.files import File
-from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.decisions.containerd_places import Containerd
+from k8sfromscratch.provisioning.model.decisions.reserves import MASTER_MIN_MIB, TINY_THRESHOLD_MIB
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, KUBELET, Release
+from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
+from k8sfromscratch.provisioning.model.decisions.workloads import Record
+from k8sfromscratch.provisioning.model.host_data import HostData, Node
+from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS, merge_flags, read_flags
+from k8sfromscratch.provisioning.model.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
+from k8sfromscratch.provisioning.model.sections.programs import Program
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.plan import Change
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET, Release
 
 T = TypeVar("T")
 K = TypeVar("K", bound=Hashable)

@@ -15,16 +15,16 @@ from pathlib import Path
 from typing import Literal
 
 from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
-from k8sfromscratch.provisioning.cluster.report import Report
-from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
-from k8sfromscratch.provisioning.keys.directory import (
+from k8sfromscratch.provisioning.cluster.key_directory import (
     ensure_certificates,
     install_key_set,
     read_key_set,
     record_changes,
 )
-from k8sfromscratch.provisioning.keys.fingerprints import read_fingerprints
+from k8sfromscratch.provisioning.cluster.report import Report
+from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
+from k8sfromscratch.provisioning.model.fingerprints import read_fingerprints
 from k8sfromscratch.provisioning.permissions import make_private, write_private
 from k8sfromscratch.provisioning.plan import THIS_HOST, Change
 

@@ -1,7 +1,7 @@
 """The machines that deployments from this control host have installed, and how SSH reaches them.
 
 A machine that has left the inventory must still be cleaned, and may have etcd's data. The file PKI_DIRECTORY.machines.json
-lists it until it is removed. The file contains no password. The keys have a list too (`provisioning.members.decisions.machine_list`), which
+lists it until it is removed. The file contains no password. The keys have a list too (`provisioning.model.decisions.machine_list`), which
 adds the machines of other administrators. SSH reaches those as it reaches the first master. If both lists are missing, the
 certificates show the machines. All functions raise StepFailed.
 """
@@ -15,11 +15,11 @@ from typing import Any
 from cryptography import x509
 
 from k8sfromscratch.core.lifecycle.keys import KeySet
-from k8sfromscratch.provisioning.cluster.host_data import HostData
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.members.decisions.machine_list import read_machine_list
-from k8sfromscratch.provisioning.members.decisions.revocations import list_removed_nodes
+from k8sfromscratch.provisioning.model.decisions.machine_list import read_machine_list
+from k8sfromscratch.provisioning.model.decisions.revocations import list_removed_nodes
+from k8sfromscratch.provisioning.model.host_data import HostData
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 

@@ -29,22 +29,18 @@ from pydantic import (
 
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.decisions.collisions import Kind, Use
 from k8sfromscratch.provisioning.cluster.inventory import Group
-from k8sfromscratch.provisioning.cluster.ip_families import select_versions
-from k8sfromscratch.provisioning.cluster.sections.addresses import Host, resolve_machine
-from k8sfromscratch.provisioning.cluster.sections.containerd import join_patches
-from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
-from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings
-from k8sfromscratch.provisioning.cluster.sections.section import STORED, OptionalPath, Section, is_stored
-from k8sfromscratch.provisioning.cluster.settings import (
-    NODE_MONITOR_GRACE_PERIOD_S,
-    ClusterSettings,
-    check_odd,
-)
-from k8sfromscratch.provisioning.cluster.state_directory import MACHINES_VARIABLE
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.decisions.collisions import Kind, Use
+from k8sfromscratch.provisioning.model.ip_families import select_versions
+from k8sfromscratch.provisioning.model.sections.addresses import Host, resolve_machine
+from k8sfromscratch.provisioning.model.sections.containerd import join_patches
+from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS
+from k8sfromscratch.provisioning.model.sections.nodes import NodeSettings
+from k8sfromscratch.provisioning.model.sections.section import STORED, OptionalPath, Section, is_stored
+from k8sfromscratch.provisioning.model.settings import NODE_MONITOR_GRACE_PERIOD_S, ClusterSettings, check_odd
+from k8sfromscratch.provisioning.model.state_directory import MACHINES_VARIABLE
 
 PASSWORD_VARIABLE = "KFS_SUDO_PASSWORD"
 """Read from the environment and not from the file, because it is a secret."""

@@ -22,11 +22,11 @@ from k8sfromscratch.core.lifecycle.keys import (
 from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.machine_tool.layout import API_PORT, ENCRYPTION, PKI
-from k8sfromscratch.provisioning.cluster.host_data import HostData, Node
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.logins import Login
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.files import PRIVATE, PUBLIC, CertificateFile, File, render
+from k8sfromscratch.provisioning.model.host_data import HostData, Node
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
 
 ADMINISTRATORS = "kubeadm:cluster-admins"
 """Group that `templates/manifests/administrators.yaml.j2` binds to the role cluster-admin."""

@@ -17,15 +17,15 @@ import yaml
 from pyinfra.api import Host
 from pyinfra.connectors.ssh import SSHConnector
 
-from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, RECORDED_HEADER, ClusterFile
-from k8sfromscratch.provisioning.cluster.load import load_settings
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
-from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-from k8sfromscratch.provisioning.cluster.state_directory import IS_MANAGED, LAB_DATA, StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.own_connector import UNSUPPORTED, OwnConnector
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.cluster_file import OWN_PROVIDER, RECORDED_HEADER, ClusterFile
+from k8sfromscratch.provisioning.model.load import load_settings
+from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
+from k8sfromscratch.provisioning.model.state_directory import IS_MANAGED, LAB_DATA, StateDirectory
 from k8sfromscratch.provisioning.notices import notify
 from k8sfromscratch.provisioning.permissions import write_private
 

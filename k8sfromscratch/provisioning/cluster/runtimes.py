@@ -9,9 +9,9 @@ A runtime that a deployment has set up stays at its place, because it has the im
 
 from collections.abc import Iterator
 
-from k8sfromscratch.provisioning.cluster.decisions.containerd_places import BESIDE, USUAL, Containerd
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
+from k8sfromscratch.provisioning.model.decisions.containerd_places import BESIDE, USUAL, Containerd
 
 BUNDLED_MAJOR = 1
 """containerd 2 converts its database, which version 1 then cannot read."""

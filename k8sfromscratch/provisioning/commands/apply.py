@@ -8,11 +8,11 @@ import os
 import shlex
 from typing import Any
 
-from k8sfromscratch.provisioning.cluster.state_directory import LAB_VARIABLE
 from k8sfromscratch.provisioning.commands import selection, sources
-from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
+from k8sfromscratch.provisioning.model.state_directory import LAB_VARIABLE
 from k8sfromscratch.provisioning.plan import Plan, hide_secrets
 from k8sfromscratch.provisioning.providers import loader
+from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
 
 
 def run(arguments: argparse.Namespace) -> int:

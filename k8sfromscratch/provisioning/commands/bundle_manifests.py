@@ -9,12 +9,12 @@ from pydantic import ConfigDict
 
 from k8sfromscratch.core.kubelet.images.names import parse_image_name
 from k8sfromscratch.machine_tool.api import Object
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source, Sources
-from k8sfromscratch.provisioning.cluster.sections.section import Section
-from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME, find_default_file
 from k8sfromscratch.provisioning.commands import sources
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.manifests import downloads
+from k8sfromscratch.provisioning.model.sections.manifests import Source, Sources
+from k8sfromscratch.provisioning.model.sections.section import Section
+from k8sfromscratch.provisioning.model.state_directory import FILE_NAME, find_default_file
 from k8sfromscratch.provisioning.plan import hide_secrets
 from k8sfromscratch.provisioning.shell import attempt, is_installed
 

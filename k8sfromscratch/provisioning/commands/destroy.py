@@ -5,10 +5,10 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster
-from k8sfromscratch.provisioning.managed import contexts
+from k8sfromscratch.provisioning.runner import contexts
 
 if TYPE_CHECKING:
-    from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
+    from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
 
 
 def run(arguments: argparse.Namespace) -> int:

@@ -8,7 +8,7 @@ from typing import NoReturn
 
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.commands import selection
-from k8sfromscratch.provisioning.managed import failover
+from k8sfromscratch.provisioning.runner import failover
 
 
 def run_ssh(arguments: argparse.Namespace) -> NoReturn:

@@ -10,12 +10,12 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER, ClusterFile
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.commands.schema import build_schema
 from k8sfromscratch.provisioning.errors import MissingTool, ProvisioningError, SpecError
+from k8sfromscratch.provisioning.model.cluster_file import OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import detection, loader
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 

@@ -4,7 +4,7 @@ import argparse
 
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.provisioning.commands import selection
-from k8sfromscratch.provisioning.managed import contexts
+from k8sfromscratch.provisioning.runner import contexts
 
 
 def run(arguments: argparse.Namespace) -> int:

@@ -8,11 +8,11 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from k8sfromscratch.client.kubeconfig_files import read_kubeconfig
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.commands import processes, selection, sources
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import loader
 
 CONNECT_TIMEOUT_S = 2

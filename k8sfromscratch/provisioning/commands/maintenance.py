@@ -5,11 +5,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from k8sfromscratch.provisioning.backups.commands.backup import ask_passphrase
 from k8sfromscratch.provisioning.commands import selection
+from k8sfromscratch.provisioning.commands.backups.backup import ask_passphrase
 
 if TYPE_CHECKING:
-    from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
+    from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
 
 MOVE_VOLUME = "k8sfromscratch.tasks.move_volume"
 REBOOT = "k8sfromscratch.tasks.reboot"

@@ -8,12 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
-from k8sfromscratch.provisioning.cluster.state_directory import MACHINES_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.connections.openssh import build_command, select_options
-from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.state_directory import MACHINES_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.paths import PACKAGE
+from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
 from k8sfromscratch.provisioning.shell import require_programs
 
 RESET = "k8sfromscratch.tasks.reset"

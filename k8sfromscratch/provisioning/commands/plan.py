@@ -4,8 +4,8 @@ import argparse
 from dataclasses import replace
 
 from k8sfromscratch.provisioning.commands import selection
-from k8sfromscratch.provisioning.managed.cluster import DEPLOY, ManagedCluster
 from k8sfromscratch.provisioning.plan import Plan
+from k8sfromscratch.provisioning.runner.managed_cluster import DEPLOY, ManagedCluster
 
 
 def run(arguments: argparse.Namespace) -> int:

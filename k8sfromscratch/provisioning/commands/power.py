@@ -3,18 +3,18 @@
 import argparse
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster, find_process
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 
 CHECKS = "k8sfromscratch.tasks.wait_until_ready"
 
 
 def boot(arguments: argparse.Namespace) -> int:
     """Creates and starts machines of a lab, and prints how SSH reaches them."""
-    from k8sfromscratch.provisioning.providers.cluster import require_lab
+    from k8sfromscratch.provisioning.runner.lab_cluster import require_lab
 
     cluster = require_lab(selection.select(arguments))
     rows = []
@@ -43,7 +43,7 @@ def start(arguments: argparse.Namespace) -> int:
         return selection.report(arguments, message, name=process.name)
     cluster = selection.select(arguments, as_applied=True)
     # Imported here, because a process needs none of the provisioner's packages.
-    from k8sfromscratch.provisioning.providers.cluster import find_machines
+    from k8sfromscratch.provisioning.runner.lab_cluster import find_machines
     from k8sfromscratch.provisioning.runner.run import build_call
 
     provider, machines = find_machines(cluster, arguments.nodes)
@@ -71,7 +71,7 @@ def stop(arguments: argparse.Namespace) -> int:
         message = f"The cluster {process.name} is stopped. `kfs cluster start --name {process.name}` starts it again."
         return selection.report(arguments, message, name=process.name)
     cluster = selection.select(arguments, as_applied=True)
-    from k8sfromscratch.provisioning.providers.cluster import find_machines
+    from k8sfromscratch.provisioning.runner.lab_cluster import find_machines
 
     provider, machines = find_machines(cluster, arguments.nodes)
     with provider.state_directory.lock(is_shared=arguments.power_off), ThreadPoolExecutor() as pool:

@@ -23,9 +23,9 @@ from pathlib import Path
 from typing import IO, Any
 
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 
 LOCK = "process.lock"

@@ -5,9 +5,9 @@ from typing import Any
 
 from pydantic.json_schema import models_json_schema
 
-from k8sfromscratch.provisioning.cluster.cluster_file import OWN_PROVIDER
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.commands import selection
+from k8sfromscratch.provisioning.model.cluster_file import OWN_PROVIDER
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 

@@ -1,7 +1,7 @@
 """Finds the cluster that a subcommand works on, asks the user, and prints results.
 
 -f FILE, or ./cluster.yaml ─┐
-                            ├─► ManagedCluster: `provisioning.providers.cluster.LabCluster` or `own.OwnCluster`
+                            ├─► ManagedCluster: `provisioning.runner.lab_cluster.LabCluster` or `own.OwnCluster`
 --name NAME ─► its copy ────┘
             └► `processes.ProcessCluster`, for some subcommands
 """
@@ -12,15 +12,15 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from k8sfromscratch.provisioning.cluster.state_directory import FILE_NAME as FILE_NAME
-from k8sfromscratch.provisioning.cluster.state_directory import find_default_file as find_default_file
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands.environment import require_provisioner
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster, find_process
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.state_directory import FILE_NAME as FILE_NAME
+from k8sfromscratch.provisioning.model.state_directory import find_default_file as find_default_file
 
 if TYPE_CHECKING:
-    from k8sfromscratch.provisioning.managed.cluster import ManagedCluster
+    from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
 
 # Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C.
 FAILED = 1
@@ -124,7 +124,7 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> "Manag
         from k8sfromscratch.provisioning.commands.own import OwnCluster
 
         return OwnCluster(source, state_directory)
-    from k8sfromscratch.provisioning.providers.cluster import LabCluster
+    from k8sfromscratch.provisioning.runner.lab_cluster import LabCluster
 
     return LabCluster.from_file(source, state_directory, as_applied=as_applied)
 

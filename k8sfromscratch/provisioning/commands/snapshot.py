@@ -5,20 +5,20 @@ import sys
 import time
 from pathlib import Path
 
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from k8sfromscratch.provisioning.managed.contexts import refresh_contexts
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
 from k8sfromscratch.provisioning.providers import loader
-from k8sfromscratch.provisioning.providers.cluster import LabCluster, find_machines
 from k8sfromscratch.provisioning.providers.pools import move_counts
 from k8sfromscratch.provisioning.providers.snapshots import archive, operations
 from k8sfromscratch.provisioning.providers.snapshots.catalog import STATE, Catalog, Snapshot, check_name
 from k8sfromscratch.provisioning.providers.snapshots.operations import CLUSTER_FILE, HOST_FIELDS
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+from k8sfromscratch.provisioning.runner.contexts import refresh_contexts
+from k8sfromscratch.provisioning.runner.lab_cluster import LabCluster, find_machines
 
 
 def save(arguments: argparse.Namespace) -> int:

@@ -11,19 +11,14 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-from k8sfromscratch.provisioning.cluster.state_directory import (
-    FILE_NAME,
-    LAB_VARIABLE,
-    StateDirectory,
-    find_default_file,
-)
-from k8sfromscratch.provisioning.cluster.state_directory import list_names as list_names
-from k8sfromscratch.provisioning.cluster.yaml_12 import LEADING_ZERO
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import processes
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
+from k8sfromscratch.provisioning.model.state_directory import FILE_NAME, LAB_VARIABLE, StateDirectory, find_default_file
+from k8sfromscratch.provisioning.model.state_directory import list_names as list_names
+from k8sfromscratch.provisioning.model.yaml_12 import LEADING_ZERO
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.pools import ROLES, move_counts

@@ -5,7 +5,7 @@ from typing import Any
 
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.connections.shell import Shell
-from k8sfromscratch.provisioning.disruption.decisions.workloads import Record, Workloads, parse_record, parse_workloads
+from k8sfromscratch.provisioning.model.decisions.workloads import Record, Workloads, parse_record, parse_workloads
 
 
 class ApiCalls:

@@ -6,14 +6,9 @@ from typing import Any
 
 from k8sfromscratch.api.backup_status import parse_status
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES
-from k8sfromscratch.provisioning.check.decisions.observations import (
-    Clues,
-    Disk,
-    Examination,
-    Service,
-)
 from k8sfromscratch.provisioning.connections.installation import parse_release
 from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call, checking_answer
+from k8sfromscratch.provisioning.model.decisions.observations import Clues, Disk, Examination, Service
 
 EXAMINE_S = 45
 

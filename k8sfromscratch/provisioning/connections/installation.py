@@ -14,9 +14,9 @@ from pydantic import TypeAdapter
 
 from k8sfromscratch.provisioning.connections.machine_facts import group_lines
 from k8sfromscratch.provisioning.connections.proc_net import parse_tables
-from k8sfromscratch.provisioning.keys.fingerprints import fingerprint_certificates
-from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
-from k8sfromscratch.provisioning.rollout.decisions.rollout import Release
+from k8sfromscratch.provisioning.model.decisions.rollout import Release
+from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
+from k8sfromscratch.provisioning.model.fingerprints import fingerprint_certificates
 
 SETTINGS = {
     "pod_cidr": ("kube-proxy", "cluster-cidr", "10.244.0.0/16"),
@@ -100,7 +100,7 @@ class Installation:
     """User ID that commands run with. Only root can read all files."""
     addresses: tuple[str, ...] = ()
     keys: Mapping[str, str] = field(default_factory=dict)
-    """Fingerprints, by the name of the file on the control host (`provisioning.keys.fingerprints`)."""
+    """Fingerprints, by the name of the file on the control host (`provisioning.model.fingerprints`)."""
     settings: Mapping[str, str] = field(default_factory=dict)
     """`cni`, and those of `SETTINGS` that the machine's components use."""
     node_name: str = ""

@@ -12,7 +12,6 @@ from typing import IO, Any, NamedTuple
 
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.check.decisions.observations import Examination, PodTestPlan, PodTestResult
 from k8sfromscratch.provisioning.connections import installation
 from k8sfromscratch.provisioning.connections.api_calls import ApiCalls
 from k8sfromscratch.provisioning.connections.diagnosis_calls import EXAMINE_S
@@ -22,7 +21,8 @@ from k8sfromscratch.provisioning.connections.shell import checking_answer
 from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, archive, build_write_commands
-from k8sfromscratch.provisioning.members.decisions.topology import Etcd
+from k8sfromscratch.provisioning.model.decisions.observations import Examination, PodTestPlan, PodTestResult
+from k8sfromscratch.provisioning.model.decisions.topology import Etcd
 
 JOIN_S = 600
 POD_TEST_S = 480

@@ -36,7 +36,7 @@ from k8sfromscratch.provisioning.connections.shell import (
 )
 from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB, VolumeCalls
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
-from k8sfromscratch.provisioning.keys import fingerprints
+from k8sfromscratch.provisioning.model import fingerprints
 
 LOCK_FILE = "/run/k8sfromscratch.lock"
 LOCK_WAIT_S = 2

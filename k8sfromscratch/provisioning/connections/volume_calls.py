@@ -15,8 +15,8 @@ from pydantic import TypeAdapter
 from k8sfromscratch.provisioning.connections.shell import Shell, build_script, checking_answer
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.long_steps import track
-from k8sfromscratch.provisioning.volumes.decisions.differences import Entry, Step
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
+from k8sfromscratch.provisioning.model.decisions.differences import Entry, Step
+from k8sfromscratch.provisioning.model.decisions.local_volumes import Storage
 
 CHUNK_MIB = 4
 """Large files travel as base64 through root's commands. With sudo, pyinfra's transfer leaves a readable copy."""

@@ -13,10 +13,10 @@ from k8sfromscratch.machine_tool.nodes import DISRUPTED
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Master, Procedure
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
-from k8sfromscratch.provisioning.disruption.decisions import workloads
-from k8sfromscratch.provisioning.disruption.decisions.workloads import Missing, Pod, PodTest, Record, Workloads
 from k8sfromscratch.provisioning.disruption.drain import cordon, drain
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.model.decisions import workloads
+from k8sfromscratch.provisioning.model.decisions.workloads import Missing, Pod, PodTest, Record, Workloads
 from k8sfromscratch.provisioning.notices import logger, report_activity
 
 RETURN_S = 600

@@ -7,7 +7,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume, list_returning
+from k8sfromscratch.provisioning.model.decisions.local_volumes import LocalVolume, list_returning
 
 DRAIN_TIMEOUT_S = 300
 """Time limit for all nodes together. It is ten times the default grace period of a pod."""

@@ -9,13 +9,13 @@ from collections.abc import Iterable
 
 from k8sfromscratch.core.lifecycle.keys import DUE, EXPOSED, MACHINES, PARTS, REVOCATIONS, is_outdated
 from k8sfromscratch.core.lifecycle.rotation import is_exposed_by
-from k8sfromscratch.provisioning.backups.decisions.restored_volumes import add_moved_volumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Master, run_on_all
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.members.decisions.machine_list import Entry, format_machine_list, read_machine_list
-from k8sfromscratch.provisioning.members.decisions.revocations import Entries, merge_revocations, read_revocations
+from k8sfromscratch.provisioning.model.decisions.machine_list import Entry, format_machine_list, read_machine_list
+from k8sfromscratch.provisioning.model.decisions.restored_volumes import add_moved_volumes
+from k8sfromscratch.provisioning.model.decisions.revocations import Entries, merge_revocations, read_revocations
 from k8sfromscratch.provisioning.notices import logger
 from k8sfromscratch.provisioning.plan import THIS_HOST
 

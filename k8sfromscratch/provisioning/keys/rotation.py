@@ -13,9 +13,9 @@ from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.core.lifecycle import rotation
 from k8sfromscratch.core.lifecycle.keys import NEXT, KeySet, Part, list_encryption_keys
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
+from k8sfromscratch.provisioning.cluster.key_directory import create_successors
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.directory import create_successors
 from k8sfromscratch.provisioning.notices import logger
 
 WAIT_S = 180

@@ -21,7 +21,6 @@ from pathlib import Path
 from k8sfromscratch.api.objects import annotations_of, labels_of
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.objects import ANNOTATION
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.manifests import releases, updates
 from k8sfromscratch.provisioning.manifests.decisions import fields, replacement, services
@@ -38,6 +37,7 @@ from k8sfromscratch.provisioning.manifests.releases import HELM_MANAGER
 from k8sfromscratch.provisioning.manifests.removal import Removal
 from k8sfromscratch.provisioning.manifests.secret_keys import convert_string_data
 from k8sfromscratch.provisioning.manifests.updates import Update
+from k8sfromscratch.provisioning.model.sections.manifests import Source
 
 HandOvers = Mapping[Reference, Callable[[Object], Object]]
 """For each object that moves out of a chart, the function that returns it with its next owners."""

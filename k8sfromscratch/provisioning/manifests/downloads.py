@@ -20,7 +20,6 @@ from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.core.network.gateway.definitions import build_definitions
 from k8sfromscratch.machine_tool.api import Object
-from k8sfromscratch.provisioning.cluster.sections.manifests import KUSTOMIZATION_FILES, Source, is_url
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.manifests.objects import (
@@ -30,6 +29,7 @@ from k8sfromscratch.provisioning.manifests.objects import (
     run_program,
 )
 from k8sfromscratch.provisioning.manifests.releases import build_origin_flags, build_values_flags, dump_values
+from k8sfromscratch.provisioning.model.sections.manifests import KUSTOMIZATION_FILES, Source, is_url
 
 _PLUGINS = ("generators", "transformers", "validators")
 """The fields of a kustomization whose files can name further files."""

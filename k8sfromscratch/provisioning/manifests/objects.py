@@ -14,9 +14,9 @@ from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning import kubectl
-from k8sfromscratch.provisioning.cluster.sections.manifests import KUSTOMIZATION_FILES, Source
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.manifests import secret_keys
+from k8sfromscratch.provisioning.model.sections.manifests import KUSTOMIZATION_FILES, Source
 from k8sfromscratch.provisioning.shell import attempt
 
 MANAGER = "k8sfromscratch"

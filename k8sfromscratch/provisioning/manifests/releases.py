@@ -25,7 +25,6 @@ import yaml
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.encoding import yaml_text
 from k8sfromscratch.machine_tool.api import Api, Object
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source, is_url
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.manifests import secret_keys
 from k8sfromscratch.provisioning.manifests.decisions import fields
@@ -38,6 +37,7 @@ from k8sfromscratch.provisioning.manifests.objects import (
     refer_to,
     run_program,
 )
+from k8sfromscratch.provisioning.model.sections.manifests import Source, is_url
 
 KEEP = {"helm.sh/resource-policy": "keep"}
 HELM_MANAGER = "helm"

@@ -22,7 +22,6 @@ from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.nodes import MANIFESTS_RECORD
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.manifests import releases, updates, waiting
@@ -40,6 +39,7 @@ from k8sfromscratch.provisioning.manifests.objects import (
 from k8sfromscratch.provisioning.manifests.removal import VOLUMES, Removal
 from k8sfromscratch.provisioning.manifests.secret_keys import describe_removal
 from k8sfromscratch.provisioning.manifests.updates import POLL_S, REMOVAL_S, wait_until
+from k8sfromscratch.provisioning.model.sections.manifests import Source
 
 RECORD = Reference("", "ConfigMap", "kube-system", MANIFESTS_RECORD)
 UNKNOWN_KIND_S = 30

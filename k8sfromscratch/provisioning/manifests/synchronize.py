@@ -10,10 +10,10 @@ from contextlib import contextmanager
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.manifests import downloads, steps
 from k8sfromscratch.provisioning.manifests.connection import NoCluster, connect
+from k8sfromscratch.provisioning.model.sections.manifests import Source
 from k8sfromscratch.provisioning.plan import CLUSTER, Change, hide_secrets
 
 

@@ -2,7 +2,7 @@
 
     etcd ─► `join_members` ─► control plane ─► `remove_replaced_nodes` ─► kubelets, rollout, checks ─► `remove_departed`
 
-The preflight has planned these steps (`provisioning.members.decisions.departures`), and has refused a change that is not safe. Each
+The preflight has planned these steps (`provisioning.model.decisions.departures`), and has refused a change that is not safe. Each
 procedure observes the cluster again before it acts. A machine is removed only with the host data `prune`, and never in a
 run with --limit.
 """
@@ -18,12 +18,12 @@ from k8sfromscratch.provisioning.disruption.disruption import note_interruptions
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_machines, record_revocations
 from k8sfromscratch.provisioning.members import node_steps
-from k8sfromscratch.provisioning.members.decisions.departures import list_demoted, plan_changes, plan_replacements
-from k8sfromscratch.provisioning.members.decisions.topology import Action, Refused, Role, Step
 from k8sfromscratch.provisioning.members.etcd_steps import POLL_S, SETTLE_S, converge
+from k8sfromscratch.provisioning.model.decisions.departures import list_demoted, plan_changes, plan_replacements
+from k8sfromscratch.provisioning.model.decisions.local_volumes import Placement
+from k8sfromscratch.provisioning.model.decisions.topology import Action, Refused, Role, Step
 from k8sfromscratch.provisioning.plan import THIS_HOST, Change
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Placement
 
 BALANCER = "apiserver-balancer"
 

@@ -1,4 +1,4 @@
-"""Changes the members of etcd: observes the cluster, asks `provisioning.members.decisions.membership` for a step, does it, and repeats."""
+"""Changes the members of etcd: observes the cluster, asks `provisioning.model.decisions.membership` for a step, does it, and repeats."""
 
 from collections import Counter
 
@@ -8,11 +8,11 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_departure
-from k8sfromscratch.provisioning.members.decisions.membership import find_holder, plan_members
-from k8sfromscratch.provisioning.members.decisions.topology import Action, Refused, Role, Step
+from k8sfromscratch.provisioning.model.decisions.membership import find_holder, plan_members
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
+from k8sfromscratch.provisioning.model.decisions.topology import Action, Refused, Role, Step
 from k8sfromscratch.provisioning.notices import logger
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 
 SETTLE_S = 60.0
 """After a restart or an election, members are healthy again within this time."""

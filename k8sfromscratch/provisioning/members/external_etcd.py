@@ -12,11 +12,11 @@ from typing import Any
 from k8sfromscratch.core.lifecycle.backups import format_time
 from k8sfromscratch.machine_tool.layout import ETCD_DATA
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, once
-from k8sfromscratch.provisioning.cluster.sections.storage import ExternalEtcd
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.fingerprints import has_common_authority
 from k8sfromscratch.provisioning.members.decisions.external_etcd import Content, check_store
+from k8sfromscratch.provisioning.model.fingerprints import has_common_authority
+from k8sfromscratch.provisioning.model.sections.storage import ExternalEtcd
 from k8sfromscratch.provisioning.paths import read_user_text
 from k8sfromscratch.provisioning.plan import Change
 

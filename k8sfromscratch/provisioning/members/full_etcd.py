@@ -12,12 +12,12 @@ from k8sfromscratch.provisioning.check.decisions.store import NEARLY_FULL, advis
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.members.decisions.membership import may_restart
-from k8sfromscratch.provisioning.members.decisions.topology import Etcd
 from k8sfromscratch.provisioning.members.etcd_steps import POLL_S, SETTLE_S, start_member
+from k8sfromscratch.provisioning.model.decisions.membership import may_restart
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
+from k8sfromscratch.provisioning.model.decisions.topology import Etcd
 from k8sfromscratch.provisioning.plan import CLUSTER, Change
 from k8sfromscratch.provisioning.preflight.observed_cluster import observe_cluster, refuse
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 
 START_S = 10
 """A member that needs longer may only work after the rollout."""

@@ -1,4 +1,4 @@
-"""Does the steps of `provisioning.members.decisions.departures` on the machines. All functions raise StepFailed."""
+"""Does the steps of `provisioning.model.decisions.departures` on the machines. All functions raise StepFailed."""
 
 import hashlib
 from collections.abc import Collection, Sequence
@@ -9,21 +9,21 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from k8sfromscratch.core.apiserver.authn.revocation import is_covered
 from k8sfromscratch.provisioning.cluster.deployment import Deployment
+from k8sfromscratch.provisioning.cluster.key_directory import retire_certificate
 from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.disruption.disruption import Disruption, uncordon_all
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.directory import retire_certificate
 from k8sfromscratch.provisioning.keys.key_copies import (
     record_departure,
     record_machines,
     record_revocations,
     update_copies,
 )
-from k8sfromscratch.provisioning.members.decisions.topology import Action, Role, Step
 from k8sfromscratch.provisioning.members.etcd_steps import ROTATE, converge, report_step
 from k8sfromscratch.provisioning.members.reset import reset_machine
+from k8sfromscratch.provisioning.model.decisions.topology import Action, Role, Step
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, read_known
 
 CONTROL_PLANE = ("api-address", "kube-controller-manager", "kube-scheduler", "kube-apiserver")

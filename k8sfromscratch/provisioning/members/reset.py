@@ -8,10 +8,10 @@ Both are shell scripts, because a machine may have no Python before the first ro
 
 from k8sfromscratch.machine_tool.layout import KUBELET_KUBECONFIG, ORIGINAL_STATE, PKI
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, run_on_all
+from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.lock import hold_lock
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.preflight.requirements import NO_SUDO
 

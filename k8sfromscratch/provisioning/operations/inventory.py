@@ -22,14 +22,14 @@ from pyinfra.context import ctx_host, inventory
 from pyinfra.facts.server import Hostname
 
 from k8sfromscratch.core.network.families import is_ip
-from k8sfromscratch.provisioning.cluster.host_data import HostData
-from k8sfromscratch.provisioning.cluster.ip_families import select_versions
-from k8sfromscratch.provisioning.cluster.load import load_settings
-from k8sfromscratch.provisioning.cluster.sections.addresses import check_host, resolve_machine
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, describe_problem
 from k8sfromscratch.provisioning.connections.shell import Presence, read_timeout_factor
 from k8sfromscratch.provisioning.dry_run import is_dry_run
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.host_data import HostData
+from k8sfromscratch.provisioning.model.ip_families import select_versions
+from k8sfromscratch.provisioning.model.load import load_settings
+from k8sfromscratch.provisioning.model.sections.addresses import check_host, resolve_machine
+from k8sfromscratch.provisioning.model.settings import ClusterSettings, describe_problem
 from k8sfromscratch.provisioning.operations.connection import connect_excluded, find_presence
 from k8sfromscratch.provisioning.operations.identity import Identity, Login, ReadLogin, select_identities
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR

@@ -16,12 +16,12 @@ from k8sfromscratch.provisioning.check.diagnosis import wait_or_explain
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.files import FRESH, File, render
+from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET, STOPPED, needs_drain
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.facts import Files, FileState, Units, UnitState, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps, select_changed
 from k8sfromscratch.provisioning.operations.session import get_session
 from k8sfromscratch.provisioning.operations.units import Service, build_unit_file, hash_file
-from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET, STOPPED, needs_drain
 
 ENABLE = "systemctl --quiet --root=/ enable"
 """Only creates links. With --no-reload, systemd 257 would report until the next reload that all units need one."""

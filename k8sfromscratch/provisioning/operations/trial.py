@@ -8,12 +8,12 @@ from pyinfra.context import state
 
 from k8sfromscratch.provisioning.cluster import runtimes
 from k8sfromscratch.provisioning.cluster.deployment import Machine
-from k8sfromscratch.provisioning.cluster.sections.containerd import read_storage
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.container_calls import Trial
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
+from k8sfromscratch.provisioning.model.sections.containerd import read_storage
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
-from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
 
 
 @machine_operation()

@@ -17,10 +17,10 @@ from typing import Any
 from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.machine_tool.layout import PROGRAM_NAMES, PYTHON, UNITS, VENV
 from k8sfromscratch.provisioning.cluster.deployment import Machine
-from k8sfromscratch.provisioning.cluster.sections.programs import translate_flags
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
+from k8sfromscratch.provisioning.model.sections.programs import translate_flags
 
 PROGRAMS = "/usr/local/lib/k8sfromscratch/programs"
 """Each version of a program has its own directory here, so that a deployment can go back to the earlier one."""

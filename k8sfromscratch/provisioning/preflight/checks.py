@@ -15,10 +15,11 @@ from k8sfromscratch.provisioning.artifacts.package_changes import describe_downg
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.check.decisions.store import describe_lost_quorum
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
+from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.lock import hold_lock
-from k8sfromscratch.provisioning.members.decisions.membership import list_unread_masters
+from k8sfromscratch.provisioning.model.decisions.membership import list_unread_masters
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, check_downgrade, check_version
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster, refuse
 from k8sfromscratch.provisioning.preflight.requirements import (
     UPGRADE_MB,
@@ -26,7 +27,6 @@ from k8sfromscratch.provisioning.preflight.requirements import (
     find_unmet_requirements,
     list_warnings,
 )
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, check_downgrade, check_version
 from k8sfromscratch.provisioning.system import FIREWALLD
 
 CONNECT_S = 8

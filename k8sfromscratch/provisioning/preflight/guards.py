@@ -17,9 +17,9 @@ from dataclasses import dataclass, replace
 from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import Installation
-from k8sfromscratch.provisioning.keys.fingerprints import IDENTITY
-from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
-from k8sfromscratch.provisioning.members.decisions.topology import Plan, Topology
+from k8sfromscratch.provisioning.model.decisions.departures import plan_changes
+from k8sfromscratch.provisioning.model.decisions.topology import Plan, Topology
+from k8sfromscratch.provisioning.model.fingerprints import IDENTITY
 from k8sfromscratch.provisioning.preflight.observed import Observation, build_topology, list_installations
 
 REINSTALL = "reinstall the machine's operating system"

@@ -6,10 +6,10 @@ Only masters describe the cluster. Root on a worker can return any answer, so it
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from k8sfromscratch.provisioning.cluster.host_data import Node
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, MasterInstallation
-from k8sfromscratch.provisioning.members.decisions import topology
-from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData, Role, Topology
+from k8sfromscratch.provisioning.model.decisions import topology
+from k8sfromscratch.provisioning.model.decisions.topology import Etcd, EtcdData, Role, Topology
+from k8sfromscratch.provisioning.model.host_data import Node
 
 
 @dataclass(frozen=True)

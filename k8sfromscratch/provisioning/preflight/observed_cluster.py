@@ -13,7 +13,6 @@ from functools import cached_property
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, once, run_on_all
-from k8sfromscratch.provisioning.cluster.host_data import Node
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine, read_known_machines
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation, MasterInstallation
@@ -21,15 +20,16 @@ from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
-from k8sfromscratch.provisioning.keys.fingerprints import list_rotated_fingerprints
 from k8sfromscratch.provisioning.keys.key_copies import take_newer_keys
-from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
-from k8sfromscratch.provisioning.members.decisions.topology import Action, Plan, Topology
+from k8sfromscratch.provisioning.model.decisions.departures import plan_changes
+from k8sfromscratch.provisioning.model.decisions.local_volumes import Placement
+from k8sfromscratch.provisioning.model.decisions.topology import Action, Plan, Topology
+from k8sfromscratch.provisioning.model.fingerprints import list_rotated_fingerprints
+from k8sfromscratch.provisioning.model.host_data import Node
 from k8sfromscratch.provisioning.preflight.guards import ControlHost, check_store, find_problems
 from k8sfromscratch.provisioning.preflight.observed import Observation, find_apiserver, list_installations
 from k8sfromscratch.provisioning.preflight.requirements import NO_SUDO, NOT_ROOT
 from k8sfromscratch.provisioning.preflight.volume_placement import plan_moves
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Placement
 
 READINGS = 4
 """A member that has just started, or has lost its leader, is healthy within these readings."""

@@ -1,4 +1,4 @@
-"""Reads what `provisioning.volumes.decisions.placement` needs to choose nodes for volumes. All functions raise StepFailed."""
+"""Reads what `provisioning.preflight.decisions.placement` needs to choose nodes for volumes. All functions raise StepFailed."""
 
 from collections.abc import Collection, Mapping, Sequence
 
@@ -7,15 +7,15 @@ from k8sfromscratch.machine_tool.nodes import CORDONED
 from k8sfromscratch.machine_tool.objects import build_node_patch
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.connections.remote import Remote
-from k8sfromscratch.provisioning.rollout.decisions.addon_pods import STARTING
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
+from k8sfromscratch.provisioning.model.decisions.addon_pods import STARTING
+from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     LocalVolume,
     Placement,
     Space,
     Storage,
     list_local_volumes,
 )
-from k8sfromscratch.provisioning.volumes.decisions.thresholds import ANY_NUMBER, subtract_thresholds
+from k8sfromscratch.provisioning.preflight.decisions.thresholds import ANY_NUMBER, subtract_thresholds
 
 Objects = Mapping[str, Sequence[Object]]
 """The result of `MasterRemote.list_volume_objects` or `list_placement_objects`."""
@@ -59,7 +59,7 @@ def place(
     """`taken_bytes` is the space that each node needs for other volumes. By default, all machines are candidates."""
     if not needs:
         return Placement({}, {})
-    from k8sfromscratch.provisioning.volumes.decisions.placement import place_volumes  # numpy loads slowly
+    from k8sfromscratch.provisioning.preflight.decisions.placement import place_volumes  # numpy loads slowly
 
     def measure(machine: Machine) -> Space:
         if machine.is_absent:  # a dry run cannot measure a machine that the lab has yet to create

@@ -16,11 +16,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
-from k8sfromscratch.provisioning.cluster.ip_families import select_versions
-from k8sfromscratch.provisioning.cluster.settings import NODE_MONITOR_GRACE_PERIOD_S
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
+from k8sfromscratch.provisioning.model.ip_families import select_versions
+from k8sfromscratch.provisioning.model.settings import NODE_MONITOR_GRACE_PERIOD_S
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.providers import created, fixed_fields, keys
 from k8sfromscratch.provisioning.providers.pools import MachineSpec, Role

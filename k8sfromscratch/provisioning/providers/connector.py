@@ -20,12 +20,12 @@ from pyinfra.api.exceptions import ConnectError, InventoryError
 from pyinfra.connectors.ssh import SSHConnector
 from pyinfra.connectors.util import CommandOutput
 
-from k8sfromscratch.provisioning.cluster.load import check_names
-from k8sfromscratch.provisioning.cluster.state_directory import IS_MANAGED, KEEPS_STOPPED, NEW_MACHINES, StateDirectory
 from k8sfromscratch.provisioning.connections.keepalive import keep_alive
 from k8sfromscratch.provisioning.connections.login_limits import build_timeouts
 from k8sfromscratch.provisioning.dry_run import ABSENCE, CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
+from k8sfromscratch.provisioning.model.load import check_names
+from k8sfromscratch.provisioning.model.state_directory import IS_MANAGED, KEEPS_STOPPED, NEW_MACHINES, StateDirectory
 from k8sfromscratch.provisioning.providers import fixed_fields, loader
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec

@@ -9,9 +9,9 @@ The configuration comes from a file and from the environment, so two commands ca
 wrong value, `make lab-down` would search for other machines, find none, and lose track of the running ones.
 """
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 

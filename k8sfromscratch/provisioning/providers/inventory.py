@@ -3,11 +3,11 @@
 import os
 from dataclasses import dataclass
 
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.inventory import Group
-from k8sfromscratch.provisioning.cluster.state_directory import LAB_DATA
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.state_directory import LAB_DATA
 from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.pools import Role

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from k8sfromscratch.linux.durable_files import replace_file
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 
 
 def ensure(state_directory: StateDirectory, hosts: Mapping[str, str]) -> None:

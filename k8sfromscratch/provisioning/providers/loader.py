@@ -20,13 +20,13 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE, OWN_PROVIDER, ClusterFile
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
-from k8sfromscratch.provisioning.cluster.sections.section import parse_yaml
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-from k8sfromscratch.provisioning.cluster.state_directory import LAB_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE, OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.model.sections.section import parse_yaml
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
+from k8sfromscratch.provisioning.model.state_directory import LAB_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.providers.detection import detect_provider
 from k8sfromscratch.provisioning.providers.pools import move_counts
 from k8sfromscratch.provisioning.providers.record import LabRecord

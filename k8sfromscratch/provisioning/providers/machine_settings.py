@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 
 from pydantic import Field, field_validator, model_validator
 
-from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings
-from k8sfromscratch.provisioning.cluster.sections.section import FROM_YAML, NO_VARIABLE, parse_yaml
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, check_odd
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.sections.nodes import NodeSettings
+from k8sfromscratch.provisioning.model.sections.section import FROM_YAML, NO_VARIABLE, parse_yaml
+from k8sfromscratch.provisioning.model.settings import ClusterSettings, check_odd
 from k8sfromscratch.provisioning.providers.pools import (
     CHECKSUM,
     ROLES,

@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.linux.durable_files import replace_file
-from k8sfromscratch.provisioning.cluster.decisions.routes import is_default_route
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
+from k8sfromscratch.provisioning.model.decisions.routes import is_default_route
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.host_kernel import read_sysctl, set_sysctl
 from k8sfromscratch.provisioning.providers.record import LabRecord, NetworkRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec

@@ -17,9 +17,9 @@ from urllib.parse import parse_qs, urlsplit
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, IPvAnyAddress, ValidationInfo, model_validator
 
-from k8sfromscratch.provisioning.cluster.sections.credentials import Url
-from k8sfromscratch.provisioning.cluster.sections.nodes import Labels, Taints
-from k8sfromscratch.provisioning.cluster.sections.section import FROM_COMMAS, Section, locate_path
+from k8sfromscratch.provisioning.model.sections.credentials import Url
+from k8sfromscratch.provisioning.model.sections.nodes import Labels, Taints
+from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, Section, locate_path
 
 Role = Literal["master", "worker"]
 ROLES: tuple[Role, ...] = ("master", "worker")

@@ -5,7 +5,7 @@ Each run also repairs files that a copy has left readable. The disks and seeds o
 are not here: libvirt creates them with mode 600, and lends them to QEMU's user while the machine runs.
 """
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, make_private
 
 PUBLIC = ("record.json", "shared")

@@ -13,9 +13,9 @@ from contextlib import contextmanager
 from pydantic import BaseModel, Field, ValidationError
 
 from k8sfromscratch.linux.durable_files import replace_file
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 
 _THREADS = threading.RLock()
 

@@ -6,7 +6,7 @@ The deployment runs it after it has drained the machine (`provisioning.rollout.r
 import os
 import sys
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.command import run_command
 from k8sfromscratch.provisioning.providers.table import provider_for

@@ -10,11 +10,11 @@ from typing import Annotated, Any
 
 from pydantic import Field, ValidationInfo, field_validator, model_validator
 
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.decisions.collisions import Kind, Use
-from k8sfromscratch.provisioning.cluster.ip_families import select_versions
-from k8sfromscratch.provisioning.cluster.sections.section import NO_VARIABLE, is_stored
-from k8sfromscratch.provisioning.cluster.settings import check_ranges
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.decisions.collisions import Kind, Use
+from k8sfromscratch.provisioning.model.ip_families import select_versions
+from k8sfromscratch.provisioning.model.sections.section import NO_VARIABLE, is_stored
+from k8sfromscratch.provisioning.model.settings import check_ranges
 from k8sfromscratch.provisioning.providers import host_ports
 from k8sfromscratch.provisioning.providers.machine_settings import MachineSettings
 from k8sfromscratch.provisioning.providers.pools import MachineSpec

@@ -1,4 +1,4 @@
-"""Waits for the pods of the add-ons, and moves replicas that share a node. `provisioning.rollout.decisions.addon_pods` has the rules."""
+"""Waits for the pods of the add-ons, and moves replicas that share a node. `provisioning.model.decisions.addon_pods` has the rules."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -8,8 +8,8 @@ from k8sfromscratch.provisioning.check.diagnosis import NAMESPACES, build_addon_
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods, describe
 from k8sfromscratch.provisioning.plan import CLUSTER, Change
-from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods, describe
 
 WAIT_S = 120.0
 POLL_S = 0.4

@@ -11,18 +11,18 @@ from contextlib import suppress
 from functools import partial
 
 from k8sfromscratch.provisioning import shell
-from k8sfromscratch.provisioning.check.decisions.findings import list_broken
 from k8sfromscratch.provisioning.check.diagnosis import diagnose, fail_with, wait_or_explain
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
+from k8sfromscratch.provisioning.cluster.lock import hold_lock, lock_again
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.disruption.disruption import Disruption, confirm, find_master, note_interruptions
 from k8sfromscratch.provisioning.disruption.drain import refuse_unmanaged_pods
 from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed
-from k8sfromscratch.provisioning.lock import hold_lock, lock_again
+from k8sfromscratch.provisioning.model.decisions.findings import list_broken
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
 from k8sfromscratch.provisioning.notices import report_activity
 from k8sfromscratch.provisioning.plan import Change
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
 from k8sfromscratch.provisioning.rollout.restarts import require_quorum
 
 BOOT_S = 900

@@ -1,6 +1,6 @@
 """Restarts the services of one machine at a time, and takes that back.
 
-`provisioning.rollout.decisions.rollout` decides the order, and whether a step is safe. All functions raise StepFailed.
+`provisioning.model.decisions.rollout` decides the order, and whether a step is safe. All functions raise StepFailed.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -16,8 +16,8 @@ from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.disruption.disruption import Disruption, record_if_possible
 from k8sfromscratch.provisioning.disruption.drain import refuse_unmanaged_pods
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, History, check_quorum, order_machines
 from k8sfromscratch.provisioning.notices import logger
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, History, check_quorum, order_machines
 
 MEMBER_WAIT_S = 10
 """A member that has just restarted, or lost its leader, is healthy again within this time."""

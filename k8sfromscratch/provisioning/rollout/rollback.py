@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.diagnosis import fail_with, observe_machines
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
+from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.disruption.disruption import confirm
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.lock import hold_lock
+from k8sfromscratch.provisioning.model.decisions.rollout import History, plan_rollback
 from k8sfromscratch.provisioning.plan import Change
-from k8sfromscratch.provisioning.rollout.decisions.rollout import History, plan_rollback
 from k8sfromscratch.provisioning.rollout.restarts import RollbackStopped, read_histories, roll_back
 
 

@@ -18,9 +18,9 @@ from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.disruption.disruption import note_interruptions, wait_for_disrupted
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.model.decisions.rollout import STOPPED, check_rollback_format, describe_effect
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.rollout import addon_pods, restarts
-from k8sfromscratch.provisioning.rollout.decisions.rollout import STOPPED, check_rollback_format, describe_effect
 
 
 def _plan(machine: Machine) -> Iterator[Change]:

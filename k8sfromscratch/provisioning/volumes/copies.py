@@ -12,9 +12,9 @@ from k8sfromscratch.provisioning.cluster.deployment import Machine, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed, converting_file_errors
+from k8sfromscratch.provisioning.model.decisions.differences import Step, list_steps
+from k8sfromscratch.provisioning.model.decisions.local_volumes import LocalVolume
 from k8sfromscratch.provisioning.notices import report_activity
-from k8sfromscratch.provisioning.volumes.decisions.differences import Step, list_steps
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume
 
 BLOCKS_PER_CALL = 64
 """Each call starts a program, and holds its blocks in memory: 16 MiB."""

@@ -24,15 +24,15 @@ from k8sfromscratch.provisioning.disruption.disruption import Disruption, uncord
 from k8sfromscratch.provisioning.disruption.drain import refuse_returning_pods, require_unused
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_moved_volume
-from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster
-from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
-from k8sfromscratch.provisioning.volumes.copies import complete_copy, copy_while_running
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
+from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     LocalVolume,
     build_moved,
     list_local_volumes,
     list_users,
 )
+from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
+from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster
+from k8sfromscratch.provisioning.volumes.copies import complete_copy, copy_while_running
 
 NODE_READY_S = 60
 

@@ -1,7 +1,7 @@
 """Moves the local volumes of machines that leave the cluster to those that stay, and continues interrupted moves.
 
 `hand_over` has the steps of one move. A node leaves only when the API shows no volume on it
-(`provisioning.members.decisions.departures`).
+(`provisioning.model.decisions.departures`).
 """
 
 from collections.abc import Iterator, Sequence
@@ -14,10 +14,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_moved_volume
-from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change
-from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster
-from k8sfromscratch.provisioning.preflight.volume_placement import plan_moves
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
+from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     DIRECTORY,
     InterruptedMove,
     LocalVolume,
@@ -29,6 +26,9 @@ from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
     group_volumes,
     plan_recovery,
 )
+from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change
+from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster
+from k8sfromscratch.provisioning.preflight.volume_placement import plan_moves
 from k8sfromscratch.provisioning.volumes.hand_over import HandOver
 
 

@@ -6,22 +6,22 @@ from functools import partial
 from k8sfromscratch.api.objects import controller_of, key_of
 from k8sfromscratch.machine_tool.nodes import is_ready
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
+from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.disruption.disruption import note_interruptions
 from k8sfromscratch.provisioning.disruption.drain import refuse_returning_pods
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.lock import hold_lock
-from k8sfromscratch.provisioning.plan import Change
-from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster
-from k8sfromscratch.provisioning.preflight.volume_placement import Objects, measure_needs, place
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
+from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     DIRECTORY,
     LocalVolume,
     group_volumes,
     list_claimed_volumes,
     list_users,
 )
+from k8sfromscratch.provisioning.plan import Change
+from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster
+from k8sfromscratch.provisioning.preflight.volume_placement import Objects, measure_needs, place
 from k8sfromscratch.provisioning.volumes.hand_over import HandOver
 
 

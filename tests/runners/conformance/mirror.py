@@ -13,7 +13,7 @@ from typing import Any
 
 from k8sfromscratch.native_runtime.image_archive import Blob
 from k8sfromscratch.provisioning.artifacts import oci
-from k8sfromscratch.provisioning.cluster.registries import complete_hosts
+from k8sfromscratch.provisioning.model.registries import complete_hosts
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.shell import run
 from k8sfromscratch.roles.runtime import CERTIFICATES

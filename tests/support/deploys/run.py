@@ -35,13 +35,13 @@ from k8sfromscratch import deploy
 from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.connections.installation import Installation, MasterInstallation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.connections.shell import Presence, Shell
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.operations import session
 from k8sfromscratch.provisioning.operations.decorators import procedure
 from k8sfromscratch.provisioning.rollout.rollout import roll_out

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.machine_tool.workloads import CONTROLLERS
-from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.store import Store
 

@@ -8,7 +8,7 @@ from k8sfromscratch.provisioning.artifacts.build import Artifacts
 from k8sfromscratch.provisioning.artifacts.environment import Environment
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
-from k8sfromscratch.provisioning.rollout.decisions.rollout import Release
+from k8sfromscratch.provisioning.model.decisions.rollout import Release
 
 ADDONS_IMAGE = "localhost/kfs-addons"
 

@@ -20,8 +20,8 @@ from k8sfromscratch.core.lifecycle import renewal
 from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.provisioning import files
 from k8sfromscratch.provisioning.cluster import deployment
-from k8sfromscratch.provisioning.cluster.sections.flags import merge_flags, read_flags
-from k8sfromscratch.provisioning.cluster.sections.nodes import NodeSettings
+from k8sfromscratch.provisioning.model.sections.flags import merge_flags, read_flags
+from k8sfromscratch.provisioning.model.sections.nodes import NodeSettings
 from k8sfromscratch.provisioning.operations import files as file_operations
 from k8sfromscratch.provisioning.operations.units import Service
 from k8sfromscratch.roles import addons

@@ -11,15 +11,15 @@ import pytest
 from k8sfromscratch import DATA_FORMAT, __version__
 from k8sfromscratch.core.lifecycle.keys import MACHINES, list_encryption_keys
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.check.decisions.observations import PodTestPlan
 from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test
 from k8sfromscratch.provisioning.connections.installation import Installed
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Check, Remote
-from k8sfromscratch.provisioning.disruption.decisions.workloads import Readiness
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.fingerprints import fingerprint_certificates
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.observations import PodTestPlan
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.workloads import Readiness
+from k8sfromscratch.provisioning.model.fingerprints import fingerprint_certificates
 from k8sfromscratch.storage.engine.snapshot import read_revision
 
 UNKNOWN = "no-such-name"

@@ -14,8 +14,8 @@ from pathlib import Path
 
 from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
-from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
+from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
 from tests.support.fake_machines.applications import START_S
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.operator import COMMANDS, RECIPIENT, Operator

@@ -22,11 +22,11 @@ from pyinfra.context import ctx_host, ctx_inventory, ctx_state
 
 from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
-from k8sfromscratch.provisioning.check.decisions.observations import Observed
 from k8sfromscratch.provisioning.check.diagnosis import fail_with
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
+from k8sfromscratch.provisioning.model.decisions.observations import Observed
 from k8sfromscratch.provisioning.operations import decorators, session
 from k8sfromscratch.provisioning.operations.read_ahead import ReadAhead
 from k8sfromscratch.provisioning.runner.callbacks import OWN_REMEDY

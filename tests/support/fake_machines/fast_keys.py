@@ -23,9 +23,10 @@ from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.lifecycle import keys as key_sets
 from k8sfromscratch.core.lifecycle.keys import SPEC, KeySet
 from k8sfromscratch.core.lifecycle.renewal import find_certificate
+from k8sfromscratch.provisioning.cluster import key_directory as keys
 from k8sfromscratch.provisioning.cluster import pki as certificates
-from k8sfromscratch.provisioning.keys import directory as keys
-from k8sfromscratch.provisioning.keys import fingerprints, rotation
+from k8sfromscratch.provisioning.keys import rotation
+from k8sfromscratch.provisioning.model import fingerprints
 
 RSA_BITS = 1024
 """No token is signed here, and a key of the real size takes longer than a deployment."""

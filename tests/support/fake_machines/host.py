@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.members.decisions.topology import EtcdData
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
+from k8sfromscratch.provisioning.model.decisions.topology import EtcdData
 from tests.support.fake_machines.processes import Process
 from tests.support.fake_machines.releases import Releases
 

@@ -6,7 +6,7 @@ from functools import lru_cache
 
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.connections.installation import Installation, parse_installation
-from k8sfromscratch.provisioning.keys import fingerprints
+from k8sfromscratch.provisioning.model import fingerprints
 from tests.support.fake_machines.processes import CACHED_MAX, find_secret_keys
 from tests.support.fake_machines.system import SYSTEMD, name_service
 

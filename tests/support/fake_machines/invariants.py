@@ -9,8 +9,8 @@ from functools import lru_cache
 from pathlib import Path
 
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.members.decisions.topology import EtcdData
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.topology import EtcdData
 from tests.support.fake_machines.artifacts import ADDONS_IMAGE
 from tests.support.fake_machines.fast_keys import read_tree
 from tests.support.fake_machines.host import Host

@@ -18,8 +18,8 @@ from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File
-from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData, Member, Node
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.topology import Etcd, EtcdData, Member, Node
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.installation import read_files
 from tests.support.fake_machines.network import Network

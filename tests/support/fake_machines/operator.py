@@ -14,9 +14,9 @@ from unittest.mock import patch
 from k8sfromscratch import tasks
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.provisioning.backups import restore
+from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from k8sfromscratch.provisioning.keys.directory import read_key_set
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, KUBELET
 from tests.support.fake_machines.artifacts import build_release
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.site import Site

@@ -11,9 +11,9 @@ from cryptography.hazmat.primitives import hashes
 
 from k8sfromscratch.core.lifecycle.renewal import find_certificate
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
+from k8sfromscratch.provisioning.model.decisions.rollout import Release
+from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
 from k8sfromscratch.provisioning.operations.units import Service
-from k8sfromscratch.provisioning.rollout.decisions.rollout import Release
 
 CACHED_MAX = 4096
 """Of texts. All tests together use fewer different units and certificates."""

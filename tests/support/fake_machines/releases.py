@@ -10,7 +10,7 @@ from k8sfromscratch.machine_tool.releases import BALANCER, BALANCER_URL, KUBECON
 from k8sfromscratch.provisioning.connections.installation import Installed
 from k8sfromscratch.provisioning.connections.remote import Check
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, Release
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, Release
 from tests.support.fake_machines.processes import CACHED_MAX, parse_unit
 from tests.support.fake_machines.system import SYSTEMD, System, name_service, name_timer
 

@@ -15,10 +15,10 @@ from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.machine_tool.objects import ANNOTATION, MASTER_ROLE
 from k8sfromscratch.machine_tool.workloads import summarize
 from k8sfromscratch.provisioning.connections.master_remote import StoreMember
-from k8sfromscratch.provisioning.disruption.decisions.workloads import Record, Workloads, parse_workloads
 from k8sfromscratch.provisioning.files import File
-from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD
+from k8sfromscratch.provisioning.model.decisions.topology import Etcd, EtcdData
+from k8sfromscratch.provisioning.model.decisions.workloads import Record, Workloads, parse_workloads
 from tests.support.fake_machines.artifacts import ADDONS_IMAGE
 from tests.support.fake_machines.machine_calls import changing, reading
 from tests.support.fake_machines.processes import Process, parse_unit

@@ -11,7 +11,10 @@ from typing import IO, Any, cast
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
-from k8sfromscratch.provisioning.check.decisions.observations import (
+from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.model.decisions.differences import Entry, Step
+from k8sfromscratch.provisioning.model.decisions.local_volumes import Storage
+from k8sfromscratch.provisioning.model.decisions.observations import (
     Clues,
     Disk,
     Examination,
@@ -19,9 +22,6 @@ from k8sfromscratch.provisioning.check.decisions.observations import (
     PodTestResult,
     Service,
 )
-from k8sfromscratch.provisioning.connections.remote import Check
-from k8sfromscratch.provisioning.volumes.decisions.differences import Entry, Step
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import Storage
 from tests.support.fake_machines.machine_calls import PORTS, MachineCalls, changing, reading
 from tests.support.fake_machines.releases import list_differences
 from tests.support.fake_machines.store import Store, build_volume_object

@@ -22,13 +22,13 @@ from k8sfromscratch.core.lifecycle.renewal import hash_without_dates
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.artifacts.build import Artifacts
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master
-from k8sfromscratch.provisioning.cluster.host_data import HostData
+from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
-from k8sfromscratch.provisioning.cluster.load import load_settings
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.connections.shell import Presence
-from k8sfromscratch.provisioning.keys.directory import read_key_set
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET, Release
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET, Release
+from k8sfromscratch.provisioning.model.host_data import HostData
+from k8sfromscratch.provisioning.model.load import load_settings
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from tests.support.fake_machines import invariants
 from tests.support.fake_machines.artifacts import build_release, select_artifacts
 from tests.support.fake_machines.caches import freeze

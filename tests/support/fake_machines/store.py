@@ -14,8 +14,8 @@ from k8sfromscratch.core.etcd.mvcc.types import KeyValue
 from k8sfromscratch.machine_tool import layout, workloads
 from k8sfromscratch.machine_tool.nodes import CORDONED
 from k8sfromscratch.provisioning.backups.restored_data import RECORD, REVOKED
-from k8sfromscratch.provisioning.disruption.decisions.workloads import Record, parse_record
-from k8sfromscratch.provisioning.members.decisions.topology import EtcdData
+from k8sfromscratch.provisioning.model.decisions.topology import EtcdData
+from k8sfromscratch.provisioning.model.decisions.workloads import Record, parse_record
 from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta, read_identity
 from k8sfromscratch.storage.engine.snapshot import write_snapshot
 

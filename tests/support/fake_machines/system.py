@@ -13,8 +13,8 @@ from typing import Any
 
 from k8sfromscratch.machine_tool.layout import CNI_PLUGINS, LAYER_STAMP, NEXT_VENV, UNITS, VENV
 from k8sfromscratch.provisioning.files import PRIVATE, File
+from k8sfromscratch.provisioning.model.decisions.rollout import Release
 from k8sfromscratch.provisioning.operations.facts import FileState, UnitState
-from k8sfromscratch.provisioning.rollout.decisions.rollout import Release
 from tests.support.fake_machines.artifacts import parse_release
 from tests.support.fake_machines.processes import CACHED_MAX, Process, parse_unit
 

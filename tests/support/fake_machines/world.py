@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 from k8sfromscratch.core.apiserver.authn.revocation import is_covered
 from k8sfromscratch.provisioning.cluster.clock import Clock
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.support.fake_machines.applications import Applications
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.store import FakeNode, Store

@@ -2,7 +2,7 @@
 
 import sys
 
-from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE
+from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE
 
 UP = ("apply",)
 DOWN = ("destroy", "--yes", "--if-exists")

@@ -17,8 +17,8 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.providers import node_image
 from k8sfromscratch.provisioning.providers.loader import load_spec

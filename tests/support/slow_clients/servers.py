@@ -19,7 +19,7 @@ import orjson
 
 from k8sfromscratch.machine_tool.api import Api
 from k8sfromscratch.machine_tool.layout import API_PORT
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.nspawn import cgroups
 from k8sfromscratch.provisioning.providers.table import provider_for

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.rollout.decisions.rollout import OLDEST_VERSION, parse_version
+from k8sfromscratch.provisioning.model.decisions.rollout import OLDEST_VERSION, parse_version
 
 STEPS = ("stage data", "block deployments", "stop", "install keys", "set aside", "use data", "allow deployments")
 REVISIONS_PER_S = 100_000

@@ -7,8 +7,8 @@ from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of
 from k8sfromscratch.api.pods.problems import explain_pod, shorten
 from k8sfromscratch.api.pods.spec import is_terminal
-from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding, Topic
-from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods, describe
+from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods, describe
+from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding, Topic
 
 NAME_PARTS: dict[Topic, tuple[str, ...]] = {
     "DNS": ("dns",),

@@ -17,7 +17,6 @@ from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.core.lifecycle.renewal import EXPIRIES
 from k8sfromscratch.provisioning.check.decisions.addons import judge_addons
 from k8sfromscratch.provisioning.check.decisions.applications import judge_applications, judge_workloads
-from k8sfromscratch.provisioning.check.decisions.findings import REPAIR_FIRST, TOPICS, Diagnosis, Finding, Topic
 from k8sfromscratch.provisioning.check.decisions.machines import judge_certificates
 from k8sfromscratch.provisioning.check.decisions.objects import (
     judge_backup,
@@ -25,9 +24,10 @@ from k8sfromscratch.provisioning.check.decisions.objects import (
     judge_objects,
     list_leaderless,
 )
-from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
-from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
+from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods
+from k8sfromscratch.provisioning.model.decisions.findings import REPAIR_FIRST, TOPICS, Diagnosis, Finding, Topic
+from k8sfromscratch.provisioning.model.decisions.observations import ApplicationObjects
 
 NEEDS_MACHINES = "it needs the machines"
 EXAMINE = "run `kfs cluster check`, which reads the machines"

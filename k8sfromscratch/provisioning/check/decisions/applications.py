@@ -14,8 +14,8 @@ from k8sfromscratch.api.pods.problems import explain_pod, find_cause, get_event_
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, LOCAL_PROVISIONER
 from k8sfromscratch.core.newest_default import find_newest_default
-from k8sfromscratch.provisioning.check.decisions.findings import Finding
-from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects
+from k8sfromscratch.provisioning.model.decisions.findings import Finding
+from k8sfromscratch.provisioning.model.decisions.observations import ApplicationObjects
 
 DECLARED = "k8sfromscratch.io/declared"
 """`machine_tool.objects` records the taints of the cluster file in this annotation."""

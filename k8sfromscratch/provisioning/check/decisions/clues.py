@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from k8sfromscratch.provisioning.check.decisions.deployments import describe_changed_files
-from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding, split_problem
-from k8sfromscratch.provisioning.check.decisions.observations import Clues, Observed
+from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding, split_problem
+from k8sfromscratch.provisioning.model.decisions.observations import Clues, Observed
 
 OF_PACKETS = ("ports", "pod network", "Services", "DNS")
 OF_PODS = ("pods", "logs and exec", "pod network", "Services", "DNS")

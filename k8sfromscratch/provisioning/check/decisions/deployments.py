@@ -5,10 +5,10 @@ from datetime import UTC, datetime, timedelta
 
 from k8sfromscratch.core.lifecycle.keys import KeySet
 from k8sfromscratch.core.lifecycle.rotation import list_due_parts
-from k8sfromscratch.provisioning.backups.decisions.restored_keys import select_newest
-from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding
-from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed, list_examined
-from k8sfromscratch.provisioning.members.decisions.machine_list import read_machine_list
+from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding
+from k8sfromscratch.provisioning.model.decisions.machine_list import read_machine_list
+from k8sfromscratch.provisioning.model.decisions.observations import Examination, Observed, list_examined
+from k8sfromscratch.provisioning.model.decisions.restored_keys import select_newest
 
 ROTATE = "run `kfs cluster rotate`"
 BUNDLE_AGE_MAX_DAYS = 90

@@ -10,13 +10,13 @@ from datetime import UTC, datetime
 
 from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
 from k8sfromscratch.provisioning.check.decisions.deployments import judge_deployments
-from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding, list_broken
 from k8sfromscratch.provisioning.check.decisions.objects import judge_backup
-from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed, list_examined
 from k8sfromscratch.provisioning.check.decisions.resources import judge_name_servers, judge_requirements
 from k8sfromscratch.provisioning.check.decisions.store import advise_on_damage, judge_store
-from k8sfromscratch.provisioning.cluster.decisions.containerd_places import BESIDE, USUAL
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
+from k8sfromscratch.provisioning.model.decisions.containerd_places import BESIDE, USUAL
+from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding, list_broken
+from k8sfromscratch.provisioning.model.decisions.observations import Examination, Observed, list_examined
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
 
 CLOCK_APART_S = 5
 """Maximum difference to the control host's clock, because certificates and leases depend on the clocks. Two machines

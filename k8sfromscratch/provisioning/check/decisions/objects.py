@@ -10,10 +10,10 @@ from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.provisioning.check.decisions.applications import judge_placement
-from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding
-from k8sfromscratch.provisioning.disruption.decisions.workloads import Workloads, list_missing
-from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import DIRECTORY, LocalVolume
+from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods
+from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding
+from k8sfromscratch.provisioning.model.decisions.local_volumes import DIRECTORY, LocalVolume
+from k8sfromscratch.provisioning.model.decisions.workloads import Workloads, list_missing
 
 ELECTED = ("kube-controller-manager", "kube-scheduler")
 PRESSURES = {

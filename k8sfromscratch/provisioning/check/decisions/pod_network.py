@@ -15,8 +15,8 @@ from collections.abc import Collection, Iterator, Mapping
 from itertools import permutations
 from typing import Any
 
-from k8sfromscratch.provisioning.check.decisions.findings import Finding
 from k8sfromscratch.provisioning.check.decisions.machines import OPEN_PORT
+from k8sfromscratch.provisioning.model.decisions.findings import Finding
 
 Pods = Mapping[str, Mapping[str, Any]]
 Pair = tuple[str, str]

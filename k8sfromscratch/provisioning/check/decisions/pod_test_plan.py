@@ -16,14 +16,14 @@ from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER, storage_class_of
 from k8sfromscratch.provisioning.check.decisions.addons import NAME_PARTS, find_topic, list_pods, select_objects
 from k8sfromscratch.provisioning.check.decisions.applications import find_default_class, is_open
-from k8sfromscratch.provisioning.check.decisions.findings import REPAIR_FIRST, Topic
-from k8sfromscratch.provisioning.check.decisions.observations import (
+from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods
+from k8sfromscratch.provisioning.model.decisions.findings import REPAIR_FIRST, Topic
+from k8sfromscratch.provisioning.model.decisions.observations import (
     ApplicationObjects,
     Observed,
     PodTestPlan,
     list_examined,
 )
-from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
 
 OFF = "it is off"
 WAITS = "it starts with its first use"

@@ -13,9 +13,9 @@ from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.pods.problems import NO_SCHEDULER, describe_reason
 from k8sfromscratch.provisioning.check.decisions.addons import advise_on_edits, describe_edits, select_objects
 from k8sfromscratch.provisioning.check.decisions.applications import find_default_class, list_dns_warnings
-from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding, Topic, list_broken
-from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects, PodTestResult
 from k8sfromscratch.provisioning.check.decisions.pod_network import Pods, judge_network
+from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding, Topic, list_broken
+from k8sfromscratch.provisioning.model.decisions.observations import ApplicationObjects, PodTestResult
 
 KUBELET = "kubelet.service"
 CONTROLLER_MANAGER = "kube-controller-manager.service"

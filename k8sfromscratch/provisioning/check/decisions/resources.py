@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from k8sfromscratch.provisioning.check.decisions.findings import Finding, split_problem
-from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed, list_examined
+from k8sfromscratch.provisioning.model.decisions.findings import Finding, split_problem
+from k8sfromscratch.provisioning.model.decisions.observations import Examination, Observed, list_examined
 
 NEARLY_EXHAUSTED = 0.9
 """The used amounts change quickly, so a machine at this part of a limit reaches it now and then."""

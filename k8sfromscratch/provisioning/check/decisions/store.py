@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from k8sfromscratch.api.heavy_writer import describe_heaviest
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.provisioning.check.decisions.findings import APPLY, Finding
-from k8sfromscratch.provisioning.check.decisions.observations import Observed
+from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding
+from k8sfromscratch.provisioning.model.decisions.observations import Observed
 
 NEARLY_FULL = 0.9
 RESTORE = "run `kfs cluster restore` with a backup"

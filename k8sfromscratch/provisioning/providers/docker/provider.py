@@ -25,9 +25,9 @@ from docker.errors import NotFound
 from docker.types import IPAMConfig, IPAMPool, Mount
 
 from k8sfromscratch.machine_tool.layout import REGISTRY_PORT
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.providers import fixed_fields, host_ports, node_image, seed
 from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, Access, MachineStore, Provider

@@ -4,7 +4,7 @@ import os
 
 from k8sfromscratch.provisioning.cluster.inventory import load_groups
 from k8sfromscratch.provisioning.cluster.own_machines import load_machines
-from k8sfromscratch.provisioning.cluster.state_directory import MACHINES_VARIABLE, StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import MACHINES_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator, Sequence
 
+from k8sfromscratch.provisioning.model.decisions.local_volumes import DIRECTORY
 from k8sfromscratch.provisioning.providers.libvirt.host import TEMPLATES
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import DIRECTORY
 
 HOST_MEMORY_MB = 512
 """What the host's own system needs at least."""

@@ -11,7 +11,7 @@ import hashlib
 import socket
 from pathlib import Path
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.record import LabRecord
 
 MACHINE_ID = Path("/etc/machine-id")

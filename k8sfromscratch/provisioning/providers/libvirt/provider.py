@@ -15,8 +15,8 @@ from collections.abc import Mapping
 from functools import cached_property
 from urllib.parse import urlsplit
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import created, fixed_fields, network, seed
 from k8sfromscratch.provisioning.providers.base import Provider, answers_ssh
 from k8sfromscratch.provisioning.providers.libvirt import guests

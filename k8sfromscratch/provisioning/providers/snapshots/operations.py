@@ -23,11 +23,11 @@ from pydantic import BaseModel, ValidationError
 from k8sfromscratch import __version__
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.cluster.sections.section import STORED
-from k8sfromscratch.provisioning.cluster.settings import describe_problem
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, SpecError
+from k8sfromscratch.provisioning.model.sections.section import STORED
+from k8sfromscratch.provisioning.model.settings import describe_problem
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, write_private
 from k8sfromscratch.provisioning.providers import created, fixed_fields
 from k8sfromscratch.provisioning.providers.base import MachineStore, MemoryStore, Provider

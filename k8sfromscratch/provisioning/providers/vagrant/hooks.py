@@ -21,8 +21,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import created
 from k8sfromscratch.provisioning.providers.base import answers_ssh
 from k8sfromscratch.provisioning.providers.command import run_command

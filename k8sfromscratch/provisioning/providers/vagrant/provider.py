@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, PACKAGE, ROOT
 from k8sfromscratch.provisioning.providers import created
 from k8sfromscratch.provisioning.providers.base import Access, Provider, answers_ssh

@@ -19,7 +19,7 @@ from k8sfromscratch.components.backup.app import back_up
 from k8sfromscratch.components.backup.config import BackupFlags
 from k8sfromscratch.core.etcd.mvcc.types import DeleteOp
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set
-from k8sfromscratch.provisioning.backups.decisions.restored_keys import IDENTITY
+from k8sfromscratch.provisioning.model.decisions.restored_keys import IDENTITY
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.support.programs.etcd_process import EtcdProcess
 

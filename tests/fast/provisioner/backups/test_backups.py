@@ -9,9 +9,9 @@ import pytest
 from k8sfromscratch.core.lifecycle.backups import name_backup, select_expired, sort_backups
 from k8sfromscratch.core.lifecycle.keys import KeySet
 from k8sfromscratch.provisioning.backups.decisions.restore import Restore, Target, choose_bump, find_restore_problems
-from k8sfromscratch.provisioning.backups.decisions.restored_keys import IDENTITY, list_other_keys, select_restored_keys
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.members.decisions.external_etcd import Content, check_store
+from k8sfromscratch.provisioning.model.decisions.restored_keys import IDENTITY, list_other_keys, select_restored_keys
 from tests.support.checks.error_codes import naming
 
 NOW = datetime(2027, 1, 10, 3, tzinfo=UTC)

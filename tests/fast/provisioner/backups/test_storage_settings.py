@@ -4,7 +4,7 @@ import pytest
 from pydantic import ValidationError
 
 from k8sfromscratch.components.backup.archive import create_identity
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, describe_problem
+from k8sfromscratch.provisioning.model.settings import ClusterSettings, describe_problem
 
 PRIVATE_KEY, RECIPIENT = create_identity()
 HTTPS = {"endpoints": ["https://etcd:2379"]}

@@ -11,8 +11,8 @@ from k8sfromscratch.api.heavy_writer import CURRENT_S, HeavyWriter
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core.lifecycle.renewal import EXPIRIES
 from k8sfromscratch.provisioning.check.decisions.api_view import ApiView, diagnose_api
-from k8sfromscratch.provisioning.check.decisions.findings import TOPICS
-from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects
+from k8sfromscratch.provisioning.model.decisions.findings import TOPICS
+from k8sfromscratch.provisioning.model.decisions.observations import ApplicationObjects
 
 NOW_S = datetime(2026, 1, 1, tzinfo=UTC).timestamp()
 DAY_S = 86400

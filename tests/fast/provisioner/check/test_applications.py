@@ -16,9 +16,9 @@ from k8sfromscratch.provisioning.check.decisions.applications import (
     judge_placement,
     judge_workloads,
 )
-from k8sfromscratch.provisioning.check.decisions.observations import ApplicationObjects
 from k8sfromscratch.provisioning.check.decisions.pod_test_plan import WAITS, list_skipped_addons
-from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
+from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods
+from k8sfromscratch.provisioning.model.decisions.observations import ApplicationObjects
 
 CREATED = datetime(2026, 1, 1, tzinfo=UTC)
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}

@@ -6,9 +6,9 @@ import pytest
 
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.decisions.objects import judge_objects
-from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed, Service
-from k8sfromscratch.provisioning.members.decisions.topology import Etcd
-from k8sfromscratch.provisioning.rollout.decisions.addon_pods import AddonPods
+from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods
+from k8sfromscratch.provisioning.model.decisions.observations import Examination, Observed, Service
+from k8sfromscratch.provisioning.model.decisions.topology import Etcd
 
 
 def observe(name: str, **fields: Any) -> Observed:

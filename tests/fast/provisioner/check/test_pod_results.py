@@ -6,8 +6,10 @@ import pytest
 
 from k8sfromscratch.api.pods.problems import NO_SCHEDULER
 from k8sfromscratch.provisioning.check.decisions.clues import add_clues
-from k8sfromscratch.provisioning.check.decisions.findings import Finding
-from k8sfromscratch.provisioning.check.decisions.observations import (
+from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
+from k8sfromscratch.provisioning.check.decisions.resources import judge_requirements
+from k8sfromscratch.provisioning.model.decisions.findings import Finding
+from k8sfromscratch.provisioning.model.decisions.observations import (
     ApplicationObjects,
     Clues,
     Examination,
@@ -15,8 +17,6 @@ from k8sfromscratch.provisioning.check.decisions.observations import (
     PodTestResult,
     Review,
 )
-from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
-from k8sfromscratch.provisioning.check.decisions.resources import judge_requirements
 
 BOTH = ["small", "full"]
 DNS = "10.96.0.10"

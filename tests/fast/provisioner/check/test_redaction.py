@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.provisioning.check.decisions.redaction import (
+from k8sfromscratch.provisioning.support.decisions.redaction import (
     REMOVED,
     list_spellings,
     redact,

@@ -4,10 +4,10 @@ from pathlib import Path
 
 from junitparser import JUnitXml
 
-from k8sfromscratch.provisioning.check.commands.report import format_lines, write_junit
-from k8sfromscratch.provisioning.check.decisions.findings import TOPICS, Diagnosis, Finding
-from k8sfromscratch.provisioning.check.decisions.observations import PodTestResult
 from k8sfromscratch.provisioning.check.decisions.pod_tests import list_unjudged_topics
+from k8sfromscratch.provisioning.commands.check.report import format_lines, write_junit
+from k8sfromscratch.provisioning.model.decisions.findings import TOPICS, Diagnosis, Finding
+from k8sfromscratch.provisioning.model.decisions.observations import PodTestResult
 
 WARNING = Finding("certificates", "master-1", "a certificate expires", "renew it", is_warning=True)
 FAILURE = Finding("services", "worker-1", "kubelet ends (\x1b[31m<red>)", "restart it")

@@ -11,8 +11,8 @@ from k8sfromscratch.api import backup_status
 from k8sfromscratch.cli.main import main
 from k8sfromscratch.client.kubeconfig import load_kubeconfig
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.check.decisions.findings import TOPICS
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster
+from k8sfromscratch.provisioning.model.decisions.findings import TOPICS
 from tests.support.programs.etcd_cluster import until
 
 Capture = pytest.CaptureFixture[str]

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.components.backup.archive import create_identity
-from k8sfromscratch.provisioning.cluster.load import load_settings
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.load import load_settings
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.providers.loader import apply_host_data, load_file, load_spec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from pydantic import ValidationError
 
-from k8sfromscratch.provisioning.cluster.sections.programs import Program, build_kubelet_configuration, translate_flags
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.model.sections.programs import Program, build_kubelet_configuration, translate_flags
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
 
 PROGRAM = Program(path=sys.executable)
 KUBELET = [

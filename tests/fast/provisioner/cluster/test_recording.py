@@ -9,11 +9,11 @@ from pyinfra.api import Config, Inventory, State
 
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster import recording
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory, list_names
 from k8sfromscratch.provisioning.commands import selection
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory, list_names
 from k8sfromscratch.provisioning.providers.inventory import open_lab
 from k8sfromscratch.provisioning.providers.loader import find_other_file
 from k8sfromscratch.provisioning.providers.record import LabRecord

@@ -10,7 +10,7 @@ import pytest
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.native_runtime.images import ImageError
 from k8sfromscratch.native_runtime.registry_servers import find_servers
-from k8sfromscratch.provisioning.cluster.registries import check_registries, convert_for_docker, read_registries
+from k8sfromscratch.provisioning.model.registries import check_registries, convert_for_docker, read_registries
 
 MIRROR = """
 server = "https://registry-1.docker.io"

@@ -8,9 +8,9 @@ import pytest
 from pydantic import ValidationError
 
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
-from k8sfromscratch.provisioning.cluster.sections.flags import COMPONENTS, merge_flags
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings, describe_problem
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS, merge_flags
+from k8sfromscratch.provisioning.model.settings import ClusterSettings, describe_problem
 
 APISERVER = ["--etcd-servers=e", "--authorization-mode=Node,RBAC", "--enable-admission-plugins=NodeRestriction"]
 CHART = {"chart": "oci://registry.example.org/shop", "release": "shop", "version": "1"}

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.manifests import downloads
+from k8sfromscratch.provisioning.model.sections.manifests import Source
 from tests.fast.provisioner.commands.conftest import User
 
 

@@ -8,10 +8,10 @@ import jsonschema_rs
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE, ClusterFile
 from k8sfromscratch.provisioning.cluster.own_machines import load_machines, parse_machines
 from k8sfromscratch.provisioning.commands.schema import build_schema
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE, ClusterFile
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.loader import load_file, load_spec, parse_file
 from k8sfromscratch.provisioning.providers.traits import PROVIDERS

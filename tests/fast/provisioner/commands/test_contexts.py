@@ -8,13 +8,13 @@ import pytest
 import yaml
 
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import own
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from k8sfromscratch.provisioning.managed import contexts
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
+from k8sfromscratch.provisioning.runner import contexts
 from tests.support.checks.error_codes import naming
 
 SERVER = "https://192.0.2.1:6443"

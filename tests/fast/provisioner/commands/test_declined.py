@@ -11,11 +11,11 @@ import pytest
 
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.backups.commands import restore
-from k8sfromscratch.provisioning.cluster.cluster_file import RECORDED_HEADER
+from k8sfromscratch.provisioning.commands import rotate
+from k8sfromscratch.provisioning.commands.backups import restore
 from k8sfromscratch.provisioning.commands.own import OwnCluster
 from k8sfromscratch.provisioning.commands.selection import NOT_CONFIRMED
-from k8sfromscratch.provisioning.keys.commands import rotate
+from k8sfromscratch.provisioning.model.cluster_file import RECORDED_HEADER
 
 FILE = "# Mine\nname: mine\nmasters: [{name: m, address: 192.0.2.1}]\n"
 

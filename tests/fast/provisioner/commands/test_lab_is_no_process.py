@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.commands import processes
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 
 
 def test_a_lab_does_not_count_as_a_cluster_of_kfs_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,11 +12,11 @@ import pytest
 
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE, RECORDED_HEADER, ClusterFile
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory, list_names
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE, RECORDED_HEADER, ClusterFile
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory, list_names
 from k8sfromscratch.provisioning.providers import fixed_fields, loader
 from k8sfromscratch.provisioning.providers.inventory import open_lab
 from k8sfromscratch.provisioning.providers.nspawn.provider import NspawnProvider

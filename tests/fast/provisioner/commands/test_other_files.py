@@ -8,10 +8,10 @@ import pytest
 
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.provisioning import paths
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands.own import OwnCluster
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.providers.snapshots import archive
 from k8sfromscratch.provisioning.providers.snapshots.catalog import Description
 from tests.support.checks.error_codes import naming

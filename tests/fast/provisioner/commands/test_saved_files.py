@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.provisioning.cluster import own_machines
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.load import load_settings
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.commands import sources
 from k8sfromscratch.provisioning.errors import CommandFailed, SpecError
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.load import load_settings
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.loader import load_file, parse_file
 
 OWN = "name: mine\nmasters: [{name: one, address: 192.0.2.11, address_ipv6: '2001:db8::11'}]\n"

@@ -13,11 +13,11 @@ import yaml
 
 from k8sfromscratch.cli.main import build_parser
 from k8sfromscratch.provisioning import kubectl
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import subcommands
 from k8sfromscratch.provisioning.commands.selection import drop_separator
 from k8sfromscratch.provisioning.errors import MissingTool
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.shell import require_programs
 from tests.fast.provisioner.commands.conftest import User

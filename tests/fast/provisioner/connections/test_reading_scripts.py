@@ -10,7 +10,7 @@ from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, ENCRYPTION_KEY
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.connections.installation import Installation
-from k8sfromscratch.provisioning.keys import fingerprints
+from k8sfromscratch.provisioning.model import fingerprints
 from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend
 from tests.support.folder_machine.machine import FolderMachine
 

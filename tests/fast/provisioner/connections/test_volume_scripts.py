@@ -16,8 +16,8 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.connections import volume_calls
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.model.decisions.local_volumes import LocalVolume
 from k8sfromscratch.provisioning.volumes.copies import complete_copy
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume
 from tests.support.folder_machine.folder import Broken, Killed
 from tests.support.folder_machine.machine import FolderMachine
 

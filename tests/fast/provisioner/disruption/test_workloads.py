@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.machine_tool.workloads import CONTROLLERS, summarize
-from k8sfromscratch.provisioning.disruption.decisions import workloads
-from k8sfromscratch.provisioning.disruption.decisions.workloads import Pod, Readiness, Workload, Workloads
+from k8sfromscratch.provisioning.model.decisions import workloads
+from k8sfromscratch.provisioning.model.decisions.workloads import Pod, Readiness, Workload, Workloads
 
 KEY = "apps/v1 StatefulSet default/db"
 EPOCH = "1970-01-01T00:00:00Z"

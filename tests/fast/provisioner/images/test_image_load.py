@@ -14,10 +14,10 @@ from rich.console import Console
 
 from k8sfromscratch.native_runtime.image_archive import InvalidArchive, read_images
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
+from k8sfromscratch.provisioning.commands.images import commands as image_commands
+from k8sfromscratch.provisioning.commands.images.targets import MachineTarget
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.images import sources as image_sources
-from k8sfromscratch.provisioning.images.commands import commands as image_commands
-from k8sfromscratch.provisioning.images.commands.targets import MachineTarget
 from k8sfromscratch.provisioning.images.sources import find_images
 
 APP = "docker.io/library/app:1"

@@ -16,12 +16,12 @@ from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.lifecycle.keys import ENCRYPTION_KEY, MACHINES, KeySet, format_key_set
 from k8sfromscratch.core.lifecycle.renewal import find_certificate
+from k8sfromscratch.provisioning.cluster import key_directory as keys
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.report import Report
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.files import File, render
-from k8sfromscratch.provisioning.keys import directory as keys
 from k8sfromscratch.provisioning.permissions import ensure_private_directory, make_private, write_private
 from tests.support.checks.error_codes import naming
 from tests.support.folder_machine.folder import Broken, Folder, Killed

@@ -21,7 +21,7 @@ from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.lifecycle import rotation
 from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, PARTS, KeySet, is_outdated, join_trusted
-from k8sfromscratch.provisioning.keys.directory import (
+from k8sfromscratch.provisioning.cluster.key_directory import (
     create_successors,
     install_key_set,
     issue_certificates,
@@ -29,7 +29,7 @@ from k8sfromscratch.provisioning.keys.directory import (
     record_changes,
     retire_certificate,
 )
-from k8sfromscratch.provisioning.keys.fingerprints import fingerprint_certificates, list_rotated_fingerprints
+from k8sfromscratch.provisioning.model.fingerprints import fingerprint_certificates, list_rotated_fingerprints
 
 SPEC = {
     "authorities": [{"name": name, "common_name": common_name} for name, common_name in AUTHORITIES.items()],

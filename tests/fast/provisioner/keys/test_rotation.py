@@ -18,7 +18,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     list_encryption_keys,
     parse_key_set,
 )
-from k8sfromscratch.provisioning.backups.decisions.restored_keys import select_restored_keys
+from k8sfromscratch.provisioning.model.decisions.restored_keys import select_restored_keys
 
 NAMES = [name for names in rotation.FILES.values() for name in names]
 OLD = KeySet("a", files={name: f"<old {name}>" for name in (*NAMES, "admin.key", "etcd/peer-a.key", "spec.json")})

@@ -25,13 +25,7 @@ from k8sfromscratch.provisioning.cluster.clock import Clock
 from k8sfromscratch.provisioning.connections.installation import parse_etcd
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.members import etcd_steps
-from k8sfromscratch.provisioning.members.decisions.topology import (
-    Etcd,
-    EtcdData,
-    MachineState,
-    Role,
-    Topology,
-)
+from k8sfromscratch.provisioning.model.decisions.topology import Etcd, EtcdData, MachineState, Role, Topology
 from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend
 from tests.support.programs.etcd_cluster import until
 

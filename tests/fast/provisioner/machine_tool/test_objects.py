@@ -13,8 +13,8 @@ from k8sfromscratch.machine_tool.objects import (
     build_node_patch,
     method_for,
 )
-from k8sfromscratch.provisioning.cluster.sections.nodes import format_taint, parse_taints
 from k8sfromscratch.provisioning.files import render
+from k8sfromscratch.provisioning.model.sections.nodes import format_taint, parse_taints
 from k8sfromscratch.roles.addons import build_removal
 
 DIGEST = "0123"

@@ -13,7 +13,7 @@ from k8sfromscratch.api.volume_fields import SELECTED_NODE
 from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 from k8sfromscratch.machine_tool import layout, volumes
 from k8sfromscratch.machine_tool.api import Api
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import build_moved
+from k8sfromscratch.provisioning.model.decisions.local_volumes import build_moved
 from tests.support.folder_machine.folder import Killed
 from tests.support.folder_machine.machine import FolderMachine
 

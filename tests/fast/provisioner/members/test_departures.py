@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
-from k8sfromscratch.provisioning.members.decisions.topology import (
+from k8sfromscratch.provisioning.model.decisions.departures import plan_changes
+from k8sfromscratch.provisioning.model.decisions.topology import (
     Etcd,
     EtcdData,
     MachineState,

@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from k8sfromscratch.provisioning.members.decisions import membership
-from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
-from k8sfromscratch.provisioning.members.decisions.topology import (
+from k8sfromscratch.provisioning.model.decisions import membership
+from k8sfromscratch.provisioning.model.decisions.departures import plan_changes
+from k8sfromscratch.provisioning.model.decisions.topology import (
     Action,
     Etcd,
     EtcdData,

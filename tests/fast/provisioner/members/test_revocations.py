@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from k8sfromscratch.core.lifecycle.keys import REVOCATIONS
-from k8sfromscratch.provisioning.members.decisions.revocations import (
+from k8sfromscratch.provisioning.model.decisions.revocations import (
     merge_revocations,
     read_revocations,
     select_restored_revocations,

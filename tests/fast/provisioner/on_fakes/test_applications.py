@@ -10,7 +10,7 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
 from tests.fast.provisioner.on_fakes.conftest import RECIPIENT, back_up, build_restore, install
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.applications import Replica

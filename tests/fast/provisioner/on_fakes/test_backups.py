@@ -11,10 +11,10 @@ from k8sfromscratch.core.lifecycle.keys import REVOCATIONS
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.backups.decisions.restore import BUMP_MIN
 from k8sfromscratch.provisioning.backups.opening import open_backup
+from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.directory import read_key_set
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import (
     ONE,
     RECIPIENT,

@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 import pytest
 
 from k8sfromscratch.provisioning.check.decisions.deployments import judge_deployments
-from k8sfromscratch.provisioning.check.decisions.observations import Examination, Observed
 from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.model.decisions.observations import Examination, Observed
 from tests.fast.provisioner.on_fakes.test_preflight_runs import check, reject
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines import site as sites

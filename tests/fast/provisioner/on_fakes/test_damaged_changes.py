@@ -7,8 +7,8 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, KUBELET
+from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
 from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import PAUSE_S, Site

@@ -10,7 +10,7 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.manifests.synchronize import apply_manifests
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, KUBELET, Release
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, KUBELET, Release
 from tests.fast.provisioner.on_fakes.conftest import (
     ONE,
     RECIPIENT,

@@ -6,8 +6,8 @@ from k8sfromscratch.api.heavy_writer import HeavyWriter
 from k8sfromscratch.provisioning.check.diagnosis import diagnose
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.members.decisions.topology import QUOTA_BYTES
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
 from tests.fast.provisioner.on_fakes.conftest import THREE, back_up, build_restore, refuse, require_data
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import Site

@@ -5,10 +5,10 @@ import json
 import pytest
 
 from k8sfromscratch.core.lifecycle.keys import EXPOSED
+from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.directory import read_key_set
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD
 from tests.fast.provisioner.on_fakes.conftest import (
     ONE,
     THREE,

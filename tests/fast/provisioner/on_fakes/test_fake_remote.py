@@ -9,7 +9,7 @@ from k8sfromscratch.machine_tool.layout import KEYS, NEXT_VENV
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.errors import Unreachable
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import THREE, both_shapes
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.contract import Machines, RemoteContract

@@ -10,7 +10,7 @@ import pytest
 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
 from tests.fast.provisioner.on_fakes.conftest import install, require_data
 from tests.fast.provisioner.on_fakes.test_volumes import ROWS, require_rows
 from tests.support.checks.error_codes import naming

@@ -11,9 +11,9 @@ from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.core.lifecycle.keys import EXPOSED, REVOCATIONS, KeySet, format_key_set, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.backups.opening import open_backup
+from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.directory import read_key_set
 from k8sfromscratch.provisioning.keys.rotation import REREAD_S
 from tests.fast.provisioner.on_fakes.conftest import (
     ONE,

@@ -6,10 +6,10 @@ import pytest
 
 from k8sfromscratch.core.lifecycle.keys import REVOCATIONS, format_key_set
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.cluster.key_directory import record_changes
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.directory import record_changes
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD
 from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.host import Host

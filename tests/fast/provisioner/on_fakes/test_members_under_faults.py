@@ -4,7 +4,7 @@ import pytest
 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.rollout.decisions.rollout import ETCD
+from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
 from tests.fast.provisioner.on_fakes.conftest import THREE, require_data
 from tests.fast.provisioner.on_fakes.test_members import MEMBER_STEPS, move, rename
 from tests.support.checks.error_codes import naming

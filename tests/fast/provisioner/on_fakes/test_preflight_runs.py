@@ -8,9 +8,9 @@ from k8sfromscratch import __version__
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import RESPONSE_S
 from k8sfromscratch.provisioning.connections.shell import Presence
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD
 from k8sfromscratch.provisioning.preflight.checks import preflight
 from k8sfromscratch.provisioning.preflight.observed_cluster import PAUSE_S, READINGS, ObservedCluster, observe_cluster
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD
 from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, refuse, use_external_etcd
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines import site as sites

@@ -7,7 +7,7 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import ONE, refuse
 from tests.fast.provisioner.on_fakes.test_rollout import interrupt_upgrade, upgrade
 from tests.fast.provisioner.on_fakes.test_unusual_runs import list_planned

@@ -5,7 +5,7 @@ import pytest
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.rollout.decisions.rollout import KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
 from tests.fast.provisioner.on_fakes.conftest import ONE, RECIPIENT, require_data
 from tests.fast.provisioner.on_fakes.test_members import move
 from tests.support.checks.error_codes import naming

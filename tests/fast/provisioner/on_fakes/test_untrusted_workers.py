@@ -10,17 +10,17 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.core.lifecycle.keys import MACHINES, REVOCATIONS, Rotation, format_key_set
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.backups.decisions.restored_volumes import read_moved_volumes
+from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import ApiState, Installation
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.directory import read_key_set
-from k8sfromscratch.provisioning.members.decisions.machine_list import format_machine_list, read_machine_list
-from k8sfromscratch.provisioning.members.decisions.topology import Etcd, Member
+from k8sfromscratch.provisioning.model.decisions.machine_list import format_machine_list, read_machine_list
+from k8sfromscratch.provisioning.model.decisions.restored_volumes import read_moved_volumes
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER
+from k8sfromscratch.provisioning.model.decisions.topology import Etcd, Member
 from k8sfromscratch.provisioning.preflight.observed_cluster import observe_cluster
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER
 from tests.fast.provisioner.on_fakes.conftest import THREE, back_up, build_restore, install, refuse, require_data
 from tests.fast.provisioner.on_fakes.test_volumes import ROWS
 from tests.support.checks.error_codes import naming

@@ -14,7 +14,7 @@ from k8sfromscratch.core.lifecycle.keys import format_key_set, parse_key_set
 from k8sfromscratch.machine_tool.layout import KEYS
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER, ETCD, KUBELET
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.fast.provisioner.on_fakes.conftest import ONE, RECIPIENT, THREE, back_up, refuse, require_data
 from tests.fast.provisioner.on_fakes.test_members import move, rename
 from tests.support.checks.error_codes import naming

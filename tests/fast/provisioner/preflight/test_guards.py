@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.host_data import Node
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import (
@@ -18,10 +17,11 @@ from k8sfromscratch.provisioning.connections.installation import (
     MasterInstallation,
     parse_installation,
 )
-from k8sfromscratch.provisioning.keys.fingerprints import CERTIFICATES, ENCRYPTION_KEY, IDENTITY, SHIPPED_KEYS
-from k8sfromscratch.provisioning.members.decisions import topology
-from k8sfromscratch.provisioning.members.decisions.departures import plan_changes
-from k8sfromscratch.provisioning.members.decisions.topology import Etcd, EtcdData, Member
+from k8sfromscratch.provisioning.model.decisions import topology
+from k8sfromscratch.provisioning.model.decisions.departures import plan_changes
+from k8sfromscratch.provisioning.model.decisions.topology import Etcd, EtcdData, Member
+from k8sfromscratch.provisioning.model.fingerprints import CERTIFICATES, ENCRYPTION_KEY, IDENTITY, SHIPPED_KEYS
+from k8sfromscratch.provisioning.model.host_data import Node
 from k8sfromscratch.provisioning.preflight import observed_cluster
 from k8sfromscratch.provisioning.preflight.guards import ControlHost, find_problems
 from k8sfromscratch.provisioning.preflight.observed import Observation

@@ -8,10 +8,10 @@ from unittest.mock import Mock
 import pytest
 
 from k8sfromscratch.provisioning.codes import Code, find_codes
+from k8sfromscratch.provisioning.model.decisions.local_volumes import LocalVolume, Space, Storage
 from k8sfromscratch.provisioning.preflight.guards import check_store, find_problems
 from k8sfromscratch.provisioning.preflight.observed import Observation
 from k8sfromscratch.provisioning.preflight.volume_placement import place
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import LocalVolume, Space, Storage
 from tests.fast.provisioner.preflight.test_guards import FRESH, HERE, MASTER, OFF, former, judge, master, worker
 from tests.fast.provisioner.preflight.test_requirements import GOOD, WANTED, judged
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 
 
 @pytest.fixture

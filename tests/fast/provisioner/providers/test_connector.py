@@ -11,9 +11,9 @@ import pytest
 from pyinfra.api import Config, Inventory, State
 from pyinfra.api.exceptions import ConnectError, InventoryError
 
-from k8sfromscratch.provisioning.cluster.state_directory import KEEPS_STOPPED, StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady
+from k8sfromscratch.provisioning.model.state_directory import KEEPS_STOPPED, StateDirectory
 from k8sfromscratch.provisioning.providers import base, connector
 from k8sfromscratch.provisioning.providers.connector import LabConnector
 from k8sfromscratch.provisioning.providers.loader import load_spec

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import MissingTool
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers import detection, loader
 from k8sfromscratch.provisioning.providers.detection import advise_installation, detect_provider

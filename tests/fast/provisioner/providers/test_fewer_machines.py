@@ -6,11 +6,11 @@ from unittest.mock import Mock
 import pytest
 
 from k8sfromscratch.provisioning.artifacts import build
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.state_directory import NEW_MACHINES, StateDirectory
-from k8sfromscratch.provisioning.providers.cluster import LabCluster
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.state_directory import NEW_MACHINES, StateDirectory
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
+from k8sfromscratch.provisioning.runner.lab_cluster import LabCluster
 from k8sfromscratch.provisioning.runner.run import Outcome
 
 SURPLUS = ["master-2", "master-3", "worker-2"]

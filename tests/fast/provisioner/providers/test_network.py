@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import network
 from k8sfromscratch.provisioning.providers.network import _nft_rules
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.cluster.load import load_settings
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
+from k8sfromscratch.provisioning.model.load import load_settings
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers import created, fixed_fields, loader
 from k8sfromscratch.provisioning.providers.machine_settings import HOST_LABEL

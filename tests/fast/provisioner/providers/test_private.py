@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.private import protect_lab
 
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec

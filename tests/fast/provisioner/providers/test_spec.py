@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from tests.support.checks.error_codes import naming

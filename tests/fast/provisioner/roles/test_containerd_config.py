@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.load import load_settings
-from k8sfromscratch.provisioning.cluster.sections.containerd import CRI
+from k8sfromscratch.provisioning.model.load import load_settings
+from k8sfromscratch.provisioning.model.sections.containerd import CRI
 from k8sfromscratch.roles.runtime import runtime
 from tests.support.deploys.run import build_hosts, cluster_data, run_role
 

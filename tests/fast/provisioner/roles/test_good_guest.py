@@ -8,9 +8,9 @@ import pytest
 
 from k8sfromscratch.machine_tool.layout import SYSTEM
 from k8sfromscratch.provisioning import system
-from k8sfromscratch.provisioning.cluster.decisions.containerd_places import BESIDE, USUAL
 from k8sfromscratch.provisioning.cluster.runtimes import place_containerd
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
+from k8sfromscratch.provisioning.model.decisions.containerd_places import BESIDE, USUAL
 from tests.support.deploys.run import build_hosts, cluster_data, run_cluster
 from tests.support.deploys.simulated_host import SimulatedHost
 from tests.support.fake_machines.system import SYSTEMD

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.machine_tool.layout import MANIFESTS
-from k8sfromscratch.provisioning.cluster.decisions.reserves import select_memory_reserve_mib
 from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.model.decisions.reserves import select_memory_reserve_mib
 from k8sfromscratch.provisioning.system import PROTECTED_MEMORY
 from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.node import node

@@ -8,7 +8,7 @@ import pytest
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.pki.app import read_authority
 from k8sfromscratch.core.lifecycle.renewal import find_certificate, replace_certificate
-from k8sfromscratch.provisioning.keys.directory import read_key_set
+from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.roles import node
 from tests.support.deploys.run import cluster_data, run_role
 from tests.support.deploys.simulated_host import SimulatedHost

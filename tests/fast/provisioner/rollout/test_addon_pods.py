@@ -13,12 +13,12 @@ from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.machine_tool import nodes, objects
 from k8sfromscratch.machine_tool.api import Api, read_manifests
 from k8sfromscratch.machine_tool.errors import ToolError
-from k8sfromscratch.provisioning.check.decisions.findings import Diagnosis
 from k8sfromscratch.provisioning.cluster.clock import Clock
 from k8sfromscratch.provisioning.cluster.report import Report
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import render
+from k8sfromscratch.provisioning.model.decisions.findings import Diagnosis
 from k8sfromscratch.provisioning.rollout import addon_pods
 from tests.support.checks.error_codes import naming
 

@@ -7,7 +7,7 @@ from itertools import product
 import pytest
 
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.rollout.decisions.rollout import (
+from k8sfromscratch.provisioning.model.decisions.rollout import (
     History,
     Release,
     check_quorum,

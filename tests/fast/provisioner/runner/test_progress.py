@@ -17,9 +17,9 @@ from rich.console import Console
 from k8sfromscratch import __version__
 from k8sfromscratch.cli.main import main as kfs
 from k8sfromscratch.provisioning import commands
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, describe_os_error
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.plan import Change, Plan
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.providers.vagrant import hooks as vagrant_hooks

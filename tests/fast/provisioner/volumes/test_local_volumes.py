@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.provisioning.codes import Code, find_codes
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import (
+from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     InterruptedMove,
     LocalVolume,
     MoveFiles,

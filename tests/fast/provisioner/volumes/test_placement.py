@@ -4,9 +4,9 @@ import pytest
 
 from k8sfromscratch.core.kubelet.pressure.thresholds import DEFAULT_HARD
 from k8sfromscratch.core.volumes.provisioning import build_node_affinity
-from k8sfromscratch.provisioning.volumes.decisions.local_volumes import SPARE_BYTES, LocalVolume, Space, Storage
-from k8sfromscratch.provisioning.volumes.decisions.placement import place_volumes
-from k8sfromscratch.provisioning.volumes.decisions.thresholds import subtract_thresholds
+from k8sfromscratch.provisioning.model.decisions.local_volumes import SPARE_BYTES, LocalVolume, Space, Storage
+from k8sfromscratch.provisioning.preflight.decisions.placement import place_volumes
+from k8sfromscratch.provisioning.preflight.decisions.thresholds import subtract_thresholds
 
 A, B = (LocalVolume(name, "leaving", f"default/{name}") for name in "ab")
 ROOMS = {"small": Space(SPARE_BYTES + 15, 100), "large": Space(SPARE_BYTES + 20, 10)}

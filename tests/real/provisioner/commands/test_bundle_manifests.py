@@ -10,11 +10,11 @@ import yaml
 
 from k8sfromscratch.native_runtime.image_archive import read_images
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, manifest_digest, write_archive
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.commands.bundle import collect_user_files
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.manifests import downloads
 from k8sfromscratch.provisioning.manifests.objects import read_source, run_program
+from k8sfromscratch.provisioning.model.sections.manifests import Source
 from tests.fast.provisioner.commands.test_bundle_manifests import write
 from tests.real.provisioner.manifests.test_user_manifests import DEFINITION
 from tests.support.programs.chart_repository import VERSIONS, serve_charts

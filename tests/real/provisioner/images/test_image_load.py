@@ -13,10 +13,10 @@ from k8sfromscratch.native_runtime.cluster_lock import hold_cluster_lock
 from k8sfromscratch.native_runtime.image_archive import read_images
 from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
-from k8sfromscratch.provisioning.cluster.cluster_file import ClusterFile
-from k8sfromscratch.provisioning.images.commands import commands as image_commands
-from k8sfromscratch.provisioning.images.commands.targets import NATIVE, MachineTarget, find_targets
+from k8sfromscratch.provisioning.commands.images import commands as image_commands
+from k8sfromscratch.provisioning.commands.images.targets import NATIVE, MachineTarget, find_targets
 from k8sfromscratch.provisioning.images.transfer import list_images, send_images
+from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from tests.fast.provisioner.images import test_image_load as fast_tests
 from tests.fast.provisioner.images.test_image_load import APP
 from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainerd

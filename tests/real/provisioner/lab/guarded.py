@@ -12,7 +12,7 @@ from typing import Any
 
 import yaml
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.base import Access
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec

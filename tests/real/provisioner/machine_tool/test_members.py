@@ -7,12 +7,8 @@ import shutil
 import pytest
 
 from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.provisioning.members.decisions.membership import plan_members
-from k8sfromscratch.provisioning.members.decisions.topology import (
-    Action,
-    Refused,
-    Role,
-)
+from k8sfromscratch.provisioning.model.decisions.membership import plan_members
+from k8sfromscratch.provisioning.model.decisions.topology import Action, Refused, Role
 from tests.fast.provisioner.machine_tool.test_members import NETWORK, Processes
 from tests.fast.provisioner.machine_tool.test_members import masters as masters
 from tests.support.programs.etcd_cluster import until

@@ -10,11 +10,11 @@ import pytest
 import yaml
 
 from k8sfromscratch.machine_tool.api import Object
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.manifests.objects import MANAGER, apply_object, run_program
 from k8sfromscratch.provisioning.manifests.steps import Manifests, list_contents
+from k8sfromscratch.provisioning.model.sections.manifests import Source
 from tests.real.provisioner.manifests.test_user_manifests import DEFINITION, SPACE, Site, build, site
 from tests.support.checks.error_codes import naming
 from tests.support.programs.clients import HELM_PACKAGES, ensure_helm

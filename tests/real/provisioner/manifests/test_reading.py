@@ -9,10 +9,10 @@ from textwrap import indent
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.manifests.objects import parse_objects, read_source
 from k8sfromscratch.provisioning.manifests.releases import render_without_cluster
+from k8sfromscratch.provisioning.model.sections.manifests import Source
 from k8sfromscratch.provisioning.providers.loader import load_spec
 
 MAP = "{apiVersion: v1, kind: ConfigMap, metadata: {name: web, %s}}"

@@ -15,7 +15,6 @@ from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.machine_tool.api import Api, Object, read_manifests
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.objects import converge
-from k8sfromscratch.provisioning.cluster.sections.manifests import Source
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.files import render
@@ -23,6 +22,7 @@ from k8sfromscratch.provisioning.manifests import releases
 from k8sfromscratch.provisioning.manifests.objects import refer_to
 from k8sfromscratch.provisioning.manifests.removal import Removal
 from k8sfromscratch.provisioning.manifests.steps import RECORD, Manifests, list_contents
+from k8sfromscratch.provisioning.model.sections.manifests import Source
 from k8sfromscratch.roles.addons import build_gateway_class, build_removal
 from tests.support.checks.error_codes import naming
 from tests.support.programs.chart_repository import VERSIONS, serve_charts

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+from k8sfromscratch.provisioning.model.settings import ClusterSettings
 
 DEPLOY = """
 import getpass, json, os

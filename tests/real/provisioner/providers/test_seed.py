@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import keys, seed
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 

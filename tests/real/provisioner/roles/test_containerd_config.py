@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.sections.containerd import CRI, RUNC
+from k8sfromscratch.provisioning.model.sections.containerd import CRI, RUNC
 from k8sfromscratch.roles.runtime import runtime
 from tests.support.deploys.run import build_hosts, cluster_data, run_role
 

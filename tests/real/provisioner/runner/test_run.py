@@ -27,7 +27,7 @@ def test_a_failed_step_for_all_hosts_is_reported_once_and_ends_the_run(tmp_path:
     from k8sfromscratch.provisioning.codes import Code
     from k8sfromscratch.provisioning.errors import StepFailed
     from k8sfromscratch.provisioning.operations.decorators import procedure
-    from k8sfromscratch.provisioning.cluster.settings import ClusterSettings
+    from k8sfromscratch.provisioning.model.settings import ClusterSettings
     from pathlib import Path
     for number, each in enumerate(host.inventory, 1):
         each.groups.append("masters")

@@ -28,7 +28,7 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.base import Access
 from k8sfromscratch.provisioning.providers.loader import load_spec

@@ -145,7 +145,7 @@ def test_a_second_deployment_is_refused_until_the_first_one_is_killed(cluster: C
     holding = tmp_path / "holding.py"
     holding.write_text(
         "from k8sfromscratch.provisioning.operations.session import get_machine\n"
-        "from k8sfromscratch.provisioning.lock import hold_lock\n"
+        "from k8sfromscratch.provisioning.cluster.lock import hold_lock\n"
         "hold_lock(get_machine().deployment)\nprint('locked', flush=True)\ninput()\n"
     )
     command, options = build_pyinfra(cluster, str(holding), "-y")

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
-from k8sfromscratch.provisioning.keys.fingerprints import IDENTITY
+from k8sfromscratch.provisioning.model.fingerprints import IDENTITY
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from tests.real.provisioner.lab.conftest import Lab
 from tests.real.provisioner.lab.guarded import (
     UNREACHABLE,

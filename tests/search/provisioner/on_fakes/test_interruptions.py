@@ -11,9 +11,9 @@ from functools import partial
 import pytest
 
 from k8sfromscratch import tasks
+from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.keys.directory import read_key_set
 from tests.fast.provisioner.on_fakes.conftest import (
     ONE,
     THREE,

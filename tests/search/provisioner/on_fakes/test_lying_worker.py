@@ -11,11 +11,11 @@ import pytest
 
 from k8sfromscratch import tasks
 from k8sfromscratch.core.lifecycle.keys import REVOCATIONS
+from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import check_types
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
-from k8sfromscratch.provisioning.keys.directory import read_key_set
-from k8sfromscratch.provisioning.rollout.decisions.rollout import APISERVER
+from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER
 from tests.fast.provisioner.on_fakes.conftest import back_up, build_restore, install
 from tests.support.fake_machines.invariants import LASTING_KEYS
 from tests.support.fake_machines.lies import Lie, list_lies

@@ -2,8 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.libvirt.provider import LibvirtProvider
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 

@@ -10,9 +10,9 @@ from pathlib import Path
 import paramiko
 import pytest
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import keys
 from k8sfromscratch.provisioning.providers.base import Access, Provider
 from k8sfromscratch.provisioning.providers.snapshots import quiet

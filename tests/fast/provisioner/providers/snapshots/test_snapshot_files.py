@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.files import render
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import network
 from k8sfromscratch.provisioning.providers.nspawn.provider import NspawnProvider
 from k8sfromscratch.provisioning.providers.snapshots import archive

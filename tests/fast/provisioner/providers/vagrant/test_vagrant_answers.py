@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import CommandFailed
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant import hypervisor
 from k8sfromscratch.provisioning.providers.vagrant import machines as answers

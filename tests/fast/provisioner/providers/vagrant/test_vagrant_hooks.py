@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.cluster_file import LAB_FILE
 from k8sfromscratch.provisioning.commands.selection import NOT_CONFIRMED
 from k8sfromscratch.provisioning.errors import NotReady
+from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.vagrant import hooks as vagrant_hooks
 from k8sfromscratch.provisioning.providers.vagrant import machines as vagrant

@@ -15,8 +15,8 @@ import pycdlib
 import pytest
 import yaml
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import keys, seed
 from k8sfromscratch.provisioning.providers.libvirt import image as vm_image
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec

@@ -15,9 +15,9 @@ from xml.etree import ElementTree
 
 import pytest
 
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
 from k8sfromscratch.provisioning.commands import power
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import created
 from k8sfromscratch.provisioning.providers.libvirt import image as vm_image
 from k8sfromscratch.provisioning.providers.libvirt.provider import LibvirtProvider
@@ -230,7 +230,7 @@ def test_an_unreachable_host_does_not_keep_other_machines_running(
     request.addfinalizer(second.boot)
     with (
         patch("k8sfromscratch.provisioning.commands.selection.select"),
-        patch("k8sfromscratch.provisioning.providers.cluster.find_machines", return_value=(lab(**fields), machines)),
+        patch("k8sfromscratch.provisioning.runner.lab_cluster.find_machines", return_value=(lab(**fields), machines)),
         patch("k8sfromscratch.provisioning.providers.libvirt.provider.STOP_TIMEOUT_S", 0),
         pytest.raises(ProvisioningError, match="libvirt does not respond"),
     ):

@@ -12,7 +12,7 @@ import pytest
 
 from k8sfromscratch.machine_tool.layout import PYTHON, VOLUMES
 from k8sfromscratch.provisioning.artifacts.debian import Archive
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters, Machines

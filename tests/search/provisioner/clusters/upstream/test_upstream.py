@@ -13,7 +13,7 @@ from pathlib import Path
 import yaml
 
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.provisioning.cluster.sections.programs import FLAG_SETTINGS
+from k8sfromscratch.provisioning.model.sections.programs import FLAG_SETTINGS
 from tests.search.provisioner.clusters.conftest import Cluster, Clusters, Machines, run
 from tests.search.provisioner.clusters.guides import Guide
 from tests.search.provisioner.clusters.waiting import wait_until

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.linux import kernel_tables
-from k8sfromscratch.provisioning.cluster.state_directory import StateDirectory
+from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from tests.real.provisioner.lab.conftest import Lab, Namespace
 from tests.real.provisioner.lab.storage.test_lab_volumes import database

@@ -1,0 +1,61 @@
+"""`kfs cluster check`: the diagnosis of a cluster with its machines, which `tasks.check` reads.
+
+A cluster of `kfs up` has no machines, and gets the diagnosis of `kfs status`.
+"""
+
+import argparse
+import json
+from typing import TYPE_CHECKING
+
+from k8sfromscratch.client.kubeconfig import KubeconfigError
+from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
+from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.commands import selection
+from k8sfromscratch.provisioning.commands.check import report
+from k8sfromscratch.provisioning.commands.check.api_reader import diagnose_kubeconfig
+from k8sfromscratch.provisioning.commands.processes import find_process
+from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.decisions.findings import TOPICS, Diagnosis, Finding
+from k8sfromscratch.provisioning.model.decisions.observations import Observed
+from k8sfromscratch.provisioning.model.state_directory import KEEPS_STOPPED
+
+if TYPE_CHECKING:
+    from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
+
+CHECK = "k8sfromscratch.tasks.check"
+
+
+def run(arguments: argparse.Namespace) -> int:
+    if process := find_process(arguments.name):
+        if not process.is_running():
+            raise ProvisioningError(
+                f"the cluster {process.name} is stopped: run `kfs cluster start --name {process.name}`",
+                code=Code.NOT_DEPLOYED,
+            )
+        try:
+            _, diagnosis = diagnose_kubeconfig([process.require_kubeconfig()])
+        except KubeconfigError as error:
+            raise ProvisioningError(str(error)) from error
+        return report.show(process.name, diagnosis, arguments)
+    cluster = selection.select(arguments)
+    cluster.require_machines()
+    return report.show(cluster.name, _diagnose_machines(cluster), arguments)
+
+
+def _diagnose_machines(cluster: "ManagedCluster") -> Diagnosis:
+    # Imported here, because a process needs none of the provisioner's packages.
+    from k8sfromscratch.provisioning.runner.run import NoMachine, build_call
+
+    try:
+        text = cluster.build_pyinfra().read_report(
+            lambda file: (build_call(CHECK, {"file": file}), {KEEPS_STOPPED: True})
+        )
+    except NoMachine as error:  # pyinfra runs no deploy then
+        masters = cluster.spec.masters if isinstance(cluster.spec.masters, int) else len(cluster.spec.masters)
+        machines = [
+            Observed(name, "", number < masters, None, error.reasons.get(name, ""), is_reached=False)
+            for number, name in enumerate(cluster.machine_names)
+        ]
+        return Diagnosis(tuple(judge_machines(machines)), dict.fromkeys(TOPICS, "no machine responds"))
+    found = json.loads(text)
+    return Diagnosis(tuple(Finding(**fields) for fields in found["findings"]), found["skipped"], found["notes"])

@@ -1,1 +1,0 @@
-"""Pure decisions: which workloads a step disturbs, and whether they have returned."""

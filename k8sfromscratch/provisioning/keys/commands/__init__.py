@@ -1,1 +1,0 @@
-"""`kfs cluster rotate`."""

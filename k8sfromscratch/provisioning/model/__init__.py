@@ -1,0 +1,1 @@
+"""The cluster file, the state directory, and the types and rules that several features share."""

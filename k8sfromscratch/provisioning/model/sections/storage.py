@@ -1,0 +1,118 @@
+"""Settings for the cluster's data: scheduled backups, and an external etcd cluster."""
+
+import re
+import ssl
+from typing import Annotated, Self
+
+from pydantic import AfterValidator, Field, ValidationInfo, field_validator, model_validator
+
+from k8sfromscratch.components.etcd.initial import check_url
+from k8sfromscratch.provisioning.model.sections.credentials import SECRET, URL, Url, hide_password
+from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, LocalPath, Section, is_stored
+from k8sfromscratch.provisioning.paths import read_user_text, refuse_variable
+
+_UNSUITABLE = ("/tmp/", "/var/tmp/", "/run/", "/etc/", "/usr/", "/boot/", "/var/lib/etcd/", "/var/lib/k8sfromscratch/")
+"""The service cannot write there, or the files would be deleted with it or with the cluster."""
+
+
+class S3(Section):
+    """Access to a bucket."""
+
+    endpoint: Annotated[str, Field(pattern=r"^(https?://[^\s@/]+/?)?$"), URL] = Field(
+        "", description="URL of the service; by default Amazon's"
+    )
+    region: str = Field("us-east-1", pattern=r"^[\w-]+$", description="region of the bucket")
+    credentials_file: LocalPath | None = Field(
+        None, description="file with aws_access_key_id and aws_secret_access_key; by default the machine's role"
+    )
+    ca_file: LocalPath | None = Field(None, description="CA of the service, if the system does not trust it")
+
+    @field_validator("credentials_file")
+    @classmethod
+    def _check_credentials(cls, path: str | None) -> str | None:
+        from k8sfromscratch.components.backup.archive import BackupError  # few clusters need these
+        from k8sfromscratch.components.backup.stores import parse_credentials
+
+        try:
+            if path:
+                parse_credentials(read_user_text(path), path)
+        except (BackupError, OSError) as error:
+            raise ValueError(str(error)) from error
+        return path
+
+
+def _check_recipient(text: str) -> str:
+    """Drops the comment of a key of SSH."""
+    from k8sfromscratch.components.backup.archive import parse_recipient
+
+    parse_recipient(key := " ".join(text.split()[:2]))
+    return key
+
+
+Recipient = Annotated[str, AfterValidator(_check_recipient)]
+
+
+class Backups(Section):
+    """Backups that each master makes by itself."""
+
+    recipients: Annotated[list[Recipient], FROM_COMMAS, SECRET] = Field(
+        min_length=1, description="public keys of age or SSH; `kfs cluster backup keygen` creates one"
+    )
+    schedule: str = Field("daily", pattern=r"^[\w*][\w *:,./~+-]*$", description="times, as in systemd's OnCalendar")
+    keep: int = Field(7, ge=1, description="number of backups that each master keeps")
+    destination: Url = Field(
+        "/var/backups/k8sfromscratch", description="directory on the masters, or s3://BUCKET/PREFIX"
+    )
+    s3: S3 = Field(default_factory=S3, description="access to the bucket")
+
+    @model_validator(mode="after")
+    def _check_destination(self, info: ValidationInfo) -> Self:
+        if not is_stored(info):
+            refuse_variable(self.destination)
+        if re.fullmatch(r"s3://[a-z0-9][a-z0-9.-]+(/[\w.=-]+)*/?", self.destination):
+            return self
+        if not re.fullmatch(r"(/[^/\n]+)+/?", self.destination):
+            raise ValueError(
+                f"destination {hide_password(self.destination)!r} must be an absolute path, or s3://BUCKET/PREFIX"
+            )
+        if f"{self.destination}/".startswith(_UNSUITABLE):
+            raise ValueError(
+                f"destination {self.destination} cannot keep backups: choose one such as /var/backups/NAME"
+            )
+        if self.s3 != S3():
+            raise ValueError("`s3` needs a destination s3://BUCKET/PREFIX")
+        return self
+
+
+class ExternalEtcd(Section):
+    """An etcd cluster that the user runs. The names follow kubeadm's `etcd.external`."""
+
+    endpoints: Annotated[list[Url], FROM_COMMAS] = Field(min_length=1, description="client URLs of the members")
+    ca_file: LocalPath | None = Field(None, description="CA of the members' certificates")
+    cert_file: LocalPath | None = Field(None, description="client certificate of the apiservers")
+    key_file: LocalPath | None = Field(None, description="key of `cert_file`")
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        if any("@" in url and "://" not in url for url in self.endpoints):
+            raise ValueError("each endpoint must have the form http://host:port or https://host:port")
+        schemes = {check_url(url).partition(":")[0] for url in self.endpoints}
+        if len(schemes) > 1:
+            raise ValueError("all endpoints must be https, or none")
+        if bool(self.cert_file) != bool(self.key_file):
+            raise ValueError("cert_file and key_file belong together")
+        if schemes == {"http"} and (self.ca_file or self.cert_file):
+            raise ValueError("certificates need endpoints with https")
+        if schemes == {"https"} and not self.ca_file:
+            raise ValueError("endpoints with https need ca_file")
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        try:
+            if self.ca_file:
+                context.load_verify_locations(self.ca_file)
+            if self.cert_file:
+                context.load_cert_chain(self.cert_file, self.key_file, password="")
+        except OSError as error:
+            raise ValueError(
+                f"the files must contain a CA, a certificate and its key in PEM, without a passphrase ({error.strerror})"
+            ) from error
+        return self

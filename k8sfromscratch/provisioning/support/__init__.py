@@ -1,0 +1,1 @@
+"""The archive for a bug report: `kfs cluster support`."""

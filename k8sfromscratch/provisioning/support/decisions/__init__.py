@@ -1,0 +1,1 @@
+"""The pure functions of the bug report."""

@@ -1,1 +1,0 @@
-"""Pure decisions: on which nodes local volumes belong."""
