@@ -20,9 +20,9 @@ from measuring import Figures, cpu_s, free_port, medians_of, process, server_pyt
 from reporting.table import Row, fill, report
 
 from k8sfromscratch import Cluster
-from k8sfromscratch.core.dns.message import Query, build_query
-from k8sfromscratch.core.dns.names import Name
-from k8sfromscratch.core.dns.records import IN, A
+from k8sfromscratch.core.protocols.dns.message import Query, build_query
+from k8sfromscratch.core.protocols.dns.names import Name
+from k8sfromscratch.core.protocols.dns.records import IN, A
 
 WINDOW = 32
 ROWS = (

@@ -30,7 +30,7 @@ from loads.etcd_load import PACED
 from measuring import Figures, children_cpu_s, medians_of
 from reporting.table import Row, fill, format_table, report
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc.grpc import frame_message
 
 HERE = Path(__file__).parent

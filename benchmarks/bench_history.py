@@ -14,7 +14,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_process import EtcdProcess
 
 KEYS = 100

@@ -22,10 +22,10 @@ from pathlib import Path
 from measuring import Figures, cpu_s, free_port, medians_of, process
 from reporting.table import Row, fill, report
 
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import ObjectLookup
+from k8sfromscratch.components.ingress.decisions.ingresses.nginx_config import NginxSettings
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import build_routing
 from k8sfromscratch.components.ingress.nginx import Nginx
-from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
-from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
-from k8sfromscratch.core.network.ingress.routes import build_routing
 
 CONNECTIONS = 32
 HOST = "app-7.example"

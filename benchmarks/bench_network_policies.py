@@ -18,11 +18,11 @@ from measuring import Figures, medians_of
 from reporting.table import Row, fill, report
 from rich.console import Console
 
+from k8sfromscratch.components.flannel.decisions.policies.objects import Policy, PolicyPod, read_policy
+from k8sfromscratch.components.flannel.decisions.policies.planner import LocatedPod
+from k8sfromscratch.components.flannel.decisions.policies.tables import PolicyTables
+from k8sfromscratch.components.proxy.decisions.rules import ProxySettings, build_rules
 from k8sfromscratch.core.network.nft_table import create_transaction
-from k8sfromscratch.core.network.policies.objects import Policy, PolicyPod, read_policy
-from k8sfromscratch.core.network.policies.planner import LocatedPod
-from k8sfromscratch.core.network.policies.tables import PolicyTables
-from k8sfromscratch.core.network.proxy.rules import ProxySettings, build_rules
 from tests.support.runtimes.pod_networks import Place, built, open_socket, write_rules
 
 CLIENT, SERVER = Place("client", 1, 10), Place("server", 2, 10)

@@ -33,11 +33,11 @@ from k8sfromscratch.api.registry import NODES, PODS, PRIORITY_CLASSES, REPLICA_S
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, Informer, client_from_kubeconfig
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.scheduler.algorithm import Placed
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.nominations import Nominations
-from k8sfromscratch.core.scheduler.pod import read_pod
-from k8sfromscratch.core.scheduler.topology_spread import default_constraints
+from k8sfromscratch.components.scheduler.decisions.algorithm import Placed
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.nominations import Nominations
+from k8sfromscratch.components.scheduler.decisions.topology_spread import default_constraints
+from k8sfromscratch.core.scheduling.pod import read_pod
 
 CONNECTIONS = 32
 SETTLE_S = 200.0

@@ -19,9 +19,9 @@ from pyinfra.context import host
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.components.dns.config import build_corefile, build_name_block
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
-from k8sfromscratch.core.network.gateway.references import CONTROLLER, DEFAULT_CLASS, GATEWAY_CLASSES
-from k8sfromscratch.core.network.gateway.statuses import build_class_status
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
+from k8sfromscratch.components.ingress.decisions.gateways.statuses import build_class_status
+from k8sfromscratch.core.network.ingress.references import CONTROLLER, DEFAULT_CLASS, GATEWAY_CLASSES
 from k8sfromscratch.machine_tool.api import Object, read_manifests
 from k8sfromscratch.machine_tool.layout import (
     API_PORT,

@@ -10,8 +10,8 @@ from typing import Any
 
 from pyinfra.context import host
 
-from k8sfromscratch.api.backup_status import FILE as STATUS
 from k8sfromscratch.components.backup.config import BackupFlags
+from k8sfromscratch.core.backup_status import FILE as STATUS
 from k8sfromscratch.machine_tool.layout import (
     KEYS,
     KUBERNETES,

@@ -16,8 +16,8 @@ from dataclasses import replace
 from pyinfra.api import FactBase
 
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
-from k8sfromscratch.core.kubelet.containers.protected_paths import MASKED_PATHS, READONLY_PATHS
-from k8sfromscratch.core.network.overlay.entries import build_cni_config
+from k8sfromscratch.core.containers.protected_paths import MASKED_PATHS, READONLY_PATHS
+from k8sfromscratch.core.network.overlay_entries import build_cni_config
 from k8sfromscratch.machine_tool.layout import CNI_PLUGINS, PAUSE_IMAGE, PYTHON, REGISTRY_PORT, RUNTIME, SERVICE_PATH
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.cluster import http_proxy

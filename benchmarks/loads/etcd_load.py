@@ -21,7 +21,7 @@ from typing import Any, cast
 
 import uvloop
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc import frames
 from k8sfromscratch.core.protocols.rpc.grpc import frame_message
 from k8sfromscratch.core.protocols.rpc.headers import encode_headers

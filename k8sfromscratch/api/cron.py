@@ -16,8 +16,8 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import islice, takewhile
 from typing import TypeAlias
 
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import parse_signed_duration_s
+from k8sfromscratch.common.records import record
 
 _DESCRIPTORS = {
     "@hourly": "0 * * * *",

@@ -13,7 +13,7 @@ Source: apimachinery's metav1.Status, StatusReason and StatusCause.
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 CAUSES_MAX, CAUSES_CHARS_MAX = 1000, 256 * 1024
 """An error lists no further causes after so many, or after this length. A body can have a million invalid fields."""

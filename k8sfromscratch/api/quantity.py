@@ -9,7 +9,7 @@ import re
 from decimal import MAX_EMAX, MIN_EMIN, ROUND_CEILING, ROUND_UP, Context, Decimal
 from typing import Literal
 
-from k8sfromscratch.api.bounded_cache import cached
+from k8sfromscratch.common.bounded_cache import cached
 
 Form = Literal["DecimalSI", "BinarySI", "DecimalExponent"]
 

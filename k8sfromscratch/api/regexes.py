@@ -7,7 +7,7 @@ from typing import Any
 
 import re2
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
+from k8sfromscratch.common.bounded_cache import BoundedCache
 
 _MEMORY_BYTES_MAX = 8 << 20
 """The memory limit of a compiled pattern: RE2's default."""

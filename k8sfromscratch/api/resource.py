@@ -7,7 +7,7 @@ Resource at run time.
 from dataclasses import field, fields
 from operator import attrgetter
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 
 @record

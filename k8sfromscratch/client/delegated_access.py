@@ -15,17 +15,17 @@ from typing import Any, Generic, TypeVar
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import ApiError, Forbidden, InternalError, Unauthorized
 from k8sfromscratch.api.objects import Object, status_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import SUBJECT_ACCESS_REVIEWS, TOKEN_REVIEWS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.common.bounded_cache import BoundedCache
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
-from k8sfromscratch.core.apiserver.authz.types import ANONYMOUS, UserInfo
+from k8sfromscratch.core.identity.access import ANONYMOUS, UserInfo
 
 K = TypeVar("K")
 V = TypeVar("V")

@@ -13,14 +13,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Literal
 
-from k8sfromscratch.api.bounded_cache import RecentCache
 from k8sfromscratch.api.errors import AlreadyExists, ApiError, Forbidden, NotFound
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import EVENTS
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.common.bounded_cache import RecentCache
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.telemetry.event_limits import COMBINED, REMEMBERED_BYTES_MAX, REMEMBERED_MAX, EventLimits
 

@@ -14,9 +14,9 @@ from dataclasses import field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from k8sfromscratch.api.records import record
 from k8sfromscratch.client.rest import Client
 from k8sfromscratch.client.transport import Transport
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.errors import Fatal, StartError
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.component_base.tls.contexts import ReloadingContext, TlsError, TlsFiles, client_context

@@ -17,11 +17,11 @@ from k8sfromscratch.api import shapes
 from k8sfromscratch.api.encoding.managed_fields_cut import decode_trimmed
 from k8sfromscratch.api.errors import BadRequest, Gone
 from k8sfromscratch.api.objects import Object, metadata_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.answers import decode_error, decode_event, decode_object, split_lines
 from k8sfromscratch.client.read_count import count_read
 from k8sfromscratch.client.transport import NotConnected, Query, Reply, Transport, TransportError
+from k8sfromscratch.common.records import record
 from k8sfromscratch.core.backoff import backoff_s
 
 if TYPE_CHECKING:

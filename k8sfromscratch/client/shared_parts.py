@@ -17,8 +17,8 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.common.bounded_cache import BoundedCache
 
 RECENT_BYTES_MAX = 2 * 1024**2
 """The JSON of all recent parts. It is enough for several hundred pods, and the pods of one owner arrive together."""

@@ -5,7 +5,7 @@ from contextlib import AbstractAsyncContextManager
 from contextvars import ContextVar
 from typing import Protocol
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 Query = Sequence[tuple[str, str]]
 

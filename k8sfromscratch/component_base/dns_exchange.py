@@ -7,7 +7,7 @@ The socket has no transport of asyncio, whose set-up costs several times as much
 import asyncio
 import socket
 
-from k8sfromscratch.core.dns.forwarding import Upstream
+from k8sfromscratch.core.protocols.dns.forwarding import Upstream
 
 DATAGRAM_MAX_BYTES = 65535
 

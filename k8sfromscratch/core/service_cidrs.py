@@ -5,9 +5,9 @@ The apiserver creates the ServiceCIDR `kubernetes` from --service-cluster-ip-ran
     ServiceCIDR   Ready   deleted   its addresses
     kubernetes    True    no        are valid; new Services get them
     old           True    yes       remain valid until the object is removed; new Services do not get them
-    new           -       no        are valid; new Services get them when `core.controllers.services.service_cidr` sets Ready
+    new           -       no        are valid; new Services get them when `components.controller_manager.decisions.services.service_cidr` sets Ready
 
-`core.apiserver.services.address_range` selects an address in a range. Source: pkg/api/servicecidr.
+`components.apiserver.services.decisions.address_range` selects an address in a range. Source: pkg/api/servicecidr.
 """
 
 import ipaddress

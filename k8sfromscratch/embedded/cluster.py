@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from k8sfromscratch.api.records import record
 from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.messages import Handler
@@ -23,9 +23,10 @@ from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.components.apiserver.verbs.component_statuses import SAME_PROCESS
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.kubelet.simulation.addresses import find_pod_network
+from k8sfromscratch.components.kubelet.simulated.decisions.addresses import find_pod_network
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.core.telemetry.metrics.objects import GROUP, VERSIONS
 from k8sfromscratch.embedded.activity import Activity
@@ -38,7 +39,6 @@ from k8sfromscratch.embedded.running import Running
 from k8sfromscratch.embedded.system_workloads import create_system_workloads
 from k8sfromscratch.embedded.workers import direct_client, run_workers
 from k8sfromscratch.storage.interface import Storage
-from k8sfromscratch.storage.local import LocalStorage
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.scheduler.loop import SchedulerOptions
@@ -218,7 +218,7 @@ async def _storage(settings: Settings, env: Env) -> AsyncIterator[Storage]:
         finally:
             await storage.close()
         return
-    from k8sfromscratch.storage.durable import DurableStorage
+    from k8sfromscratch.components.etcd.in_process.durable import DurableStorage
 
     durable = await DurableStorage.open(settings.data_dir / "etcd", env)
     try:

@@ -19,7 +19,7 @@ import orjson
 from k8sfromscratch.api.errors import BadRequest, MethodNotAllowed, NotFound, Unauthorized
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade, json_response
-from k8sfromscratch.core.kubelet.simulation.faults import Faults
+from k8sfromscratch.components.kubelet.simulated.decisions.faults import Faults
 from k8sfromscratch.embedded.running import Running
 
 PREFIX = "/k8sfromscratch/"

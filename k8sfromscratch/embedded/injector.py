@@ -19,8 +19,8 @@ from k8sfromscratch.component_base.http.messages import Handler, Request, Respon
 from k8sfromscratch.components.apiserver.requests import info
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
-from k8sfromscratch.core.etcd.mvcc.types import Compare, PutOp, RangeOp
-from k8sfromscratch.core.kubelet.simulation.faults import RESTART_S, Faults, choose_request_faults
+from k8sfromscratch.components.kubelet.simulated.decisions.faults import RESTART_S, Faults, choose_request_faults
+from k8sfromscratch.core.protocols.etcd.types import Compare, PutOp, RangeOp
 from k8sfromscratch.storage.interface import Storage
 
 INJECTED_MAX = 30

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from k8sfromscratch.api.records import record
 from k8sfromscratch.client.kubeconfig import Access, KubeconfigError, load_kubeconfig
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 

@@ -33,9 +33,9 @@ from k8sfromscratch.components.local_volumes import app as provisioner
 from k8sfromscratch.components.local_volumes.config import ProvisionerFlags
 from k8sfromscratch.components.proxy import app as proxy
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import list_possible_groups
-from k8sfromscratch.core.kubelet.containers.names import ClusterDns
+from k8sfromscratch.core.containers.cgroup_tree import list_possible_groups
+from k8sfromscratch.core.containers.names import ClusterDns
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
 from k8sfromscratch.embedded.keys import KUBECONFIG, Keys
 from k8sfromscratch.embedded.plugin_chains import remove_unused_chains

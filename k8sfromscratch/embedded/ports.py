@@ -9,7 +9,7 @@ from k8sfromscratch.api.errors import ServiceUnavailable
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.identity.access import LOOPBACK
 
 
 class ApiPort:

@@ -3,8 +3,8 @@
 import asyncio
 from pathlib import Path
 
-from k8sfromscratch.api.records import record
 from k8sfromscratch.client import Client
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
 from k8sfromscratch.embedded.activity import Activity

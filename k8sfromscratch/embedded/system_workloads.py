@@ -22,7 +22,7 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, LOCAL_PROVISIONER, WAIT_FOR_FIRST_CONSUMER
 from k8sfromscratch.client import Client
-from k8sfromscratch.core.dns.default import build_corefile
+from k8sfromscratch.components.dns.decisions.default import build_corefile
 from k8sfromscratch.core.telemetry.metrics.objects import GROUP, VERSIONS
 
 log = logging.getLogger(__name__)

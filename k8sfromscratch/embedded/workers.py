@@ -9,7 +9,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.identity.access import LOOPBACK
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.scheduler.loop import SchedulerOptions

@@ -1,13 +1,13 @@
 """The kernel's connection table: sets its timeouts, and removes stale entries with the program `conntrack`.
 
-kube-proxy does this after it has changed its rules. `core.network.proxy.conntrack` selects the entries.
+kube-proxy does this after it has changed its rules. `core.network.conntrack` selects the entries.
 """
 
 import math
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
-from k8sfromscratch.core.network.proxy.conntrack import (
+from k8sfromscratch.core.network.conntrack import (
     PROTOCOLS,
     Flow,
     delete_command,
@@ -15,7 +15,7 @@ from k8sfromscratch.core.network.proxy.conntrack import (
     list_command,
     read_flows,
 )
-from k8sfromscratch.core.network.proxy.services import ServicePort
+from k8sfromscratch.core.network.service_ports import ServicePort
 from k8sfromscratch.linux.command import run_command
 
 SETTINGS = Path("/proc/sys/net/netfilter")

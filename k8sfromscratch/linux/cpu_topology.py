@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from k8sfromscratch.core.kubelet.node_resources.cpu_lists import CpuSet, parse_cpu_list
-from k8sfromscratch.core.kubelet.node_resources.cpu_topology import Cpu, CpuTopology
+from k8sfromscratch.core.node_resources.cpu_lists import CpuSet, parse_cpu_list
+from k8sfromscratch.core.node_resources.cpu_topology import Cpu, CpuTopology
 from k8sfromscratch.linux.cgroups import list_controllers
 
 SYSTEM = Path("/sys/devices/system")

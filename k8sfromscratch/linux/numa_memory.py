@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from k8sfromscratch.core.kubelet.containers.huge_pages import name_resource
-from k8sfromscratch.core.kubelet.node_resources.memory_policy import MEMORY
+from k8sfromscratch.core.containers.huge_pages import name_resource
+from k8sfromscratch.core.node_resources.memory_policy import MEMORY
 from k8sfromscratch.linux.huge_pages import read_huge_pages
 
 NODES = Path("/sys/devices/system/node")

@@ -3,7 +3,7 @@
 from ipaddress import ip_interface
 from itertools import pairwise
 
-from k8sfromscratch.core.network.overlay.entries import Changes, Entries
+from k8sfromscratch.core.network.overlay_entries import Changes, Entries
 from k8sfromscratch.linux.command import run_command
 from k8sfromscratch.linux.host_routes import read_routes
 from k8sfromscratch.linux.iproute import find_device, read_addresses, read_entries, remove_device, run_batch

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
-from k8sfromscratch.api import heavy_writer
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import annotations_of, key_of, spec_of, status_of
+from k8sfromscratch.core import heavy_writer
 from k8sfromscratch.machine_tool import application_objects, drift, nodes, objects, volumes
 from k8sfromscratch.machine_tool.api import TIMEOUT_FACTOR, Object, connect
 from k8sfromscratch.machine_tool.errors import ToolError

@@ -35,7 +35,7 @@ RESOURCES = {
     "/apis/apiregistration.k8s.io/v1": "apiservices",
 }
 _HEADER_BYTES = 36
-"""Before the key in a value of `storage.disk.lmdb_backend`. Its last four bytes are the key's length."""
+"""Before the key in a value of `components.etcd.disk.lmdb_backend`. Its last four bytes are the key's length."""
 
 
 def list_objects(api: Api, path: str) -> list[Any]:

@@ -17,8 +17,8 @@ from collections.abc import Collection, Iterator, Mapping
 from copy import deepcopy
 from typing import Any
 
-from k8sfromscratch.api import on_demand
 from k8sfromscratch.api.objects import Object, annotations_of, labels_of
+from k8sfromscratch.core import on_demand
 
 KEEP_CHANGES = "k8sfromscratch.io/keep-changes"
 """The annotation with which a user keeps the changes of an object until its manifest changes."""

@@ -1,4 +1,4 @@
-"""Reads the identity in etcd's database, while its member does not respond. `storage.disk.lmdb_backend` has the format."""
+"""Reads the identity in etcd's database, while its member does not respond. `components.etcd.disk.lmdb_backend` has the format."""
 
 import struct
 from pathlib import Path

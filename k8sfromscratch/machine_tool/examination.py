@@ -15,7 +15,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.api import backup_status
+from k8sfromscratch.core import backup_status
 from k8sfromscratch.machine_tool import facts, layout, limits, pod_program, probe, releases
 
 CONNECT_S = 3.0

@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from k8sfromscratch.components.backup.etcd_tool import Access, EtcdError, call, connect
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.machine_tool import etcd_file, layout
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.layout import build_peer_url

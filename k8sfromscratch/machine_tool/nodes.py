@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from functools import wraps
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from k8sfromscratch.api import backup_status
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import controller_of, key_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
+from k8sfromscratch.core import backup_status
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 from k8sfromscratch.machine_tool.volumes import read_moves
@@ -22,7 +22,7 @@ CORDONED = "k8sfromscratch.io/cordoned"
 MASTER = "node-role.kubernetes.io/control-plane"
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 REVOKED = "revoked-nodes"
-"""`core.apiserver.authn.revocation` describes the format."""
+"""`components.apiserver.decisions.authn.revocation` describes the format."""
 MANIFESTS_RECORD = "k8sfromscratch-manifests"
 """The ConfigMap that lists the objects of the setting `manifests`."""
 DISRUPTED = "disrupted-workloads"

@@ -12,7 +12,7 @@ hash, or that a user has applied with kubectl, remains as it is. With the value 
 that a user has changed in another way, such as `kubectl edit`. The tool writes such objects as `kubectl apply
 --server-side` does, so that a user's own manifest causes no conflict.
 
-A workload with the annotation `k8sfromscratch.io/starts-on-demand` is created without pods (`api.on_demand`). A manifest
+A workload with the annotation `k8sfromscratch.io/starts-on-demand` is created without pods (`core.on_demand`). A manifest
 without it starts such a workload. A new object gets the `status` of its manifest.
 
 Of a Node, only the labels and taints that a manifest has declared belong to the tool (`build_node_patch`).
@@ -25,8 +25,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.api import on_demand
 from k8sfromscratch.api.objects import annotations_of, is_deleting, labels_of, spec_of
+from k8sfromscratch.core import on_demand
 from k8sfromscratch.machine_tool import drift, layout
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect, read_manifests
 from k8sfromscratch.machine_tool.errors import ApiFailure

@@ -8,15 +8,15 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).parents[1]
 SHARED = (
-    *("api/conditions.py", "api/objects.py", "api/on_demand.py", "api/pods/spec.py", "api/times.py"),
-    "api/backup_status.py",
+    *("api/conditions.py", "api/objects.py", "core/on_demand.py", "api/pods/spec.py", "api/times.py"),
+    "core/backup_status.py",
     "api/data/descriptors.py",
-    "api/heavy_writer.py",
+    "core/heavy_writer.py",
     "api/pods/problems.py",
     "component_base/tls/lenient.py",
     "components/backup/etcd_tool.py",
     "core/backoff.py",
-    "core/etcd/rpc/messages.py",
+    "core/protocols/etcd/messages.py",
     "core/protocols/rpc/protobuf.py",
     "linux/durable_files.py",
 )

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
-from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.native_runtime.documents import (
     INDEX_DEPTH_MAX,
     INDEX_TYPES,

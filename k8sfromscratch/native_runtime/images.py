@@ -22,7 +22,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import IO, Any
 
-from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.native_runtime.documents import (

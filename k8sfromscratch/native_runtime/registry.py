@@ -26,7 +26,7 @@ from urllib.parse import SplitResult, urlencode, urlsplit
 
 from k8sfromscratch import __version__
 from k8sfromscratch.component_base.tls.lenient import create_default_context
-from k8sfromscratch.core.kubelet.images.names import ImageName, parse_image_name
+from k8sfromscratch.core.images.names import ImageName, parse_image_name
 from k8sfromscratch.native_runtime.documents import (
     INDEX_DEPTH_MAX,
     INDEX_TYPES,

@@ -1,6 +1,6 @@
 """Finds the servers from which the images of a registry are downloaded: its mirrors, and then the registry itself.
 
-The settings are those of containerd, in /etc/containerd/certs.d (`core.kubelet.images.registry_hosts`).
+The settings are those of containerd, in /etc/containerd/certs.d (`core.images.registry_hosts`).
 """
 
 import ssl
@@ -8,12 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from k8sfromscratch.component_base.tls.lenient import create_default_context
-from k8sfromscratch.core.kubelet.images.registry_hosts import (
-    DEFAULT,
-    InvalidRegistryHosts,
-    RegistryHost,
-    parse_registry_hosts,
-)
+from k8sfromscratch.core.images.registry_hosts import DEFAULT, InvalidRegistryHosts, RegistryHost, parse_registry_hosts
 from k8sfromscratch.native_runtime.images import ImageError
 
 DIRECTORY = Path("/etc/containerd/certs.d")

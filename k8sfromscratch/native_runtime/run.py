@@ -17,7 +17,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from k8sfromscratch.core.kubelet.containers.protected_paths import MASKED_PATHS, READONLY_PATHS
+from k8sfromscratch.core.containers.protected_paths import MASKED_PATHS, READONLY_PATHS
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.native_runtime.control_group import ControlGroup

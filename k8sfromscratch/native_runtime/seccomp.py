@@ -17,7 +17,7 @@ import struct
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from k8sfromscratch.api.bounded_cache import cached
+from k8sfromscratch.common.bounded_cache import cached
 
 PRIVILEGED_CALLS = {
     "SYS_ADMIN": (

@@ -1,7 +1,7 @@
 """The storage interface of the apiserver: the operations of the etcd v3 API, and their errors.
 
 There are three implementations: a client for our etcd or upstream's over gRPC (`storage.remote`), and the MVCC store in
-this process, in memory (`storage.local`) or on disk (`storage.durable`). The tests in `tests/fast/cluster/storage` run against all
+this process, in memory (`components.etcd.in_process.local`) or on disk (`components.etcd.in_process.durable`). The tests in `tests/fast/cluster/storage` run against all
 of them.
 
     StorageError
@@ -17,8 +17,8 @@ of them.
 from collections.abc import AsyncIterator, Sequence
 from typing import Protocol
 
-from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnResult, WatchBatch
-from k8sfromscratch.core.etcd.space import StoreSize
+from k8sfromscratch.core.protocols.etcd.space import StoreSize
+from k8sfromscratch.core.protocols.etcd.types import Compare, Op, RangeOp, RangeResult, TxnResult, WatchBatch
 
 
 class StorageError(Exception):

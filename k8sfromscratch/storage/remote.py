@@ -9,10 +9,10 @@ import ssl
 from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
-from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
-from k8sfromscratch.core.etcd.rpc import convert
-from k8sfromscratch.core.etcd.rpc import requests as etcd_requests
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd import convert
+from k8sfromscratch.core.protocols.etcd import requests as etcd_requests
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.types import Compare, Op, RangeOp, RangeResult, TxnOp, TxnResult, WatchBatch
 from k8sfromscratch.storage.channel import Channel, IncomingStream, RpcError
 from k8sfromscratch.storage.interface import (
     Compacted,

@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.core.etcd.space import MemberSize, StoreSize
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.space import MemberSize, StoreSize
 from k8sfromscratch.storage.channel import CALL_S, Channel, RpcError
 from k8sfromscratch.storage.interface import NoSpace, StorageError, Unavailable
 from k8sfromscratch.storage.rpc_errors import translate

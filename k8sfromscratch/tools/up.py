@@ -143,7 +143,7 @@ def _describe_failure(error: Exception) -> str | None:
 
 def find_storage_error(error: Exception) -> Exception | None:
     """Returns the storage error if the exception contains nothing else, or None."""
-    from k8sfromscratch.storage.disk.frames import WalError
+    from k8sfromscratch.components.etcd.disk.frames import WalError
     from k8sfromscratch.storage.interface import StorageError
 
     return find_error(error, WalError, StorageError)

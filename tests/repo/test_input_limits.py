@@ -40,7 +40,7 @@ def sources() -> Mapping[str, str]:
 
 def test_no_cache_is_limited_only_by_its_number_of_entries(sources: Mapping[str, str]) -> None:
     users = {name for name, text in sources.items() if "lru_cache" in text}
-    assert users == {"api/bounded_cache.py"}, "use api.bounded_cache"
+    assert users == {"common/bounded_cache.py"}, "use api.bounded_cache"
 
 
 def test_no_cache_drops_its_oldest_entries_by_number(sources: Mapping[str, str]) -> None:

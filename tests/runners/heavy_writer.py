@@ -24,10 +24,10 @@ from pathlib import Path
 
 import orjson
 
-from k8sfromscratch.api import heavy_writer
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.engine.engine import QUOTA_BYTES
+from k8sfromscratch.components.etcd.engine.engine import QUOTA_BYTES
+from k8sfromscratch.core import heavy_writer
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_cluster import until
 from tests.support.programs.etcd_process import EtcdProcess
 from tests.support.programs.installed import install_master

@@ -41,8 +41,8 @@ def pack_code() -> bytes:
         for name in (
             "__init__.py",
             "api/__init__.py",
-            "api/bounded_cache.py",
-            "api/records.py",
+            "common/bounded_cache.py",
+            "common/records.py",
             "cli/__init__.py",
             "cli/main.py",
             "command_options.py",

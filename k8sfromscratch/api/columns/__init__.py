@@ -15,8 +15,8 @@ from typing import Any
 from k8sfromscratch.api import registry as r
 from k8sfromscratch.api.columns import cluster, network, pods, storage, workloads
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.common.records import record
 
 Cells = Callable[[Object, datetime], list[Any]]
 

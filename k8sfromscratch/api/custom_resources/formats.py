@@ -11,9 +11,9 @@ import re
 from collections.abc import Callable, Mapping
 from datetime import date
 
-from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.encoding.json_body import INTEGER_MAX
 from k8sfromscratch.api.regexes import compile_pattern, replace_surrogates
+from k8sfromscratch.common.bounded_cache import cached
 
 
 def has_format(form: str, value: str) -> bool:

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from operator import eq, ge, gt, le, lt, ne
 from typing import Any
 
-from k8sfromscratch.api.bounded_cache import cached
+from k8sfromscratch.common.bounded_cache import cached
 
 VALUES_MAX = 1000
 """The maximum number of values that a path returns. `..` can find the values of a deep object many times."""

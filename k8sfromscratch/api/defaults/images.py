@@ -5,7 +5,7 @@ Source: SetDefaults_Container in pkg/apis/core/v1/defaults.go, and the grammar o
 
 import re
 
-from k8sfromscratch.api.bounded_cache import cached
+from k8sfromscratch.common.bounded_cache import cached
 
 _HOST = r"(?:[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?(?:\.[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?)*|\[[0-9A-Fa-f:]+\])"
 _COMPONENT = r"[a-z0-9]+(?:(?:\.|__?|-+)[a-z0-9]+)*"

@@ -4,7 +4,6 @@ Templates (of Deployments, Jobs and others) get only the defaults of the pod's s
 controller creates the pod.
 """
 
-from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.defaults import volumes
 from k8sfromscratch.api.defaults.fill import get_or_create, iterate_objects, set_if_absent, set_if_empty
 from k8sfromscratch.api.defaults.images import choose_pull_policy
@@ -13,6 +12,7 @@ from k8sfromscratch.api.pods.resources import sum_container_requests
 from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.quantity import Form, canonicalize_quantity, format_quantity, parse_quantity
 from k8sfromscratch.api.schema.known_specs import KnownSpecs, encode_spec
+from k8sfromscratch.common.bounded_cache import cached
 
 GRACE_PERIOD_S = 30
 

@@ -19,10 +19,10 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.encoding.protobuf_messages import MAGIC, Field, find_message, get_fields
 from k8sfromscratch.api.encoding.protobuf_wire import encode_chunk, encode_integer, encode_tag, encode_varint
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.common.bounded_cache import cached
 
 Writer = Callable[[Any], bytes]
 _FieldWriters = tuple[dict[str, Writer], list[tuple[int, Writer]]]

@@ -18,7 +18,7 @@ from functools import cache
 from pathlib import Path
 
 from k8sfromscratch.api import registry
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"

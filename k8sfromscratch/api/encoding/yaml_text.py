@@ -18,8 +18,8 @@ from typing import IO, Any, Protocol, cast
 
 import yaml
 
-from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.encoding.yaml_body import resolve_plain
+from k8sfromscratch.common.bounded_cache import cached
 
 _NUMBER_OR_TIME = re.compile(
     r"[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?|[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([Tt ][0-9]{1,2}:.*)?"

@@ -18,7 +18,7 @@ from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.pods.spec import is_sidecar
 from k8sfromscratch.api.quantity import parse_quantity
-from k8sfromscratch.api.result_cache import ResultCache
+from k8sfromscratch.common.result_cache import ResultCache
 
 DEVICE_CLASS_PREFIX = "deviceclass.resource.kubernetes.io/"
 """With this prefix, the name of each DeviceClass is a resource."""

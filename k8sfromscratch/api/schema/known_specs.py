@@ -11,8 +11,8 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import BoundedCache, shrink
-from k8sfromscratch.api.result_cache import BYTES_MAX
+from k8sfromscratch.common.bounded_cache import BoundedCache, shrink
+from k8sfromscratch.common.result_cache import BYTES_MAX
 
 TOTAL_BYTES_MAX = 2 * 1024**2
 """The memory of one `KnownSpecs`. This is enough for a thousand pod templates."""

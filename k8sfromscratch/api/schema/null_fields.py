@@ -15,10 +15,10 @@ from itertools import repeat
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.schema.decode import find_definition, find_definition_name
 from k8sfromscratch.api.schema.json_fields import build_zero_value, find_kept_fields
 from k8sfromscratch.api.schema.node import SchemaNode
+from k8sfromscratch.common.records import record
 
 
 @record

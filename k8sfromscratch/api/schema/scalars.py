@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any
 
-from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.quantity import canonicalize_quantity
 from k8sfromscratch.api.times import format_micro_time, format_time
+from k8sfromscratch.common.bounded_cache import cached
 
 _RFC_3339 = re.compile(r"(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:\.(\d{1,9})\d*)?(Z|[+-]\d\d:\d\d)")
 

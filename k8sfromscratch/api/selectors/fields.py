@@ -6,9 +6,9 @@ The apiserver checks which fields a resource supports.
 import re
 from collections.abc import Mapping
 
-from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.bounded_cache import cached
+from k8sfromscratch.common.records import record
 
 _VALUE = r"((?:[^,\\=]|\\[,=\\])*+)"
 _TERM = re.compile(rf"([^=!,\\]+)(==|!=|=){_VALUE}")

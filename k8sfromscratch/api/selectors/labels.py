@@ -7,10 +7,10 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.names import check_label_value, check_qualified_name
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.bounded_cache import cached
+from k8sfromscratch.common.records import record
 
 _TOKEN = re.compile(r"\s*(?:(==|!=|=|,|\(|\)|!|>|<)|([^\s=!,()<>]+))")
 

@@ -11,7 +11,6 @@ from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.identity import subtract
 from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION, is_mirror_pod
-from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.validation import containers as c
 from k8sfromscratch.api.validation import volumes as v
 from k8sfromscratch.api.validation.field import (
@@ -41,6 +40,7 @@ from k8sfromscratch.api.validation.selectors import (
     validate_node_selector,
     validate_node_selector_term,
 )
+from k8sfromscratch.common.result_cache import ResultCache
 
 DEADLINE_S_MAX = 2**31 - 1
 HOSTNAME_LENGTH_MAX = 64

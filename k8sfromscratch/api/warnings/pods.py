@@ -9,7 +9,7 @@ from k8sfromscratch.api.annotations import APP_ARMOR_PREFIX, SECCOMP_CONTAINER_P
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of
 from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.quantity import parse_cpu_m
-from k8sfromscratch.api.result_cache import ResultCache
+from k8sfromscratch.common.result_cache import ResultCache
 
 DEPRECATED_NODE_LABELS = {
     "beta.kubernetes.io/arch": 'deprecated since v1.14; use "kubernetes.io/arch" instead',

@@ -8,8 +8,8 @@ from urllib.parse import unquote, unquote_plus
 
 import httptools
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import BadRequest
+from k8sfromscratch.common.bounded_cache import BoundedCache
 from k8sfromscratch.component_base.http.messages import Response
 
 PART_BYTES = 64

@@ -12,7 +12,7 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.http.budget import Account
 
 

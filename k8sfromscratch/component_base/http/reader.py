@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import httptools
 
 from k8sfromscratch.api.errors import ApiError, BadRequest, RequestEntityTooLarge
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http.answer import error_response
 from k8sfromscratch.component_base.http.budget import SMALL_BYTES, Account

@@ -8,7 +8,7 @@ from dataclasses import field
 from email.utils import formatdate
 from typing import Protocol, get_args
 
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.http.budget import Budget, Party
 from k8sfromscratch.component_base.http.messages import Handler
 from k8sfromscratch.component_base.memory import release_free_pages

@@ -20,7 +20,7 @@ from types import FrameType
 
 from k8sfromscratch.api.errors import BadRequest, MethodNotAllowed, NotFound, ServiceUnavailable, TooManyRequests
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 SAMPLE_EVERY_S = 0.005
 """Interval in processor time, so an idle process produces no samples."""

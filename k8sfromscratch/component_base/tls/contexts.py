@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, Self
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.errors import TlsError as TlsError
 from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.component_base.tls.protocol import TlsProtocol, Version

@@ -7,7 +7,7 @@ encryption (no CBC). This module does not import ssl, because flags are also par
 from collections.abc import Sequence
 from typing import Literal
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 Version = Literal["VersionTLS12", "VersionTLS13"]
 

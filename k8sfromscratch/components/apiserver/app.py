@@ -30,6 +30,8 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
 from k8sfromscratch.component_base.tls.protocol import protocol_of
 from k8sfromscratch.component_base.tls.serving_certificate import find_or_create_certificate
+from k8sfromscratch.components.apiserver.admission.decisions.chain import RESOURCE_QUOTA, UnknownPlugin, build_chain
+from k8sfromscratch.components.apiserver.admission.decisions.configuration import AdmissionConfiguration
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.embedded import (
     create_encryption,
@@ -46,14 +48,8 @@ from k8sfromscratch.components.apiserver.requests.names import generate_suffix
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.apiserver.services.allocation import Ranges, parse_networks
 from k8sfromscratch.components.apiserver.verbs import component_statuses
-from k8sfromscratch.core.apiserver.admission.chain import (
-    RESOURCE_QUOTA,
-    UnknownPlugin,
-    build_chain,
-)
-from k8sfromscratch.core.apiserver.admission.configuration import AdmissionConfiguration
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
 from k8sfromscratch.core.configuration import ConfigurationError
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.network.families import format_host, get_version, name_family
 from k8sfromscratch.storage.interface import Storage
 from k8sfromscratch.storage.remote import RemoteStorage

@@ -18,6 +18,7 @@ from cryptography import x509
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler
 from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.components.apiserver.admission.decisions.chain import build_chain
 from k8sfromscratch.components.apiserver.admission.phases import AsyncValidator
 from k8sfromscratch.components.apiserver.admission.quota import ResourceQuota
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
@@ -30,10 +31,7 @@ from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptio
 from k8sfromscratch.components.apiserver.services.allocation import Ranges
 from k8sfromscratch.components.apiserver.verbs.component_statuses import FindProblem
 from k8sfromscratch.components.apiserver.verbs.connect_routes import build_connect_routes
-from k8sfromscratch.core.apiserver.admission.chain import (
-    build_chain,
-)
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.core.telemetry.metrics.objects import GROUP, VERSIONS
 from k8sfromscratch.storage.interface import Storage

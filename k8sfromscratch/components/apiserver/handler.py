@@ -41,7 +41,7 @@ from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.scope import Scope, WholeStore
 from k8sfromscratch.components.apiserver.verbs.routes import Routes
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.audit.auditor import Auditor

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.registry import (
     MUTATING_ADMISSION_POLICIES,
     MUTATING_ADMISSION_POLICY_BINDINGS,
@@ -29,11 +28,13 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.client.component_metrics import ClientMetrics, MeasuredTransport
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.component_base.telemetry.metric_source import MetricSource
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
+from k8sfromscratch.components.apiserver.admission.decisions.chain import Chain
 from k8sfromscratch.components.apiserver.admission.on_demand import OnDemand
 from k8sfromscratch.components.apiserver.admission.phases import Admission, AsyncValidator
 from k8sfromscratch.components.apiserver.admission.webhook_client import WebhookClient
@@ -43,6 +44,7 @@ from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver
 from k8sfromscratch.components.apiserver.custom.controller import CustomController
 from k8sfromscratch.components.apiserver.custom.definitions import CustomDefinitions
+from k8sfromscratch.components.apiserver.decisions.authz.chain import Authorizer
 from k8sfromscratch.components.apiserver.handler import RequestHandler
 from k8sfromscratch.components.apiserver.published.discovery import Discovery
 from k8sfromscratch.components.apiserver.published.health import Health
@@ -77,9 +79,7 @@ from k8sfromscratch.components.apiserver.verbs.routes import Routes, Verbs
 from k8sfromscratch.components.apiserver.verbs.subresources import Subresources
 from k8sfromscratch.components.apiserver.verbs.watches import Watches
 from k8sfromscratch.components.apiserver.verbs.writes import Writes
-from k8sfromscratch.core.apiserver.admission.chain import Chain
-from k8sfromscratch.core.apiserver.authz.chain import Authorizer
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.identity.access import LOOPBACK
 from k8sfromscratch.storage.interface import Storage, StorageError
 
 if TYPE_CHECKING:

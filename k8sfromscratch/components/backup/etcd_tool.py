@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 
 import grpc
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 
 CALL_S = 10.0
 """Longer than an election, so that a member without a response has no quorum."""

@@ -15,11 +15,11 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from k8sfromscratch.api.backup_status import ANNOTATION, FILE, BackupStatus, parse_status
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.client.kubeconfig import KubeconfigError, client_from_kubeconfig
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.core.backup_status import ANNOTATION, FILE, BackupStatus, parse_status
 from k8sfromscratch.linux.durable_files import replace_file
 
 KUBECONFIG = "/etc/kubernetes/kubelet.kubeconfig"

@@ -35,16 +35,16 @@ from k8sfromscratch.component_base.telemetry.health import Check
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.controller_manager.controller import Context
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.types import Settings as AutoscalingSettings
+from k8sfromscratch.components.controller_manager.decisions.nodes.node_ipam import Pool
+from k8sfromscratch.components.controller_manager.decisions.nodes.node_lifecycle import Monitoring
 from k8sfromscratch.components.controller_manager.identities import OWN, AccountTransport, account_of
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.options import Options, SlaSettings
 from k8sfromscratch.components.controller_manager.runner import Runner
 from k8sfromscratch.components.controller_manager.signer import Signer
 from k8sfromscratch.components.controller_manager.table import CONTROLLERS, UnknownController, enabled_controllers
-from k8sfromscratch.core.controllers.autoscaling.types import Settings as AutoscalingSettings
-from k8sfromscratch.core.controllers.nodes.node_ipam import Pool
-from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring
-from k8sfromscratch.core.controllers.sla.terms import Prices
+from k8sfromscratch.core.sla.terms import Prices
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags

@@ -1,6 +1,6 @@
 """Defines what the runner needs to run a controller: its name, its triggers, and a function that plans one key.
 
-The controllers of this package only read caches and pass the objects to a pure function in `core.controllers`. A *key*
+The controllers of this package only read caches and pass the objects to a pure function in `components.controller_manager.decisions`. A *key*
 names the object to plan: `namespace/name`, a uid, or a fixed word if one plan covers all objects. It does not contain
 the event.
 """
@@ -24,14 +24,14 @@ from k8sfromscratch.client.store import IndexFunction
 from k8sfromscratch.client.workqueue import find_namespace
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.long_work import call_on_loop, measure_json, run_sized
+from k8sfromscratch.components.controller_manager.decisions.jobs import job_pods
+from k8sfromscratch.components.controller_manager.decisions.workloads import replica_counts
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.jobs import job_pods
-from k8sfromscratch.core.controllers.plan import Plan
-from k8sfromscratch.core.controllers.workloads import replica_counts
 from k8sfromscratch.core.dra.claims import list_created_claims, list_devices, uses_claims
 from k8sfromscratch.core.dra.pools import PoolId
 from k8sfromscratch.core.network.service_endpoints import find_service_keys
+from k8sfromscratch.core.plan import Plan
 
 INPUT_BYTES = 64
 """A plan needs about as long for one more pod as for so many more bytes of its object."""
@@ -341,5 +341,5 @@ def find_orphans(informer: Informer, owner: Object) -> list[Object]:
 
 
 def candidates(informer: Informer, owner: Object) -> list[Object]:
-    """Returns the objects that `core.controllers.adoption` checks: the owner's, and those that it may adopt."""
+    """Returns the objects that `components.controller_manager.decisions.adoption` checks: the owner's, and those that it may adopt."""
     return [*informer.store.by_index(BY_CONTROLLER, objects.uid(owner)), *find_orphans(informer, owner)]

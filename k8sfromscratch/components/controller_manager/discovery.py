@@ -3,12 +3,12 @@
 from typing import Any, TypeAlias
 
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.shapes import API_GROUP, API_RESOURCE_LIST
 from k8sfromscratch.client import Client, TransportError
 from k8sfromscratch.client.resources import read_versions
+from k8sfromscratch.common.records import record
 
 Document: TypeAlias = dict[str, Any]
 

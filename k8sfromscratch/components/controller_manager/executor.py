@@ -14,7 +14,7 @@ from k8sfromscratch.api.objects import Object, is_deleting, metadata_of
 from k8sfromscratch.client import Client, EventRecorder
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import (
+from k8sfromscratch.core.plan import (
     Confirm,
     Create,
     Delete,

@@ -5,9 +5,9 @@ import time
 
 from k8sfromscratch import __version__
 from k8sfromscratch.component_base.http.sockets import create_tenant_socket
-from k8sfromscratch.core.controllers.sla.measurements import Result
-from k8sfromscratch.core.controllers.sla.service import Target
-from k8sfromscratch.core.controllers.sla.terms import Probe
+from k8sfromscratch.core.sla.measurements import Result
+from k8sfromscratch.core.sla.service import Target
+from k8sfromscratch.core.sla.terms import Probe
 
 USER_AGENT = f"k8sfromscratch-service-sla/{__version__}"
 

@@ -4,7 +4,7 @@
     Pods, Object                   custom.metrics.k8s.io     e.g. requests per second  an adapter, e.g. Prometheus'
     External                       external.metrics.k8s.io   e.g. the length of queues an adapter, e.g. KEDA's
 
-The apiserver passes the requests to the server that an APIService names. `core.controllers.autoscaling.samples` reads the
+The apiserver passes the requests to the server that an APIService names. `components.controller_manager.decisions.autoscaling.samples` reads the
 answers.
 """
 
@@ -18,9 +18,9 @@ from k8sfromscratch.api.selectors.labels import format_selector
 from k8sfromscratch.api.shapes import API_GROUP
 from k8sfromscratch.client import Client, TransportError
 from k8sfromscratch.client.transport import Query
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.proposals import Answer
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.types import MetricUnavailable
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
-from k8sfromscratch.core.controllers.autoscaling.proposals import Answer
-from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable
 
 CUSTOM_VERSIONS = ("v1beta2", "v1beta1")
 """Both have the same fields, except for the name of the metric, which the controller does not need."""

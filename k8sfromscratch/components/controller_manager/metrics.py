@@ -8,10 +8,10 @@ from prometheus_client import CollectorRegistry, Counter
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from k8sfromscratch.api.backup_status import read_status
 from k8sfromscratch.api.objects import Object, annotations_of
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
+from k8sfromscratch.core.backup_status import read_status
 from k8sfromscratch.core.dra.claims import POD_CLAIM_ANNOTATION, has_admin_access, has_allocation, label_creation
 from k8sfromscratch.core.dra.extended import ANNOTATION as EXTENDED_ANNOTATION
 

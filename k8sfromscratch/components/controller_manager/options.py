@@ -3,14 +3,14 @@
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.types import Settings as AutoscalingSettings
+from k8sfromscratch.components.controller_manager.decisions.nodes.node_ipam import Network, Pool
+from k8sfromscratch.components.controller_manager.decisions.nodes.node_lifecycle import Monitoring
 from k8sfromscratch.components.controller_manager.http_probe import probe_pod
 from k8sfromscratch.components.controller_manager.signer import Signer
-from k8sfromscratch.core.controllers.autoscaling.types import Settings as AutoscalingSettings
-from k8sfromscratch.core.controllers.nodes.node_ipam import Network, Pool
-from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring
-from k8sfromscratch.core.controllers.sla.measurements import Result
-from k8sfromscratch.core.controllers.sla.service import Target
-from k8sfromscratch.core.controllers.sla.terms import Prices, Probe
+from k8sfromscratch.core.sla.measurements import Result
+from k8sfromscratch.core.sla.service import Target
+from k8sfromscratch.core.sla.terms import Prices, Probe
 
 ALL = "*"
 

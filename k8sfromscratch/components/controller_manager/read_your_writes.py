@@ -14,11 +14,11 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable
 
 from k8sfromscratch.api.objects import Object, is_deleting, key_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Informer
+from k8sfromscratch.common.records import record
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Delete, DeleteCollection, Write
+from k8sfromscratch.core.plan import Delete, DeleteCollection, Write
 
 FORGOTTEN_AFTER_S = 300.0
 """Maximum time to wait for a write. The cache never shows an object that was created and deleted while the watch was

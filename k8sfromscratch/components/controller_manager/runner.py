@@ -38,7 +38,7 @@ from k8sfromscratch.components.controller_manager.controller import Controller, 
 from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
 from k8sfromscratch.components.controller_manager.metrics import QueueFigures, WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.read_your_writes import Place, ReadYourWrites
-from k8sfromscratch.core.controllers.plan import Emit, Plan, Write
+from k8sfromscratch.core.plan import Emit, Plan, Write
 
 log = logging.getLogger(__name__)
 

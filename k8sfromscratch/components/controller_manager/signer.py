@@ -1,6 +1,6 @@
 """Signs certificates for certificate signing requests with the cluster's CA.
 
-`core.controllers.identity.certificates` decides which requests to sign. The CA's files are read for each certificate, so that a
+`core.identity.certificates` decides which requests to sign. The CA's files are read for each certificate, so that a
 renewed CA is used at once. Upstream watches the files instead.
 """
 
@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.tls import pki
 
 BACKDATED = timedelta(minutes=5)

@@ -15,7 +15,7 @@ from k8sfromscratch.components.cri_dockerd.docker_config import (
 )
 from k8sfromscratch.components.cri_dockerd.docker_state import convert_state, convert_status, describe
 from k8sfromscratch.components.cri_dockerd.engine import Engine, ignored_if_missing
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import is_slice, locate_slice
+from k8sfromscratch.core.containers.cgroup_tree import is_slice, locate_slice
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 from k8sfromscratch.node_interfaces.cri.cdi_devices import add_cdi_devices

@@ -17,7 +17,7 @@ from k8sfromscratch.components.cri_dockerd.docker_config import (
     SANDBOX_ID_LABEL,
     TYPE_LABEL,
 )
-from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 from k8sfromscratch.node_interfaces.cri.requests import describe_image_user
 

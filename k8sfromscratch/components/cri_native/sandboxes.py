@@ -13,7 +13,7 @@ from k8sfromscratch.components.cri_native.container_config import DEFAULT_GROUP
 from k8sfromscratch.components.cri_native.containers import Containers
 from k8sfromscratch.components.cri_native.launcher import Launcher
 from k8sfromscratch.components.cri_native.records import SANDBOXES, Records, RuntimeRecord, describe
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import is_slice
+from k8sfromscratch.core.containers.cgroup_tree import is_slice
 from k8sfromscratch.native_runtime.control_group import ControlGroup
 from k8sfromscratch.native_runtime.specification import Sandbox, encode
 from k8sfromscratch.native_runtime.tasks import CONFIG

@@ -17,7 +17,7 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informers, KeyWorker
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.kubelet.containers.environment import secret_data
+from k8sfromscratch.core.containers.environment import secret_data
 from k8sfromscratch.core.pods.node_selection import is_selected_by_volume
 from k8sfromscratch.core.volumes import csi
 from k8sfromscratch.core.volumes.csi_provisioning import ParameterError

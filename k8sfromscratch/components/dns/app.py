@@ -24,9 +24,9 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.dns.cluster import ClusterCaches
 from k8sfromscratch.components.dns.config import DnsFlags
 from k8sfromscratch.components.dns.corefile_source import DIRECTORY, CorefileSource
+from k8sfromscratch.components.dns.decisions.settings import RELOAD_LEAST_S
 from k8sfromscratch.components.dns.server import DnsServer
-from k8sfromscratch.core.dns.corefile import CorefileError
-from k8sfromscratch.core.dns.settings import RELOAD_LEAST_S
+from k8sfromscratch.core.protocols.dns.corefile import CorefileError
 
 log = logging.getLogger(__name__)
 

@@ -15,22 +15,22 @@ from typing import Any
 
 from prometheus_client import Counter, Gauge
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.dns.decisions.cache import CachedAnswer, ResponseCache, is_cached_zone
+from k8sfromscratch.components.dns.decisions.hosts import answer_from_hosts
+from k8sfromscratch.components.dns.decisions.rewrite import rewrite_answer, rewrite_query
+from k8sfromscratch.components.dns.decisions.settings import Server
+from k8sfromscratch.components.dns.decisions.template import answer_from_templates
+from k8sfromscratch.components.dns.decisions.zone import Zone
 from k8sfromscratch.components.dns.forward import Forwarder, ForwardError, LimitExceeded
 from k8sfromscratch.components.dns.hosts_file import HostsFile
 from k8sfromscratch.components.dns.loop import LoopDetector
 from k8sfromscratch.components.dns.metrics import DnsMetrics
 from k8sfromscratch.components.dns.query_log import ErrorLog
-from k8sfromscratch.core.dns.cache import CachedAnswer, ResponseCache, is_cached_zone
-from k8sfromscratch.core.dns.hosts import answer_from_hosts
-from k8sfromscratch.core.dns.message import NOERROR, REFUSED, SERVFAIL, Answer, Query
-from k8sfromscratch.core.dns.names import Name, format_name
-from k8sfromscratch.core.dns.records import ANY, CNAME
-from k8sfromscratch.core.dns.rewrite import rewrite_answer, rewrite_query
-from k8sfromscratch.core.dns.settings import Server
-from k8sfromscratch.core.dns.template import answer_from_templates
-from k8sfromscratch.core.dns.zone import Zone
+from k8sfromscratch.core.protocols.dns.message import NOERROR, REFUSED, SERVFAIL, Answer, Query
+from k8sfromscratch.core.protocols.dns.names import Name, format_name
+from k8sfromscratch.core.protocols.dns.records import ANY, CNAME
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,7 @@ from typing import Any
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, NAMESPACES, PODS, SERVICES
 from k8sfromscratch.client import Informer, Informers
-from k8sfromscratch.core.dns.zone import ClusterObjects, list_cluster_ips
+from k8sfromscratch.components.dns.decisions.zone import ClusterObjects, list_cluster_ips
 from k8sfromscratch.core.network.service_endpoints import find_service_keys
 
 

@@ -1,8 +1,8 @@
 """Command line flags of the cluster's DNS server, and its default Corefile."""
 
 from k8sfromscratch.component_base.flags import Flags, flag
-from k8sfromscratch.core.dns.default import build_corefile as build_corefile
-from k8sfromscratch.core.dns.default import build_name_block as build_name_block
+from k8sfromscratch.components.dns.decisions.default import build_corefile as build_corefile
+from k8sfromscratch.components.dns.decisions.default import build_name_block as build_name_block
 
 
 class DnsFlags(Flags):

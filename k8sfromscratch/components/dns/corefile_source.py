@@ -16,7 +16,7 @@ from pathlib import Path
 
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.dns.config import build_corefile
-from k8sfromscratch.core.dns.settings import Configuration, read_configuration
+from k8sfromscratch.components.dns.decisions.settings import Configuration, read_configuration
 
 DIRECTORY = "/etc/coredns"
 COREFILE = f"{DIRECTORY}/Corefile"

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls.lenient import create_default_context
-from k8sfromscratch.core.dns.forwarding import Upstream
+from k8sfromscratch.core.protocols.dns.forwarding import Upstream
 
 IDLE_S = 10.0
 """An open connection is used again within this time. This is CoreDNS's default."""

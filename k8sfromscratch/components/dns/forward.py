@@ -14,9 +14,9 @@ from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
 from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.dns.exchange import ConnectionPool, build_tls_context
 from k8sfromscratch.components.dns.metrics import DnsMetrics
-from k8sfromscratch.core.dns.forwarding import ForwardSettings, Upstream, order_upstreams
-from k8sfromscratch.core.dns.message import RCODE_NAMES, Answer, Query, build_query, parse_answer
-from k8sfromscratch.core.dns.records import IN, NS
+from k8sfromscratch.core.protocols.dns.forwarding import ForwardSettings, Upstream, order_upstreams
+from k8sfromscratch.core.protocols.dns.message import RCODE_NAMES, Answer, Query, build_query, parse_answer
+from k8sfromscratch.core.protocols.dns.records import IN, NS
 
 log = logging.getLogger(__name__)
 

@@ -4,8 +4,8 @@ import asyncio
 import logging
 from collections.abc import Callable
 
+from k8sfromscratch.components.dns.decisions.hosts import HostsSettings, HostsTable, build_table
 from k8sfromscratch.components.dns.metrics import DnsMetrics
-from k8sfromscratch.core.dns.hosts import HostsSettings, HostsTable, build_table
 
 log = logging.getLogger(__name__)
 

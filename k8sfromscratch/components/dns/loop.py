@@ -10,9 +10,9 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.dns.message import Query
-from k8sfromscratch.core.dns.names import Name, format_name
-from k8sfromscratch.core.dns.records import HINFO, IN
+from k8sfromscratch.core.protocols.dns.message import Query
+from k8sfromscratch.core.protocols.dns.names import Name, format_name
+from k8sfromscratch.core.protocols.dns.records import HINFO, IN
 
 log = logging.getLogger(__name__)
 

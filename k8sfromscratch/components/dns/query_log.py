@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.dns.message import NOERROR, NXDOMAIN, RCODE_NAMES, Answer, Query
-from k8sfromscratch.core.dns.names import find_zone, format_name
-from k8sfromscratch.core.dns.records import CLASS_NAMES, TYPE_NAMES
-from k8sfromscratch.core.dns.settings import Consolidation, LogRule, Server
+from k8sfromscratch.components.dns.decisions.settings import Consolidation, LogRule, Server
+from k8sfromscratch.core.protocols.dns.message import NOERROR, NXDOMAIN, RCODE_NAMES, Answer, Query
+from k8sfromscratch.core.protocols.dns.names import find_zone, format_name
+from k8sfromscratch.core.protocols.dns.records import CLASS_NAMES, TYPE_NAMES
 
 log = logging.getLogger(__name__)
 

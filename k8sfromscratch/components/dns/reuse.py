@@ -10,10 +10,10 @@ address, and they take turns.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
+from k8sfromscratch.common.bounded_cache import BoundedCache
 from k8sfromscratch.components.dns.metrics import TIME_BUCKETS_S, ResponseTally
-from k8sfromscratch.core.dns.message import Answer
-from k8sfromscratch.core.dns.records import AAAA, MX, A, ResourceRecord
+from k8sfromscratch.core.protocols.dns.message import Answer
+from k8sfromscratch.core.protocols.dns.records import AAAA, MX, A, ResourceRecord
 
 STORE_BYTES_MAX = 16 * 1024**2
 RESPONSE_BYTES = 1000

@@ -9,7 +9,7 @@ from k8sfromscratch.components.dns.chain import Chain, Client, Reply
 from k8sfromscratch.components.dns.metrics import DROPPED, DnsMetrics, ResponseLabels
 from k8sfromscratch.components.dns.query_log import LoggedQuery, log_query
 from k8sfromscratch.components.dns.reuse import ResponseStore, StoredResponse, count_versions, rotate
-from k8sfromscratch.core.dns.message import (
+from k8sfromscratch.core.protocols.dns.message import (
     BADVERS,
     RCODE_NAMES,
     REFUSED,
@@ -21,8 +21,8 @@ from k8sfromscratch.core.dns.message import (
     build_error,
     parse_query,
 )
-from k8sfromscratch.core.dns.names import Name, format_name
-from k8sfromscratch.core.dns.records import IN, TYPE_NAMES, FormatError
+from k8sfromscratch.core.protocols.dns.names import Name, format_name
+from k8sfromscratch.core.protocols.dns.records import IN, TYPE_NAMES, FormatError
 
 log = logging.getLogger(__name__)
 

@@ -22,16 +22,16 @@ from k8sfromscratch.components.dns.chain import Chain
 from k8sfromscratch.components.dns.cluster import ClusterCaches
 from k8sfromscratch.components.dns.config import DnsFlags
 from k8sfromscratch.components.dns.corefile_source import CorefileSource
+from k8sfromscratch.components.dns.decisions.settings import PORT, Address, Configuration, Server
+from k8sfromscratch.components.dns.decisions.zone import Zone
 from k8sfromscratch.components.dns.forward import ForwardError
 from k8sfromscratch.components.dns.hosts_file import HostsFile
 from k8sfromscratch.components.dns.listeners import Listener
 from k8sfromscratch.components.dns.loop import LoopDetector
 from k8sfromscratch.components.dns.metrics import DnsMetrics
 from k8sfromscratch.components.dns.router import Router
-from k8sfromscratch.core.dns.message import Query
-from k8sfromscratch.core.dns.names import Name, format_name
-from k8sfromscratch.core.dns.settings import PORT, Address, Configuration, Server
-from k8sfromscratch.core.dns.zone import Zone
+from k8sfromscratch.core.protocols.dns.message import Query
+from k8sfromscratch.core.protocols.dns.names import Name, format_name
 
 log = logging.getLogger(__name__)
 

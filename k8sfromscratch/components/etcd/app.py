@@ -37,6 +37,18 @@ from k8sfromscratch.components.etcd.cluster import ClusterServices
 from k8sfromscratch.components.etcd.compactor import run_compactions
 from k8sfromscratch.components.etcd.config import EtcdFlags
 from k8sfromscratch.components.etcd.connection import ClientConnection
+from k8sfromscratch.components.etcd.disk.wal import WalError
+from k8sfromscratch.components.etcd.engine.data_directory import identity
+from k8sfromscratch.components.etcd.engine.engine import QUOTA_BYTES, Engine
+from k8sfromscratch.components.etcd.engine.group import (
+    BadTransferee,
+    Group,
+    MemberInfo,
+    MemberRemoved,
+    NotLeader,
+    TransferTimedOut,
+)
+from k8sfromscratch.components.etcd.engine.lessor import CHECKPOINT_EVERY_S
 from k8sfromscratch.components.etcd.gate import Gate
 from k8sfromscratch.components.etcd.gateway import Gateway
 from k8sfromscratch.components.etcd.leasing import Leasing
@@ -50,18 +62,6 @@ from k8sfromscratch.components.etcd.queues import QueueServices
 from k8sfromscratch.components.etcd.rpc_metrics import RpcStats
 from k8sfromscratch.components.etcd.services import KvServices
 from k8sfromscratch.components.etcd.watch import WatchHub
-from k8sfromscratch.storage.disk.wal import WalError
-from k8sfromscratch.storage.engine.data_directory import identity
-from k8sfromscratch.storage.engine.engine import QUOTA_BYTES, Engine
-from k8sfromscratch.storage.engine.group import (
-    BadTransferee,
-    Group,
-    MemberInfo,
-    MemberRemoved,
-    NotLeader,
-    TransferTimedOut,
-)
-from k8sfromscratch.storage.engine.lessor import CHECKPOINT_EVERY_S
 from k8sfromscratch.storage.interface import DiskFailed, StorageError, Unavailable
 
 log = logging.getLogger(__name__)

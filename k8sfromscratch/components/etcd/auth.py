@@ -1,6 +1,6 @@
 """The Auth service of etcd: users, roles, permissions, and the exchange of a password for a token.
 
-Changes are proposed as log entries, and `core.etcd.auth` applies them. Passwords are hashed first, so the log never
+Changes are proposed as log entries, and `components.etcd.decisions.auth` applies them. Passwords are hashed first, so the log never
 contains a plain one. Hashing intentionally takes almost a tenth of a second, so it runs in a separate thread.
 """
 
@@ -12,13 +12,13 @@ from typing import Any
 import bcrypt
 
 from k8sfromscratch.components.etcd.connection import Call, Unary
+from k8sfromscratch.components.etcd.decisions.auth import Caller, permission_message
+from k8sfromscratch.components.etcd.engine.engine import Overloaded
+from k8sfromscratch.components.etcd.engine.state_machine import MESSAGES, Kind
 from k8sfromscratch.components.etcd.member import Member, reply_errors
-from k8sfromscratch.core.etcd.auth import Caller, permission_message
-from k8sfromscratch.core.etcd.mvcc import auth_errors as errors
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.components.etcd.mvcc import auth_errors as errors
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc import grpc
-from k8sfromscratch.storage.engine.engine import Overloaded
-from k8sfromscratch.storage.engine.state_machine import MESSAGES, Kind
 
 PASSWORD_MAX_BYTES = 72
 """bcrypt ignores everything after this length, so a longer password would be as weak as its beginning."""

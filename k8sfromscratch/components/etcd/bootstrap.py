@@ -20,6 +20,7 @@ from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.etcd import peer_messages as wire
 from k8sfromscratch.components.etcd.certificates import ClientTls
 from k8sfromscratch.components.etcd.config import EtcdFlags
+from k8sfromscratch.components.etcd.engine.group import MemberInfo
 from k8sfromscratch.components.etcd.initial import (
     InitialClusterError,
     Urls,
@@ -29,8 +30,7 @@ from k8sfromscratch.components.etcd.initial import (
     same_members,
 )
 from k8sfromscratch.components.etcd.peer_link import PeerRefused, connect
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.engine.group import MemberInfo
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.storage.interface import Unavailable
 
 log = logging.getLogger(__name__)

@@ -15,15 +15,15 @@ from typing import Any
 from k8sfromscratch.components.etcd import peer_messages as wire
 from k8sfromscratch.components.etcd.bootstrap import member_messages
 from k8sfromscratch.components.etcd.connection import Call, Unary
+from k8sfromscratch.components.etcd.engine import group
+from k8sfromscratch.components.etcd.engine.group import MemberInfo
 from k8sfromscratch.components.etcd.initial import check_url, member_id
 from k8sfromscratch.components.etcd.member import Member, reply_errors
 from k8sfromscratch.components.etcd.peer_link import PeerRefused
 from k8sfromscratch.components.etcd.peers import Peers
-from k8sfromscratch.core.etcd.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.components.etcd.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc import grpc
-from k8sfromscratch.storage.engine import group
-from k8sfromscratch.storage.engine.group import MemberInfo
 from k8sfromscratch.storage.interface import Unavailable
 
 log = logging.getLogger(__name__)

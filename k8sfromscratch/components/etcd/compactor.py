@@ -13,10 +13,10 @@ import logging
 from collections import deque
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.mvcc.errors import Compacted
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.engine.engine import Engine
-from k8sfromscratch.storage.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.engine.engine import Engine
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.mvcc.errors import Compacted
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.storage.interface import Unavailable
 
 log = logging.getLogger(__name__)

@@ -15,12 +15,12 @@ from google.protobuf.message import DecodeError
 
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.etcd import peer_messages as wire
+from k8sfromscratch.components.etcd.engine.state_machine import ALARM_ACTIVATE, ALARM_CORRUPT, Kind
 from k8sfromscratch.components.etcd.member import Member
+from k8sfromscratch.components.etcd.mvcc.errors import MvccError
 from k8sfromscratch.components.etcd.peer_link import PeerRefused
 from k8sfromscratch.components.etcd.peers import Peers
-from k8sfromscratch.core.etcd.mvcc.errors import MvccError
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.engine.state_machine import ALARM_ACTIVATE, ALARM_CORRUPT, Kind
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.storage.interface import Unavailable
 
 log = logging.getLogger(__name__)

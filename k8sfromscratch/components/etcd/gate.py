@@ -14,7 +14,7 @@ from google.protobuf.message import DecodeError
 
 from k8sfromscratch.components.etcd.connection import Call, OpenStream, Stream, Unary
 from k8sfromscratch.components.etcd.member import Member
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.core.protocols.rpc.headers import Headers, header
 

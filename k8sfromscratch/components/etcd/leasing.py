@@ -19,14 +19,14 @@ from google.protobuf.message import DecodeError
 
 from k8sfromscratch.components.etcd import peer_messages as wire
 from k8sfromscratch.components.etcd.connection import Call, OpenStream, Unary
+from k8sfromscratch.components.etcd.engine.group import LeaderChanged, NoLeader, NotLeader, RequestTimedOut
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
 from k8sfromscratch.components.etcd.member import Member, fail, reply_errors
+from k8sfromscratch.components.etcd.mvcc import errors
 from k8sfromscratch.components.etcd.peer_link import PeerRefused
 from k8sfromscratch.components.etcd.peers import Peers
-from k8sfromscratch.core.etcd.mvcc import errors
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc import grpc
-from k8sfromscratch.storage.engine.group import LeaderChanged, NoLeader, NotLeader, RequestTimedOut
-from k8sfromscratch.storage.engine.state_machine import Kind
 from k8sfromscratch.storage.interface import Unavailable
 
 LEASE_TTL_MAX_S = 9_000_000_000

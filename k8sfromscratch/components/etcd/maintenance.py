@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.components.etcd.connection import Call, OpenStream, Unary
+from k8sfromscratch.components.etcd.engine.state_machine import ALARM_GET, Kind
 from k8sfromscratch.components.etcd.member import VERSION, Member, fail, reply_errors
-from k8sfromscratch.core.etcd.mvcc.auth_errors import AuthError
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.components.etcd.mvcc.auth_errors import AuthError
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc import grpc
-from k8sfromscratch.storage.engine.state_machine import ALARM_GET, Kind
 from k8sfromscratch.storage.interface import StorageError
 
 SNAPSHOT_CHUNK_BYTES = 32 * 1024

@@ -15,19 +15,19 @@ from google.protobuf.message import DecodeError
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd.connection import Call
+from k8sfromscratch.components.etcd.decisions.auth import Caller
+from k8sfromscratch.components.etcd.decisions.responses import make_header_writer
+from k8sfromscratch.components.etcd.disk.lmdb_backend import Checksum
+from k8sfromscratch.components.etcd.engine import group
+from k8sfromscratch.components.etcd.engine.engine import TXN_OPS_MAX, Done, Engine, Overloaded
+from k8sfromscratch.components.etcd.engine.proposals import create_waiter
+from k8sfromscratch.components.etcd.engine.state_machine import ALARM_ACTIVATE, ALARM_NOSPACE, Kind, on_behalf
+from k8sfromscratch.components.etcd.mvcc import auth_errors, errors
 from k8sfromscratch.components.etcd.tokens import Tokens
-from k8sfromscratch.core.etcd.auth import Caller
-from k8sfromscratch.core.etcd.mvcc import auth_errors, errors
-from k8sfromscratch.core.etcd.rpc import convert
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.core.etcd.rpc.responses import make_header_writer
+from k8sfromscratch.core.protocols.etcd import convert
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.core.protocols.rpc.headers import header
-from k8sfromscratch.storage.disk.lmdb_backend import Checksum
-from k8sfromscratch.storage.engine import group
-from k8sfromscratch.storage.engine.engine import TXN_OPS_MAX, Done, Engine, Overloaded
-from k8sfromscratch.storage.engine.proposals import create_waiter
-from k8sfromscratch.storage.engine.state_machine import ALARM_ACTIVATE, ALARM_NOSPACE, Kind, on_behalf
 from k8sfromscratch.storage.interface import StorageError
 
 VERSION = "3.5.21"

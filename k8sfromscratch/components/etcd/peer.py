@@ -18,9 +18,9 @@ from k8sfromscratch.component_base.telemetry.histogram import FastHistogram
 from k8sfromscratch.components.etcd import peer_messages as wire
 from k8sfromscratch.components.etcd.certificates import ClientTls
 from k8sfromscratch.components.etcd.peer_link import PeerLink, PeerRefused, connect
+from k8sfromscratch.components.etcd.raft import raftpb
+from k8sfromscratch.components.etcd.raft.types import Message
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.etcd.raft import raftpb
-from k8sfromscratch.core.etcd.raft.types import Message
 from k8sfromscratch.storage.interface import Unavailable
 
 log = logging.getLogger(__name__)

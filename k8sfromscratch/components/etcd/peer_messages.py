@@ -11,7 +11,7 @@
 Upstream's protocol between members (rafthttp) is not supported, so all members of a cluster must run this
 implementation. The metadata keys are upstream's.
 
-    invariant: no message that `read_message` returns can by itself violate an assertion in `core.etcd.raft`
+    invariant: no message that `read_message` returns can by itself violate an assertion in `components.etcd.raft`
 """
 
 from collections.abc import Iterable
@@ -19,8 +19,8 @@ from dataclasses import dataclass
 
 from google.protobuf.message import DecodeError
 
-from k8sfromscratch.core.etcd.raft import raftpb
-from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, Message, MessageType
+from k8sfromscratch.components.etcd.raft import raftpb
+from k8sfromscratch.components.etcd.raft.types import Entry, EntryType, Message, MessageType
 from k8sfromscratch.core.protocols.rpc.headers import Headers, header
 from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 

@@ -4,7 +4,7 @@ call ─► is the sender an accepted member of this cluster? ─► Raft messag
                     │ no: reject it and log the reason    ─► snapshot ─► file ─► checksum ─► engine
                     ▼                                     ─► request ─► response
 
-The engine is the replicated store of this member (`storage.engine.engine`). Invalid input never ends the process. It closes
+The engine is the replicated store of this member (`components.etcd.engine.engine`). Invalid input never ends the process. It closes
 the connection that it came from.
 """
 
@@ -24,10 +24,10 @@ from k8sfromscratch.components.etcd.bootstrap import member_messages
 from k8sfromscratch.components.etcd.connection import Call, OpenStream, Unary
 from k8sfromscratch.components.etcd.leasing import Leasing
 from k8sfromscratch.components.etcd.member import Member, fail
+from k8sfromscratch.components.etcd.mvcc.errors import MvccError
 from k8sfromscratch.components.etcd.peers import Peers
-from k8sfromscratch.core.etcd.mvcc.errors import MvccError
-from k8sfromscratch.core.etcd.raft.types import Message, MessageType, ProposalDropped
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.components.etcd.raft.types import Message, MessageType, ProposalDropped
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.core.protocols.rpc.headers import header
 from k8sfromscratch.storage.interface import StorageError

@@ -4,7 +4,7 @@
     send_snapshot   ─► a separate link in a task           so that heartbeats do not wait behind the data
     members_changed ─► adds, removes and moves peers
 
-`Peers` implements `storage.engine.group.Transport` for the engine (`storage.engine.engine`). A member may be contacted by one that
+`Peers` implements `components.etcd.engine.group.Transport` for the engine (`components.etcd.engine.engine`). A member may be contacted by one that
 its engine does not know yet, because it lags behind a change or has just joined. Requests contain the sender's URLs,
 and this member answers there until the engine knows the members.
 """
@@ -18,12 +18,12 @@ from typing import BinaryIO
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.etcd import peer_messages as wire
 from k8sfromscratch.components.etcd.certificates import ClientTls
+from k8sfromscratch.components.etcd.engine.group import MemberInfo, PeerEngine
 from k8sfromscratch.components.etcd.initial import check_url
 from k8sfromscratch.components.etcd.peer import Peer
 from k8sfromscratch.components.etcd.peer_link import PeerLink, PeerRefused, connect
-from k8sfromscratch.core.etcd.raft import raftpb
-from k8sfromscratch.core.etcd.raft.types import Message
-from k8sfromscratch.storage.engine.group import MemberInfo, PeerEngine
+from k8sfromscratch.components.etcd.raft import raftpb
+from k8sfromscratch.components.etcd.raft.types import Message
 from k8sfromscratch.storage.interface import StorageError, Unavailable
 
 log = logging.getLogger(__name__)

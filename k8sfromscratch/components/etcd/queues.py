@@ -18,11 +18,15 @@ from typing import Any, NamedTuple
 from google.protobuf.message import DecodeError
 
 from k8sfromscratch.components.etcd.connection import Call, OpenStream
+from k8sfromscratch.components.etcd.decisions.auth import READ
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
 from k8sfromscratch.components.etcd.leasing import Leasing
 from k8sfromscratch.components.etcd.member import Member, fail
-from k8sfromscratch.core.etcd.auth import READ
-from k8sfromscratch.core.etcd.mvcc.errors import MvccError
-from k8sfromscratch.core.etcd.mvcc.types import (
+from k8sfromscratch.components.etcd.mvcc.errors import MvccError
+from k8sfromscratch.core.protocols.etcd import requests as etcd_requests
+from k8sfromscratch.core.protocols.etcd.convert import kv_message
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.types import (
     Compare,
     DeleteOp,
     Event,
@@ -34,11 +38,7 @@ from k8sfromscratch.core.etcd.mvcc.types import (
     TxnResult,
     prefix_end,
 )
-from k8sfromscratch.core.etcd.rpc import requests as etcd_requests
-from k8sfromscratch.core.etcd.rpc.convert import kv_message
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.core.protocols.rpc import grpc
-from k8sfromscratch.storage.engine.state_machine import Kind
 
 SESSION_TTL_S = 60
 """The duration of the lease that a contender without one receives. It expires this long after the call. The value is

@@ -19,12 +19,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.component_base.flags import FlagError, Flags, flag
+from k8sfromscratch.components.etcd.disk.lmdb_backend import Identity, LmdbBackend
+from k8sfromscratch.components.etcd.engine.engine import QUOTA_BYTES
+from k8sfromscratch.components.etcd.engine.group import MemberInfo
+from k8sfromscratch.components.etcd.engine.snapshot import SnapshotError, read_snapshot
 from k8sfromscratch.components.etcd.initial import Urls, check_own_part, cluster_id, member_id, parse_initial_cluster
 from k8sfromscratch.linux.durable_files import sync_folders
-from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend
-from k8sfromscratch.storage.engine.engine import QUOTA_BYTES
-from k8sfromscratch.storage.engine.group import MemberInfo
-from k8sfromscratch.storage.engine.snapshot import SnapshotError, read_snapshot
 
 
 class RestoreFlags(Flags):

@@ -10,13 +10,14 @@ data that a crash could undo.
 from typing import Any
 
 from k8sfromscratch.components.etcd.connection import Call, OpenStream, Unary
+from k8sfromscratch.components.etcd.decisions import responses
+from k8sfromscratch.components.etcd.decisions.auth import READ
+from k8sfromscratch.components.etcd.decisions.ranges import RangeEncoder
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
 from k8sfromscratch.components.etcd.member import Member, fail, reply_errors
 from k8sfromscratch.components.etcd.watch import WatchHub, WatchStream
-from k8sfromscratch.core.etcd.auth import READ
-from k8sfromscratch.core.etcd.rpc import convert, responses
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.core.etcd.rpc.ranges import RangeEncoder
-from k8sfromscratch.storage.engine.state_machine import Kind
+from k8sfromscratch.core.protocols.etcd import convert
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 
 
 class KvServices:

@@ -12,8 +12,8 @@ import string
 from dataclasses import dataclass
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.auth import AuthStore
-from k8sfromscratch.core.etcd.mvcc.auth_errors import InvalidAuthToken
+from k8sfromscratch.components.etcd.decisions.auth import AuthStore
+from k8sfromscratch.components.etcd.mvcc.auth_errors import InvalidAuthToken
 
 LETTERS = 16
 """The length of a token, which is 91 random bits."""

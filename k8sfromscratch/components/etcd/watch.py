@@ -17,13 +17,13 @@ from typing import Any
 from google.protobuf.message import DecodeError
 
 from k8sfromscratch.components.etcd.connection import Call
+from k8sfromscratch.components.etcd.decisions.auth import READ
+from k8sfromscratch.components.etcd.decisions.responses import event_field, watch_response
 from k8sfromscratch.components.etcd.member import Member
-from k8sfromscratch.core.etcd.auth import READ
-from k8sfromscratch.core.etcd.mvcc.auth_errors import AuthError
-from k8sfromscratch.core.etcd.mvcc.intervals import Interval, IntervalMap
-from k8sfromscratch.core.etcd.mvcc.types import Event
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.core.etcd.rpc.responses import event_field, watch_response
+from k8sfromscratch.components.etcd.mvcc.auth_errors import AuthError
+from k8sfromscratch.components.etcd.mvcc.intervals import Interval, IntervalMap
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.types import Event
 from k8sfromscratch.core.protocols.rpc import grpc
 
 FRAGMENT_BYTES = 1_500_000

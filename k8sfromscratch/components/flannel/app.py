@@ -32,13 +32,13 @@ from k8sfromscratch.component_base.telemetry.health import Check, health_handler
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.flannel.backends import Backend, Place, UnreachablePeers, build_backend
 from k8sfromscratch.components.flannel.config import FlannelFlags
+from k8sfromscratch.components.flannel.decisions.overlay.chained_plugins import merge_plugins
+from k8sfromscratch.components.flannel.decisions.overlay.subnet import build_subnet_file
 from k8sfromscratch.components.flannel.host_ports import HostPorts
 from k8sfromscratch.components.flannel.policies import RESULTS, PolicyEnforcer, PolicyMetrics, remove_rules
 from k8sfromscratch.components.flannel.subnet_change import finish_change
+from k8sfromscratch.core.network import overlay_entries as overlay
 from k8sfromscratch.core.network.families import select_family
-from k8sfromscratch.core.network.overlay import entries as overlay
-from k8sfromscratch.core.network.overlay.chained_plugins import merge_plugins
-from k8sfromscratch.core.network.overlay.subnet import build_subnet_file
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.linux.host_routes import HostRoutes

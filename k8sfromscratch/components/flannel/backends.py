@@ -13,10 +13,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.components.flannel.config import FlannelFlags
-from k8sfromscratch.core.network.overlay import entries as overlay
-from k8sfromscratch.core.network.overlay.wireguard import build_commands, build_tunnels, parse_dump
+from k8sfromscratch.components.flannel.decisions.overlay.wireguard import build_commands, build_tunnels, parse_dump
+from k8sfromscratch.core.network import overlay_entries as overlay
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.host_routes import DeviceError, HostRoutes, Uplink
 from k8sfromscratch.linux.iproute import find_device

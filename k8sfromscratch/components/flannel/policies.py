@@ -25,18 +25,18 @@ from k8sfromscratch.api.registry import NAMESPACES, NETWORK_POLICIES, NODES, POD
 from k8sfromscratch.client import Informer, Informers
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.long_work import offload
-from k8sfromscratch.core.network.overlay.entries import BRIDGE
-from k8sfromscratch.core.network.policies.assignments import locate_pods, read_result
-from k8sfromscratch.core.network.policies.objects import (
+from k8sfromscratch.components.flannel.decisions.policies.assignments import locate_pods, read_result
+from k8sfromscratch.components.flannel.decisions.policies.objects import (
     Policy,
     PolicyPod,
     read_pod,
     read_policy,
     reduce_pod,
 )
-from k8sfromscratch.core.network.policies.planner import TABLE
-from k8sfromscratch.core.network.policies.relevance import PolicyObjects
-from k8sfromscratch.core.network.policies.tables import FAMILIES, PolicyTables, build_removal
+from k8sfromscratch.components.flannel.decisions.policies.planner import TABLE
+from k8sfromscratch.components.flannel.decisions.policies.relevance import PolicyObjects
+from k8sfromscratch.components.flannel.decisions.policies.tables import FAMILIES, PolicyTables, build_removal
+from k8sfromscratch.core.network.overlay_entries import BRIDGE
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.directory_watch import watch_directory
 from k8sfromscratch.linux.network_changes import read_generation

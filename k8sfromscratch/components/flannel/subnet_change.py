@@ -16,8 +16,8 @@ import logging
 from collections.abc import Mapping
 from pathlib import Path
 
-from k8sfromscratch.core.network.overlay.entries import BRIDGE
-from k8sfromscratch.core.network.overlay.subnet import has_changed, is_outside, read_subnet_file
+from k8sfromscratch.components.flannel.decisions.overlay.subnet import has_changed, is_outside, read_subnet_file
+from k8sfromscratch.core.network.overlay_entries import BRIDGE
 from k8sfromscratch.linux.iproute import read_addresses, remove_device
 from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime
 

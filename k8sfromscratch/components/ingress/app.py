@@ -13,8 +13,8 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.telemetry.health import health_handler, task_check
 from k8sfromscratch.components.ingress.config import IngressFlags
 from k8sfromscratch.components.ingress.controller import IngressController
+from k8sfromscratch.components.ingress.decisions.ingresses.nginx_config import NginxSettings
 from k8sfromscratch.components.ingress.nginx import Nginx
-from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
 
 USER_AGENT = "nginx-ingress-controller"
 WORKERS_MAX = 4

@@ -24,6 +24,13 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.long_work import call_on_loop, offload
 from k8sfromscratch.component_base.supervision import run_supervised
 from k8sfromscratch.components.ingress.config import IngressFlags
+from k8sfromscratch.components.ingress.decisions.gateways.listeners import Sources
+from k8sfromscratch.components.ingress.decisions.gateways.nginx_servers import build_extension
+from k8sfromscratch.components.ingress.decisions.gateways.routing import GatewayRouting, build_gateway_routing
+from k8sfromscratch.components.ingress.decisions.gateways.services import name_service
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import EXTERNAL_NAME, MissingPort, ObjectLookup
+from k8sfromscratch.components.ingress.decisions.ingresses.external import is_external, list_networks, shrink_node
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import REJECTED, Problem, Routing, build_routing
 from k8sfromscratch.components.ingress.external_names import ExternalNames
 from k8sfromscratch.components.ingress.gateway_api import ROUTES, GatewayApi
 from k8sfromscratch.components.ingress.gateway_reporter import GatewayReporter, build_report
@@ -31,17 +38,10 @@ from k8sfromscratch.components.ingress.leader import run_elected
 from k8sfromscratch.components.ingress.nginx import Nginx, Rejected
 from k8sfromscratch.components.ingress.reporter import IngressReporter, identify, list_addresses
 from k8sfromscratch.components.ingress.secrets import UsedSecrets
-from k8sfromscratch.core.network.gateway.listeners import Sources
-from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
-from k8sfromscratch.core.network.gateway.references import GATEWAYS, GRANTS, OLD_GRANTS
-from k8sfromscratch.core.network.gateway.routing import GatewayRouting, build_gateway_routing
-from k8sfromscratch.core.network.gateway.secret_names import list_gateway_secrets, list_ingress_secrets
-from k8sfromscratch.core.network.gateway.services import name_service
 from k8sfromscratch.core.network.ingress.annotations import is_canary
 from k8sfromscratch.core.network.ingress.classes import select_ingresses
-from k8sfromscratch.core.network.ingress.cluster import EXTERNAL_NAME, MissingPort, ObjectLookup
-from k8sfromscratch.core.network.ingress.external import is_external, list_networks, shrink_node
-from k8sfromscratch.core.network.ingress.routes import REJECTED, Problem, Routing, build_routing
+from k8sfromscratch.core.network.ingress.references import GATEWAYS, GRANTS, OLD_GRANTS
+from k8sfromscratch.core.network.ingress.secret_names import list_gateway_secrets, list_ingress_secrets
 from k8sfromscratch.core.network.service_endpoints import find_service_keys
 from k8sfromscratch.linux.command import CommandError
 

@@ -10,8 +10,9 @@ from pathlib import Path
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
-from k8sfromscratch.core.dns.forwarding import Upstream
-from k8sfromscratch.core.dns.message import (
+from k8sfromscratch.core.containers.names import parse_resolv_conf
+from k8sfromscratch.core.protocols.dns.forwarding import Upstream
+from k8sfromscratch.core.protocols.dns.message import (
     NOERROR,
     NXDOMAIN,
     RCODE_NAMES,
@@ -20,9 +21,8 @@ from k8sfromscratch.core.dns.message import (
     build_query,
     parse_answer,
 )
-from k8sfromscratch.core.dns.names import parse_name
-from k8sfromscratch.core.dns.records import AAAA, IN, A
-from k8sfromscratch.core.kubelet.containers.names import parse_resolv_conf
+from k8sfromscratch.core.protocols.dns.names import parse_name
+from k8sfromscratch.core.protocols.dns.records import AAAA, IN, A
 
 log = logging.getLogger(__name__)
 

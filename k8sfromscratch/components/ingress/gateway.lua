@@ -3,7 +3,7 @@
 --     route_plain() or route() ──► match for host, path, method, headers and query ──► filters ──► backend ──► connect()
 --                                                                                     └──► modify_response()
 --
--- `core/network/gateway/routing.py` builds the table of a port and describes the precedence of its matches.
+-- `components/ingress/decisions/gateways/routing.py` builds the table of a port and describes the precedence of its matches.
 
 local balancer = require "ngx.balancer"
 local endpoints = require "endpoints"

@@ -12,7 +12,7 @@ from k8sfromscratch.api.shapes import API_RESOURCE_LIST
 from k8sfromscratch.client import Client, Informer, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.network.gateway.references import (
+from k8sfromscratch.core.network.ingress.references import (
     CONTROLLER,
     GATEWAY_CLASSES,
     GATEWAYS,

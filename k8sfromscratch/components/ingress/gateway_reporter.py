@@ -15,11 +15,15 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.ingress.decisions.gateways.routing import GatewayRouting
+from k8sfromscratch.components.ingress.decisions.gateways.services import LABELS, name_service, plan_services
+from k8sfromscratch.components.ingress.decisions.gateways.statuses import (
+    build_class_status,
+    build_gateway_status,
+    build_route_status,
+)
 from k8sfromscratch.components.ingress.gateway_api import ROUTES, GatewayApi
-from k8sfromscratch.core.network.gateway.references import CONTROLLER, DEFAULT_CLASS, GATEWAY_CLASSES, GATEWAYS
-from k8sfromscratch.core.network.gateway.routing import GatewayRouting
-from k8sfromscratch.core.network.gateway.services import LABELS, name_service, plan_services
-from k8sfromscratch.core.network.gateway.statuses import build_class_status, build_gateway_status, build_route_status
+from k8sfromscratch.core.network.ingress.references import CONTROLLER, DEFAULT_CLASS, GATEWAY_CLASSES, GATEWAYS
 
 log = logging.getLogger(__name__)
 

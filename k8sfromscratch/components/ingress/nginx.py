@@ -19,14 +19,14 @@ from pathlib import Path
 import aiohttp
 
 from k8sfromscratch.component_base.long_work import offload
-from k8sfromscratch.core.network.ingress.nginx_config import (
+from k8sfromscratch.components.ingress.decisions.ingresses.nginx_config import (
     ACCESS_LOG,
     CERTIFICATE,
     SOCKET,
     NginxSettings,
     build_config,
 )
-from k8sfromscratch.core.network.ingress.routes import Routing
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import Routing
 from k8sfromscratch.linux.command import run_command
 from k8sfromscratch.linux.durable_files import replace_file
 

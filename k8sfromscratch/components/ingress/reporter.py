@@ -11,7 +11,7 @@ from k8sfromscratch.api.registry import INGRESSES
 from k8sfromscratch.client import Client, EventRecorder
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.network.ingress.routes import REJECTED, Problem
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import REJECTED, Problem
 
 log = logging.getLogger(__name__)
 

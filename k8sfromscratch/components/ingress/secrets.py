@@ -1,6 +1,6 @@
 """Reads the certificates and passwords in Secrets.
 
-The controller may not list all Secrets (`core.apiserver.authz.ingress_secrets`), so it follows each one that is in use.
+The controller may not list all Secrets (`components.apiserver.decisions.authz.ingress_secrets`), so it follows each one that is in use.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ from k8sfromscratch.client import Client, Informer
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.supervision import run_supervised
-from k8sfromscratch.core.network.gateway.secret_names import SecretName
+from k8sfromscratch.core.network.ingress.secret_names import SecretName
 
 log = logging.getLogger(__name__)
 

@@ -11,15 +11,15 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import INGRESS_CLASSES, INGRESSES, SECRETS, SERVICES
 from k8sfromscratch.client import Client, Informers
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.ingress.decisions.gateways.listeners import Sources
+from k8sfromscratch.components.ingress.decisions.gateways.routing import build_gateway_routing
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import ObjectLookup
 from k8sfromscratch.components.ingress.gateway_api import ROUTES, GatewayApi
 from k8sfromscratch.components.ingress.gateway_reporter import GatewayReporter, build_report
 from k8sfromscratch.components.ingress.reporter import IngressReporter, list_addresses
 from k8sfromscratch.components.ingress.secrets import decode_secret
-from k8sfromscratch.core.network.gateway.listeners import Sources
-from k8sfromscratch.core.network.gateway.references import GRANTS, OLD_GRANTS
-from k8sfromscratch.core.network.gateway.routing import build_gateway_routing
 from k8sfromscratch.core.network.ingress.classes import CONTROLLER_CLASS, select_ingresses
-from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
+from k8sfromscratch.core.network.ingress.references import GRANTS, OLD_GRANTS
 
 DEFAULT_CLASS: Object = {
     "metadata": {"name": "nginx", "annotations": {DEFAULT_INGRESS_CLASS: "true"}},

@@ -16,6 +16,7 @@ from k8sfromscratch.component_base.http.server import Server, serve
 from k8sfromscratch.component_base.supervision import run_supervised
 from k8sfromscratch.component_base.telemetry.traced_handler import TracedHandler
 from k8sfromscratch.component_base.telemetry.tracing import Tracer
+from k8sfromscratch.components.kubelet.decisions.admission import NodePolicy
 from k8sfromscratch.components.kubelet.devices.manager import DeviceManager
 from k8sfromscratch.components.kubelet.dra.claims import DraClaims
 from k8sfromscratch.components.kubelet.dra.drivers import DraDrivers
@@ -63,9 +64,8 @@ from k8sfromscratch.components.kubelet.volumes.persistent_volumes import Persist
 from k8sfromscratch.components.kubelet.volumes.plugin_registration import PluginRegistration
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
 from k8sfromscratch.components.kubelet.volumes.volume_stats import VolumeStats
-from k8sfromscratch.core.kubelet.admission import NodePolicy
-from k8sfromscratch.core.kubelet.containers.container_config import NodeFacts
-from k8sfromscratch.core.kubelet.containers.resources import cpu_shares
+from k8sfromscratch.core.containers.container_config import NodeFacts
+from k8sfromscratch.core.containers.resources import cpu_shares
 from k8sfromscratch.linux.cgroups import GroupLimits
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
 from k8sfromscratch.node_interfaces.dra.messages import PLUGIN_KIND

@@ -17,12 +17,12 @@ from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.kubelet.agent import run_kubelet
 from k8sfromscratch.components.kubelet.config import KubeletFlags
+from k8sfromscratch.components.kubelet.images.decisions.credential_providers import InvalidProviderConfig
 from k8sfromscratch.components.kubelet.node.certificates import (
     follow_stored_certificate,
 )
 from k8sfromscratch.components.kubelet.options import options_from
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.kubelet.images.credential_providers import InvalidProviderConfig
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 
 log = logging.getLogger(__name__)

@@ -4,13 +4,13 @@ from ipaddress import ip_address
 from typing import Literal
 
 from k8sfromscratch.component_base.flags import Duration, Flags, UnixEndpoint, flag
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import parse_reserved
-from k8sfromscratch.core.kubelet.containers.sysctls import check_pattern
-from k8sfromscratch.core.kubelet.node_resources.cpu_lists import parse_cpu_list
-from k8sfromscratch.core.kubelet.node_resources.cpu_options import parse_cpu_options
-from k8sfromscratch.core.kubelet.node_resources.memory_policy import parse_reserved_memory
-from k8sfromscratch.core.kubelet.node_resources.topology_options import parse_topology_options
-from k8sfromscratch.core.kubelet.pressure.thresholds import DEFAULT_HARD, Threshold, build_thresholds
+from k8sfromscratch.components.kubelet.decisions.cpu_options import parse_cpu_options
+from k8sfromscratch.components.kubelet.decisions.thresholds import DEFAULT_HARD, Threshold, build_thresholds
+from k8sfromscratch.components.kubelet.decisions.topology_options import parse_topology_options
+from k8sfromscratch.core.containers.cgroup_tree import parse_reserved
+from k8sfromscratch.core.containers.sysctls import check_pattern
+from k8sfromscratch.core.node_resources.cpu_lists import parse_cpu_list
+from k8sfromscratch.core.node_resources.memory_policy import parse_reserved_memory
 
 _TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 

@@ -122,7 +122,7 @@ class KubeletCommandLine(KubeletFlags):
 def read_configuration(document: object, file: Path) -> dict[str, list[str]]:
     """Converts a KubeletConfiguration to the texts of flags. `file` is its path. Raises FlagError."""
     from k8sfromscratch.api.enablement import check_feature_gates
-    from k8sfromscratch.core.kubelet.kubelet_configuration import KubeletConfiguration  # loads pydantic
+    from k8sfromscratch.components.kubelet.decisions.kubelet_configuration import KubeletConfiguration  # loads pydantic
 
     if not isinstance(document, dict) or (document.get("apiVersion"), document.get("kind")) != (API_VERSION, KIND):
         raise FlagError(f"--config={file} contains no {KIND} of {API_VERSION}")

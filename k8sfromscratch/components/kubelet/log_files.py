@@ -1,6 +1,6 @@
 """Reads, rotates and deletes the log files of containers.
 
-    LOG_ROOT/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log     written by the runtime, parsed by `core.kubelet.logs`
+    LOG_ROOT/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log     written by the runtime, parsed by `components.kubelet.decisions.logs`
 
 A reader that follows a log checks it every FOLLOW_S. After a rotation, it reads the rest of the old file first.
 
@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from k8sfromscratch.component_base.long_work import Pace
-from k8sfromscratch.core.kubelet.logs import LogFilter, LogOptions, tail_offset
+from k8sfromscratch.components.kubelet.decisions.logs import LogFilter, LogOptions, tail_offset
 from k8sfromscratch.linux.beneath import Directory
 
 FOLLOW_S = 0.2

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.kubelet.runtime_state import Container
+from k8sfromscratch.core.containers.runtime_state import Container
 from k8sfromscratch.linux.beneath import Directory
 
 log = logging.getLogger(__name__)

@@ -8,12 +8,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.api.quantity import parse_bytes
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.kubelet.config import KubeletFlags, parse_taint
 from k8sfromscratch.components.kubelet.configuration_file import KIND
+from k8sfromscratch.components.kubelet.decisions.thresholds import parse_minimums
+from k8sfromscratch.components.kubelet.decisions.topology_options import parse_topology_options
 from k8sfromscratch.components.kubelet.images.credential_plugins import read_providers
+from k8sfromscratch.components.kubelet.images.decisions.credential_providers import Provider
+from k8sfromscratch.components.kubelet.images.decisions.garbage import GarbageLimits
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.node.certificates import (
     RotatedCertificate,
@@ -23,17 +27,13 @@ from k8sfromscratch.components.kubelet.node.certificates import (
 )
 from k8sfromscratch.components.kubelet.node.node_object import NodeSettings
 from k8sfromscratch.components.kubelet.node_resources.settings import ManagerSettings
+from k8sfromscratch.components.kubelet.pressure.decisions.shutdown import ShutdownPeriods
 from k8sfromscratch.components.kubelet.pressure.eviction import EvictionSettings
 from k8sfromscratch.components.kubelet.server.configz import kubelet_configuration
 from k8sfromscratch.components.kubelet.server.node_logs import NodeLogs
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.kubelet.containers.names import ClusterDns
-from k8sfromscratch.core.kubelet.images.credential_providers import Provider
-from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits
-from k8sfromscratch.core.kubelet.node_resources.memory_policy import parse_reserved_memory
-from k8sfromscratch.core.kubelet.node_resources.topology_options import parse_topology_options
-from k8sfromscratch.core.kubelet.pressure.shutdown import ShutdownPeriods
-from k8sfromscratch.core.kubelet.pressure.thresholds import parse_minimums
+from k8sfromscratch.core.containers.names import ClusterDns
+from k8sfromscratch.core.node_resources.memory_policy import parse_reserved_memory
 
 if TYPE_CHECKING:
     from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration

@@ -14,7 +14,11 @@ from collections.abc import Callable
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.components.kubelet.node.registration import NodeReporter
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
-from k8sfromscratch.core.kubelet.pressure.shutdown import ShutdownPeriods, build_shutdown_ending, find_phases
+from k8sfromscratch.components.kubelet.pressure.decisions.shutdown import (
+    ShutdownPeriods,
+    build_shutdown_ending,
+    find_phases,
+)
 from k8sfromscratch.linux.command import CommandError, run_command
 
 log = logging.getLogger(__name__)

@@ -13,6 +13,7 @@ from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.telemetry.health import health_handler, task_check
 from k8sfromscratch.component_base.tls.contexts import TlsError
+from k8sfromscratch.components.log_collector.decisions.records import ContainerLines, LogEntry
 from k8sfromscratch.components.log_collector.files import (
     LogFiles,
     PlainLines,
@@ -23,7 +24,6 @@ from k8sfromscratch.components.log_collector.journal import Journal
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
 from k8sfromscratch.components.log_collector.store import Store
-from k8sfromscratch.core.telemetry.log_delivery.records import ContainerLines, LogEntry
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.log_collector.config import LogCollectorFlags

@@ -19,10 +19,10 @@ from typing import Any, NamedTuple
 from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.pods.static_pods import MIRROR_ANNOTATION
 from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.components.log_collector.decisions.records import ContainerLines, LogEntry, Origin
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
 from k8sfromscratch.components.log_collector.tail import Tail
-from k8sfromscratch.core.telemetry.log_delivery.records import ContainerLines, LogEntry, Origin
 from k8sfromscratch.linux.beneath import Directory
 
 log = logging.getLogger(__name__)

@@ -4,8 +4,8 @@ import asyncio
 import json
 import logging
 
+from k8sfromscratch.components.log_collector.decisions.records import LogEntry, parse_journal_entry
 from k8sfromscratch.components.log_collector.positions import Positions
-from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, parse_journal_entry
 
 log = logging.getLogger(__name__)
 

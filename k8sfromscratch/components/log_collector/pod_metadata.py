@@ -6,7 +6,7 @@ The collector also works without the apiserver. Records then have no application
 from k8sfromscratch.api.objects import Object, key_of, labels_of
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Informers
-from k8sfromscratch.core.telemetry.log_delivery.records import Origin
+from k8sfromscratch.components.log_collector.decisions.records import Origin
 
 APP_LABELS = ("app.kubernetes.io/name", "app", "k8s-app")
 

@@ -10,9 +10,9 @@ from prometheus_client import CollectorRegistry, Counter
 from yarl import URL
 
 from k8sfromscratch.component_base.tls.lenient import create_default_context
+from k8sfromscratch.components.log_collector.decisions.formats import build_loki, build_otlp
+from k8sfromscratch.components.log_collector.decisions.records import LogEntry, split_long_line
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
-from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, split_long_line
 
 log = logging.getLogger(__name__)
 

@@ -29,11 +29,11 @@ from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.components.pki.config import Expectation
-from k8sfromscratch.core.controllers.identity import serviceaccount_token
-from k8sfromscratch.core.controllers.identity.serviceaccount import ROOT_CA
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp
+from k8sfromscratch.core.identity import serviceaccount_token
+from k8sfromscratch.core.identity.serviceaccount import ROOT_CA
 from k8sfromscratch.core.lifecycle.renewal import find_certificate, is_issued_by
 from k8sfromscratch.core.lifecycle.rotation import find_unlisted_nodes
+from k8sfromscratch.core.protocols.etcd.types import RangeOp
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.storage.interface import Storage, StorageError
 from k8sfromscratch.storage.remote import RemoteStorage

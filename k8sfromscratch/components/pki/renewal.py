@@ -32,8 +32,8 @@ from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.pki.app import read_authority
 from k8sfromscratch.components.pki.config import RenewFlags
-from k8sfromscratch.core.controllers.identity import certificates
-from k8sfromscratch.core.controllers.identity.kubelet_certificates import RequestRefused, signed_certificate
+from k8sfromscratch.core.identity import certificates
+from k8sfromscratch.core.identity.kubelet_certificates import RequestRefused, signed_certificate
 from k8sfromscratch.core.lifecycle import renewal
 from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, PREVIOUS, parse_key_set
 from k8sfromscratch.linux.durable_files import replace_file

@@ -27,13 +27,13 @@ from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.proxy.config import ProxyFlags
+from k8sfromscratch.components.proxy.decisions.node_ports import PRIMARY, select_node_port_addresses
 from k8sfromscratch.components.proxy.health import ProxyHealth
 from k8sfromscratch.components.proxy.load_balancers import LoadBalancers
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
 from k8sfromscratch.components.proxy.programming_latency import ProgrammingLatency
 from k8sfromscratch.core.network.families import get_version, parse_network, read_addresses, select_family
 from k8sfromscratch.core.network.load_balancers.addresses import is_assigned
-from k8sfromscratch.core.network.proxy.node_ports import PRIMARY, select_node_port_addresses
 from k8sfromscratch.core.network.service_endpoints import find_service_keys
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.linux.conntrack import set_tcp_timeout

@@ -1,8 +1,8 @@
 """Command line flags of kube-proxy. The only mode is nftables."""
 
 from k8sfromscratch.component_base.flags import Duration, Flags, flag
+from k8sfromscratch.components.proxy.decisions.node_ports import check_node_port_ranges
 from k8sfromscratch.core.network.families import check_cluster_cidrs
-from k8sfromscratch.core.network.proxy.node_ports import check_node_port_ranges
 
 
 def _check_mode(value: str) -> None:

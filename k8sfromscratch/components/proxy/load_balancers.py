@@ -19,7 +19,7 @@ from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import Server, serve
 from k8sfromscratch.components.proxy.speaker import Speaker
 from k8sfromscratch.core.network.load_balancers.addresses import HealthCheck, find_announceable, find_health_checks
-from k8sfromscratch.core.network.proxy.services import ServicePort
+from k8sfromscratch.core.network.service_ports import ServicePort
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.linux.interfaces import find_interface
 

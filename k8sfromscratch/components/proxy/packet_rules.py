@@ -15,12 +15,18 @@ from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.client import Informer
 from k8sfromscratch.component_base.long_work import offload
 from k8sfromscratch.components.proxy.config import ProxyFlags
+from k8sfromscratch.components.proxy.decisions.nft_parts import TableParts
+from k8sfromscratch.components.proxy.decisions.rules import (
+    TABLE,
+    ProxySettings,
+    build_node_part,
+    build_part,
+    build_rules,
+)
 from k8sfromscratch.core.network.families import get_version
-from k8sfromscratch.core.network.nft_parts import TableParts
 from k8sfromscratch.core.network.nft_table import create_transaction
-from k8sfromscratch.core.network.proxy.rules import TABLE, ProxySettings, build_node_part, build_part, build_rules
-from k8sfromscratch.core.network.proxy.services import ServicePort, build_service_ports
 from k8sfromscratch.core.network.service_endpoints import find_service_keys
+from k8sfromscratch.core.network.service_ports import ServicePort, build_service_ports
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.conntrack import remove_stale_flows
 

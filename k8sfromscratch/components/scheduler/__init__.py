@@ -1,1 +1,1 @@
-"""kube-scheduler: selects a node for each pod. `core.scheduler` makes the decisions."""
+"""kube-scheduler: selects a node for each pod. `components.scheduler.decisions` makes the decisions."""

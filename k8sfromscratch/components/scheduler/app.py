@@ -26,7 +26,7 @@ from k8sfromscratch.component_base.secure_port import secure_port
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.scheduler.loop import BINDS_MAX, Scheduler, SchedulerOptions
 from k8sfromscratch.components.scheduler.metrics import SchedulerMetrics
-from k8sfromscratch.core.scheduler.profile import Profile
+from k8sfromscratch.core.scheduling.profile import Profile
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.scheduler.config import SchedulerFlags

@@ -2,7 +2,7 @@
 
 from k8sfromscratch.component_base.flags import flag
 from k8sfromscratch.component_base.leader_flags import LeaderFlags
-from k8sfromscratch.core.scheduler.profile import DEFAULT_NAME
+from k8sfromscratch.core.scheduling.profile import DEFAULT_NAME
 
 
 class SchedulerFlags(LeaderFlags):

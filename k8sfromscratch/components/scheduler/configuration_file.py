@@ -7,9 +7,9 @@ from typing import Any
 from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
+from k8sfromscratch.components.scheduler.decisions.configuration import KubeSchedulerConfiguration
 from k8sfromscratch.components.scheduler.loop import SchedulerOptions
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.scheduler.configuration import KubeSchedulerConfiguration
 
 
 def read_file(path: Path) -> KubeSchedulerConfiguration:

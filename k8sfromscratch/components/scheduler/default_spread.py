@@ -4,8 +4,8 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import REPLICA_SETS, SERVICES, STATEFUL_SETS
 from k8sfromscratch.client import Informers
 from k8sfromscratch.client.selecting import Selecting
-from k8sfromscratch.core.scheduler.pod import Group, PodInfo, SpreadConstraint
-from k8sfromscratch.core.scheduler.topology_spread import find_default_constraints, selector_of
+from k8sfromscratch.components.scheduler.decisions.topology_spread import find_default_constraints, selector_of
+from k8sfromscratch.core.scheduling.pod import Group, PodInfo, SpreadConstraint
 
 SPREAD_MAX = 4096
 """Maximum number of groups of pods whose default constraints are cached."""

@@ -20,13 +20,13 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, Informers, retry_on_conflict
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.device_filters import DeviceReservation
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra import binding
 from k8sfromscratch.core.dra.claims import FINALIZER, build_consumer, has_allocation, is_reserved_for
 from k8sfromscratch.core.dra.extended import find_pod
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.device_filters import DeviceReservation
-from k8sfromscratch.core.scheduler.pod import PodInfo
+from k8sfromscratch.core.scheduling.pod import PodInfo
 
 log = logging.getLogger(__name__)
 

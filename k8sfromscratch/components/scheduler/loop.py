@@ -32,6 +32,22 @@ from k8sfromscratch.client import Client, EventRecorder, Informers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.long_work import offload, set_owner
+from k8sfromscratch.components.scheduler.decisions.algorithm import Placed, refuse_all
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.device_filters import (
+    PLUGIN,
+    DeviceReservation,
+    find_idle_claim,
+    is_waiting_for_controller,
+    needs_devices,
+    reserve_devices,
+)
+from k8sfromscratch.components.scheduler.decisions.disruption_budgets import read_budget
+from k8sfromscratch.components.scheduler.decisions.nominations import Nominations, Refused
+from k8sfromscratch.components.scheduler.decisions.preemption import NOT_STARTED
+from k8sfromscratch.components.scheduler.decisions.queue import INITIAL_BACKOFF_S, MAX_BACKOFF_S, Change, Queue, Waiting
+from k8sfromscratch.components.scheduler.decisions.storage import Reservation
+from k8sfromscratch.components.scheduler.decisions.volume_filters import reserve_volumes
 from k8sfromscratch.components.scheduler.default_spread import DefaultSpread
 from k8sfromscratch.components.scheduler.devices import DeviceBinder, DevicesNotReserved
 from k8sfromscratch.components.scheduler.metrics import SchedulerMetrics
@@ -41,24 +57,8 @@ from k8sfromscratch.core.dra.binding import has_conditions
 from k8sfromscratch.core.dra.claims import list_created_claims
 from k8sfromscratch.core.dra.effort import ATTEMPT_MAX, SLICE, Effort, Paused
 from k8sfromscratch.core.dra.selectors import CostlySelector
-from k8sfromscratch.core.scheduler.algorithm import Placed, refuse_all
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.device_filters import (
-    PLUGIN,
-    DeviceReservation,
-    find_idle_claim,
-    is_waiting_for_controller,
-    needs_devices,
-    reserve_devices,
-)
-from k8sfromscratch.core.scheduler.disruption_budgets import read_budget
-from k8sfromscratch.core.scheduler.nominations import Nominations, Refused
-from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
-from k8sfromscratch.core.scheduler.preemption import NOT_STARTED
-from k8sfromscratch.core.scheduler.profile import DEFAULT_NAME, DEFAULT_PROFILE, Profile
-from k8sfromscratch.core.scheduler.queue import INITIAL_BACKOFF_S, MAX_BACKOFF_S, Change, Queue, Waiting
-from k8sfromscratch.core.scheduler.storage import Reservation
-from k8sfromscratch.core.scheduler.volume_filters import reserve_volumes
+from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
+from k8sfromscratch.core.scheduling.profile import DEFAULT_NAME, DEFAULT_PROFILE, Profile
 
 log = logging.getLogger(__name__)
 

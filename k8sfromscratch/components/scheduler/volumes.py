@@ -26,10 +26,10 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.client import Client, Informers, retry_on_conflict
 from k8sfromscratch.client.transport import TransportError
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.pod import PodInfo
-from k8sfromscratch.core.scheduler.storage import Reservation
-from k8sfromscratch.core.scheduler.volume_filters import is_reached
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.storage import Reservation
+from k8sfromscratch.components.scheduler.decisions.volume_filters import is_reached
+from k8sfromscratch.core.scheduling.pod import PodInfo
 from k8sfromscratch.core.volumes.binding import bind_volume
 
 

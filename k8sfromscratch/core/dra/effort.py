@@ -6,7 +6,7 @@ for the same pod continues where this one stopped. The unit is the cost of CEL, 
 
 import math
 
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.records import mutable_record
 
 SLICE = 50_000
 ATTEMPT_MAX = 20_000_000

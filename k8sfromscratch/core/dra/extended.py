@@ -17,8 +17,8 @@ from k8sfromscratch.api.objects import Object, annotations_of, controller_uid_of
 from k8sfromscratch.api.pods.resources import amounts_of, is_device_resource
 from k8sfromscratch.api.pods.spec import is_sidecar
 from k8sfromscratch.api.quantity import parse_quantity
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
+from k8sfromscratch.common.records import record
 
 ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
 TEMPORARY_NAME = "<extended-resources>"

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.core.dra.claims import find_claim_names
 from k8sfromscratch.core.dra.extended import find_extended_claim
 

@@ -12,8 +12,8 @@ from collections.abc import Iterable, Mapping
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
-from k8sfromscratch.api.bounded_cache import cached
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.common.bounded_cache import cached
 from k8sfromscratch.core.dra.effort import EVALUATION, Effort, Paused
 from k8sfromscratch.core.dra.pools import Device
 

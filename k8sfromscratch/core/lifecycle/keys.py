@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from dataclasses import field
 from typing import Any, Literal, get_args
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 AUTHORITIES = {
     "ca": "kubernetes-ca",

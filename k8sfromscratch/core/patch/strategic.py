@@ -31,8 +31,8 @@ import orjson
 
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.identity import find_first_positions, identify, subtract
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.schema.node import SchemaNode
+from k8sfromscratch.common.records import record
 from k8sfromscratch.core.patch.values import copy_value
 
 Map = dict[str, Any]

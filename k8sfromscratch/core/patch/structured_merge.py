@@ -19,8 +19,8 @@ from collections import deque
 from typing import Any
 
 from k8sfromscratch.api.identity import subtract
-from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.schema.node import SchemaNode
+from k8sfromscratch.common.result_cache import ResultCache
 from k8sfromscratch.core.patch.field_tree import LEAF, SELF, Tree, field_element, key_element, value_element
 from k8sfromscratch.core.patch.values import copy_value
 

@@ -5,7 +5,7 @@
     pod            each reference to the ConfigMap web names web-5b9c7d
 
 The references in the template never change, so the template still matches the user's manifest.
-`core.controllers.workloads.config_history` creates the copies.
+`components.controller_manager.decisions.workloads.config_history` creates the copies.
 """
 
 from collections.abc import Mapping

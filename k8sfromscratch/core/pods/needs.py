@@ -2,7 +2,7 @@
 
     k8sfromscratch.io/needs: service/db, job/migration, certificates.cert-manager.io/shop=Ready
 
-`core.controllers.start_order` decides when the needs are met. An admission plugin checks the annotation.
+`components.controller_manager.decisions.start_order` decides when the needs are met. An admission plugin checks the annotation.
 """
 
 import re
@@ -11,9 +11,9 @@ from typing import Any
 
 from k8sfromscratch.api.names import check_dns_subdomain
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import DAEMON_SETS, JOBS, RESOURCES, SERVICES, STATEFUL_SETS
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.common.records import record
 
 NEEDS = "k8sfromscratch.io/needs"
 """The name of the annotation and of the scheduling gate."""

@@ -7,7 +7,7 @@ from typing import Any
 from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.pods.resources import sum_pod
 from k8sfromscratch.api.quantity import Form, format_quantity, parse_quantity
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 
 @record

@@ -11,8 +11,8 @@ Without these limits, a Deployment with 1,000 pods has 1,000 events, and each is
 from collections.abc import Hashable
 from dataclasses import field
 
-from k8sfromscratch.api.bounded_cache import RecentCache
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.bounded_cache import RecentCache
+from k8sfromscratch.common.records import mutable_record
 
 SIMILAR_MAX = 10
 SIMILAR_S = 600.0

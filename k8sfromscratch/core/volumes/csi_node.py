@@ -13,7 +13,7 @@ from dataclasses import field
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, annotations_of, labels_of, spec_of
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 NODE_IDS = "csi.volume.kubernetes.io/nodeid"
 COUNT_MAX = 2**31 - 1

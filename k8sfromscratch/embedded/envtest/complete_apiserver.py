@@ -29,7 +29,7 @@ async def run(flags: ApiServerFlags, env: Env) -> None:
     from k8sfromscratch.component_base.tls.contexts import client_context
     from k8sfromscratch.components.apiserver.app import running
     from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
-    from k8sfromscratch.core.kubelet.simulation.addresses import find_pod_network
+    from k8sfromscratch.components.kubelet.simulated.decisions.addresses import find_pod_network
     from k8sfromscratch.embedded.keys import Keys
     from k8sfromscratch.embedded.ports import KubeletPort
     from k8sfromscratch.embedded.workers import run_workers

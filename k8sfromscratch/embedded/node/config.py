@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Self
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.kubelet.configuration_file import KubeletCommandLine

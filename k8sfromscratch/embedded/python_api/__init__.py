@@ -30,7 +30,7 @@ from k8sfromscratch.api.errors import (
     Unauthorized,
     UnsupportedMediaType,
 )
-from k8sfromscratch.core.kubelet.simulation.faults import Faults
+from k8sfromscratch.components.kubelet.simulated.decisions.faults import Faults
 from k8sfromscratch.embedded.python_api.context import Cluster
 from k8sfromscratch.embedded.python_api.errors import ClusterEnded, NotInTime, UnknownResource
 from k8sfromscratch.embedded.python_api.operations import AsyncCluster

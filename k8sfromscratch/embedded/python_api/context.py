@@ -9,7 +9,7 @@ from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
-from k8sfromscratch.core.controllers.nodes.taints import NOT_READY, UNREACHABLE
+from k8sfromscratch.components.controller_manager.decisions.nodes.taints import NOT_READY, UNREACHABLE
 from k8sfromscratch.embedded.clock import AdjustableClock
 from k8sfromscratch.embedded.cluster import Settings, cluster
 from k8sfromscratch.embedded.python_api.hosted import Hosted

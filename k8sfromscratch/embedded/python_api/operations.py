@@ -13,7 +13,7 @@ from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, NODES, RESOURCES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.resources import Resources
-from k8sfromscratch.core.kubelet.simulation.faults import Faults
+from k8sfromscratch.components.kubelet.simulated.decisions.faults import Faults
 from k8sfromscratch.embedded.python_api.errors import NotInTime, UnknownResource
 from k8sfromscratch.embedded.python_api.manifests import Manifest, read_manifest
 from k8sfromscratch.embedded.python_api.report import describe_namespace, describe_object

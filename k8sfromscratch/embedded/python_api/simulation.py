@@ -18,7 +18,7 @@ from typing import Any
 from k8sfromscratch.component_base.clock import Env, LoopClock
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.component_base.virtual_time.network import NetworkedLoop
-from k8sfromscratch.core.kubelet.simulation.faults import Faults
+from k8sfromscratch.components.kubelet.simulated.decisions.faults import Faults
 from k8sfromscratch.embedded.cluster import Settings, cluster
 from k8sfromscratch.embedded.python_api.default_kubeconfig import default_kubeconfig
 from k8sfromscratch.embedded.python_api.errors import NotInTime

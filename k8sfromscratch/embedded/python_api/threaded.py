@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 import uvloop
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.kubelet.simulation.faults import Faults
+from k8sfromscratch.components.kubelet.simulated.decisions.faults import Faults
 from k8sfromscratch.embedded.python_api.errors import ClusterEnded, NotInTime
 from k8sfromscratch.embedded.python_api.manifests import Manifest
 from k8sfromscratch.embedded.python_api.operations import AsyncCluster, Condition, PatchType

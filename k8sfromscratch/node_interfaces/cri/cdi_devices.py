@@ -1,4 +1,4 @@
-"""Adds CDI devices to the configuration of a container, for runtimes without CDI. `core.kubelet.devices.cdi` describes their files."""
+"""Adds CDI devices to the configuration of a container, for runtimes without CDI. `core.containers.cdi` describes their files."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -6,9 +6,9 @@ from typing import Any
 from grpc import StatusCode
 
 from k8sfromscratch.component_base.grpc.server import Rejected
-from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerDevices
-from k8sfromscratch.core.kubelet.devices.allocations import DevicesUnavailable
-from k8sfromscratch.core.kubelet.devices.cdi import apply_cdi_devices, list_cdi_names
+from k8sfromscratch.core.containers.cdi import apply_cdi_devices, list_cdi_names
+from k8sfromscratch.core.containers.device_allocations import DevicesUnavailable
+from k8sfromscratch.core.containers.runtime_config import ContainerDevices
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 from k8sfromscratch.node_interfaces.cri.cdi_files import read_cdi_files
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages

@@ -1,4 +1,4 @@
-"""Reads the files that describe CDI devices. `core.kubelet.devices.cdi` converts them."""
+"""Reads the files that describe CDI devices. `core.containers.cdi` converts them."""
 
 import logging
 from collections.abc import Iterator, Sequence

@@ -15,9 +15,9 @@ import grpc.aio
 
 from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.component_base.telemetry.tracing import find_traceparent, measure
-from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerConfig, Resources, SandboxConfig
-from k8sfromscratch.core.kubelet.images.registry_credentials import RegistryCredentials
-from k8sfromscratch.core.kubelet.runtime_state import Container, Sandbox
+from k8sfromscratch.core.containers.runtime_config import ContainerConfig, Resources, SandboxConfig
+from k8sfromscratch.core.containers.runtime_state import Container, Sandbox
+from k8sfromscratch.core.images.registry_credentials import RegistryCredentials
 from k8sfromscratch.node_interfaces.cri import cri_convert as convert
 from k8sfromscratch.node_interfaces.cri.containerd_events import subscribe
 from k8sfromscratch.node_interfaces.cri.containerd_layers import find_layers

@@ -7,9 +7,9 @@ import json
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from k8sfromscratch.core.kubelet.containers.container_config import RESOURCES_ANNOTATION, SPEC_HASH_ANNOTATION
-from k8sfromscratch.core.kubelet.containers.protected_paths import MASKED_PATHS, READONLY_PATHS
-from k8sfromscratch.core.kubelet.containers.runtime_config import (
+from k8sfromscratch.core.containers.container_config import RESOURCES_ANNOTATION, SPEC_HASH_ANNOTATION
+from k8sfromscratch.core.containers.protected_paths import MASKED_PATHS, READONLY_PATHS
+from k8sfromscratch.core.containers.runtime_config import (
     ContainerConfig,
     Namespaces,
     Resources,
@@ -17,9 +17,9 @@ from k8sfromscratch.core.kubelet.containers.runtime_config import (
     SeccompProfile,
     Security,
 )
-from k8sfromscratch.core.kubelet.containers.runtime_features import HandlerFeatures, RuntimeFeatures
-from k8sfromscratch.core.kubelet.containers.user_namespaces import IDS_PER_POD
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Sandbox
+from k8sfromscratch.core.containers.runtime_features import HandlerFeatures, RuntimeFeatures
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, Sandbox
+from k8sfromscratch.core.containers.user_namespaces import IDS_PER_POD
 from k8sfromscratch.node_interfaces.cri import cri_messages as cri
 from k8sfromscratch.node_interfaces.cri.interface import ContainerUsage, Image, PodIdentity
 

@@ -1,8 +1,8 @@
 """Interface between the kubelet and a container runtime.
 
 The types follow CRI v1, but contain only what the kubelet uses. They do not depend on API objects. `cri` implements the
-interface for containerd and all other CRI runtimes. `core.kubelet.containers.runtime_config` contains the configurations, and
-`core.kubelet.runtime_state` the observed state.
+interface for containerd and all other CRI runtimes. `core.containers.runtime_config` contains the configurations, and
+`core.containers.runtime_state` the observed state.
 
     RuntimeFailure            the runtime rejected a request; the message can be used in an event
     ├── RuntimeUnavailable    the runtime cannot be reached; a retry can succeed
@@ -15,11 +15,11 @@ from dataclasses import field
 from datetime import datetime
 from typing import Protocol
 
-from k8sfromscratch.api.records import record
-from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerConfig, Resources, SandboxConfig
-from k8sfromscratch.core.kubelet.containers.runtime_features import RuntimeFeatures
-from k8sfromscratch.core.kubelet.images.registry_credentials import RegistryCredentials
-from k8sfromscratch.core.kubelet.runtime_state import Container, Sandbox
+from k8sfromscratch.common.records import record
+from k8sfromscratch.core.containers.runtime_config import ContainerConfig, Resources, SandboxConfig
+from k8sfromscratch.core.containers.runtime_features import RuntimeFeatures
+from k8sfromscratch.core.containers.runtime_state import Container, Sandbox
+from k8sfromscratch.core.images.registry_credentials import RegistryCredentials
 
 
 class RuntimeFailure(Exception):

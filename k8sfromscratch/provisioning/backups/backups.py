@@ -8,6 +8,7 @@ from k8sfromscratch.api.objects import key_of
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import Manifest
+from k8sfromscratch.components.etcd.engine.snapshot import read_revision
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, list_encryption_keys
 from k8sfromscratch.provisioning.backups.opening import converting_errors, select_cipher
 from k8sfromscratch.provisioning.backups.stored import Stored, list_bucket, report_stored
@@ -20,7 +21,6 @@ from k8sfromscratch.provisioning.connections.master_remote import StoreMember
 from k8sfromscratch.provisioning.disruption.disruption import confirm
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.preflight.volume_placement import Objects
-from k8sfromscratch.storage.engine.snapshot import read_revision
 
 SERVICE = "kfs-backup"
 INCOMPLETE = ".incomplete"

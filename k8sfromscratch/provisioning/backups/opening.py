@@ -9,11 +9,11 @@ from pathlib import Path
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import BackupError, Cipher, Manifest
+from k8sfromscratch.components.etcd.engine.snapshot import SnapshotError, read_revision
 from k8sfromscratch.core.lifecycle.keys import KeySet, parse_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, converting_file_errors
 from k8sfromscratch.provisioning.model.decisions.restored_keys import IDENTITY
-from k8sfromscratch.storage.engine.snapshot import SnapshotError, read_revision
 
 PASSPHRASE = "KFS_BACKUP_PASSPHRASE"
 """A variable, because all users of a computer can read the arguments of a command."""

@@ -23,10 +23,12 @@ import orjson
 from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.api.volume_fields import SELECTED_NODE
+from k8sfromscratch.components.apiserver.decisions.authn import revocation
+from k8sfromscratch.components.etcd.disk.lmdb_backend import CopyFailed, LmdbBackend
+from k8sfromscratch.components.etcd.engine.engine import QUOTA_BYTES
+from k8sfromscratch.components.etcd.mvcc.key_index import Revision
 from k8sfromscratch.components.etcd.restore import NewMember, RestoreFlags, restore
-from k8sfromscratch.core.apiserver.authn import revocation
-from k8sfromscratch.core.etcd.mvcc.key_index import Revision
-from k8sfromscratch.core.etcd.mvcc.types import KeyValue
+from k8sfromscratch.core.protocols.etcd.types import KeyValue
 from k8sfromscratch.machine_tool import workloads
 from k8sfromscratch.machine_tool.nodes import DISRUPTED
 from k8sfromscratch.machine_tool.volumes import PLACEMENT_PLURALS
@@ -34,8 +36,6 @@ from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.model.decisions.local_volumes import build_moved
 from k8sfromscratch.provisioning.model.decisions.revocations import Entries, merge_revocations
 from k8sfromscratch.provisioning.model.decisions.workloads import Workloads, parse_workloads, select_affected
-from k8sfromscratch.storage.disk.lmdb_backend import CopyFailed, LmdbBackend
-from k8sfromscratch.storage.engine.engine import QUOTA_BYTES
 
 LEASES = (
     b"/registry/masterleases/",

@@ -14,15 +14,15 @@ from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.apiserver.services.allocation import Ranges, parse_networks
 from k8sfromscratch.components.apiserver.store.keys import ROOT
 from k8sfromscratch.components.backup.archive import ENCRYPTION, SNAPSHOT
+from k8sfromscratch.components.etcd.disk.lmdb_backend import Identity
+from k8sfromscratch.components.etcd.engine.group import ALONE
+from k8sfromscratch.components.etcd.in_process.durable import DurableStorage
 from k8sfromscratch.components.etcd.restore import NewMember, restore
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp
+from k8sfromscratch.core.protocols.etcd.types import RangeOp
 from k8sfromscratch.provisioning.backups.opening import Backup
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from k8sfromscratch.storage.disk.lmdb_backend import Identity
-from k8sfromscratch.storage.durable import DurableStorage
-from k8sfromscratch.storage.engine.group import ALONE
 from k8sfromscratch.storage.interface import Storage
 
 DEFINITIONS = "apiextensions.k8s.io/customresourcedefinitions"

@@ -17,7 +17,7 @@ from gevent.lock import Semaphore
 
 from k8sfromscratch import DATA_FORMAT
 from k8sfromscratch.component_base.flags import Flags
-from k8sfromscratch.core.kubelet.pressure.thresholds import DEFAULT_HARD
+from k8sfromscratch.components.kubelet.decisions.thresholds import DEFAULT_HARD
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning import system

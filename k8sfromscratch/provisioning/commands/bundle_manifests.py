@@ -7,7 +7,7 @@ from pathlib import Path
 
 from pydantic import ConfigDict
 
-from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.commands import sources
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError

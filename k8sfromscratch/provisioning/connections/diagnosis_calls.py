@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from k8sfromscratch.api.backup_status import parse_status
+from k8sfromscratch.core.backup_status import parse_status
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES
 from k8sfromscratch.provisioning.connections.installation import parse_release
 from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call, checking_answer

@@ -83,7 +83,7 @@ class ApiState:
     volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """Name of a node → the PersistentVolumes that are bound to it, with their claims."""
     revoked: Mapping[str, str] = field(default_factory=dict)
-    """The entries of `core.apiserver.authn.revocation`."""
+    """The entries of `components.apiserver.decisions.authn.revocation`."""
     moves: Mapping[str, dict[str, Any]] = field(default_factory=dict)
     """The result of `machine_tool.volumes.read_moves`."""
     has_disrupted_workloads: bool = False

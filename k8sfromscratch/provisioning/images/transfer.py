@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import IO, Protocol
 
-from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.machine_tool.layout import CTR
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage, Part
 from k8sfromscratch.provisioning.artifacts.oci import add_file

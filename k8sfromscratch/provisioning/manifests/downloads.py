@@ -18,7 +18,7 @@ from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.api.registry import RESOURCES
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed

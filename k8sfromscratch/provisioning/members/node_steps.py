@@ -7,7 +7,7 @@ from dataclasses import replace
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from k8sfromscratch.core.apiserver.authn.revocation import is_covered
+from k8sfromscratch.components.apiserver.decisions.authn.revocation import is_covered
 from k8sfromscratch.provisioning.cluster.deployment import Deployment
 from k8sfromscratch.provisioning.cluster.key_directory import retire_certificate
 from k8sfromscratch.provisioning.cluster.known_machines import write_known_machines

@@ -15,7 +15,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from k8sfromscratch.api.bounded_cache import cached
+from k8sfromscratch.common.bounded_cache import cached
 from k8sfromscratch.provisioning.model.cluster_file import describe_input
 from k8sfromscratch.provisioning.model.sections.section import STORED
 from k8sfromscratch.provisioning.model.settings import ClusterSettings, describe_problem

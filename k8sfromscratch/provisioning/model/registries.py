@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from k8sfromscratch.core.kubelet.images.registry_hosts import DEFAULT, InvalidRegistryHosts, parse_registry_hosts
+from k8sfromscratch.core.images.registry_hosts import DEFAULT, InvalidRegistryHosts, parse_registry_hosts
 from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
 
 HOSTS = "hosts.toml"

@@ -82,7 +82,7 @@ def check_authentication(path: str) -> str:
     if not path:
         return ""
     # Imported here: the expressions' compiler loads slowly, and few clusters have such a file.
-    from k8sfromscratch.core.apiserver.authn.configuration import AuthenticationConfiguration
+    from k8sfromscratch.components.apiserver.decisions.authn.configuration import AuthenticationConfiguration
 
     return _check_file(path, AuthenticationConfiguration)
 
@@ -94,7 +94,7 @@ def check_scheduler(path: str) -> str:
     """
     if not path:
         return ""
-    from k8sfromscratch.core.scheduler.configuration import KubeSchedulerConfiguration
+    from k8sfromscratch.components.scheduler.decisions.configuration import KubeSchedulerConfiguration
 
     return _check_file(path, KubeSchedulerConfiguration)
 

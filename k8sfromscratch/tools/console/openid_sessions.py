@@ -21,9 +21,9 @@ from dataclasses import dataclass, replace
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import RecentCache
 from k8sfromscratch.api.errors import BadRequest, ServiceUnavailable, Unauthorized
 from k8sfromscratch.client.transport import Transport, TransportError
+from k8sfromscratch.common.bounded_cache import RecentCache
 from k8sfromscratch.component_base.clock import Clock, SystemClock
 from k8sfromscratch.tools.console.openid_provider import (
     BegunSignIn,

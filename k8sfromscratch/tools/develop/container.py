@@ -12,8 +12,8 @@ from k8sfromscratch.api import registry
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.client import Client
-from k8sfromscratch.core.kubelet import volumes
-from k8sfromscratch.core.kubelet.containers.environment import Sources, build_environment, expand, find_references
+from k8sfromscratch.components.kubelet.decisions import volumes
+from k8sfromscratch.core.containers.environment import Sources, build_environment, expand, find_references
 from k8sfromscratch.tools.develop.mounted_files import Files
 from k8sfromscratch.tools.develop.session import report
 

@@ -21,7 +21,7 @@ from k8sfromscratch.client import TransportError, retry_on_conflict
 from k8sfromscratch.command_options import parse_port
 from k8sfromscratch.component_base.errors import Fatal
 from k8sfromscratch.component_base.supervision import run_until_first
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.core.network.intercept import agent_objects, diversion
 from k8sfromscratch.core.network.intercept.target import (
     Target,

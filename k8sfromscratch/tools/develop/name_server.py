@@ -10,11 +10,11 @@ import socket
 from pathlib import Path
 
 from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
-from k8sfromscratch.core.dns import message
-from k8sfromscratch.core.dns.forwarding import Upstream
-from k8sfromscratch.core.dns.names import is_below, parse_name
-from k8sfromscratch.core.dns.records import FormatError
-from k8sfromscratch.core.kubelet.containers.names import parse_resolv_conf
+from k8sfromscratch.core.containers.names import parse_resolv_conf
+from k8sfromscratch.core.protocols.dns import message
+from k8sfromscratch.core.protocols.dns.forwarding import Upstream
+from k8sfromscratch.core.protocols.dns.names import is_below, parse_name
+from k8sfromscratch.core.protocols.dns.records import FormatError
 from k8sfromscratch.tools.develop.agent.streams import Tasks, Tcp, dial, listen
 from k8sfromscratch.tools.develop.dns_stream import exchange, read_packet, write_packet
 from k8sfromscratch.tools.develop.session import NAME_TIMEOUT_S, Session

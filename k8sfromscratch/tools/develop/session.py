@@ -6,10 +6,10 @@ import sys
 from collections.abc import Awaitable, Callable, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
-from k8sfromscratch.core.dns import message
-from k8sfromscratch.core.dns.names import parse_name
-from k8sfromscratch.core.dns.records import AAAA, IN, A, FormatError
 from k8sfromscratch.core.network.families import is_ip
+from k8sfromscratch.core.protocols.dns import message
+from k8sfromscratch.core.protocols.dns.names import parse_name
+from k8sfromscratch.core.protocols.dns.records import AAAA, IN, A, FormatError
 from k8sfromscratch.tools.develop.agent.streams import Stream, dial, splice
 from k8sfromscratch.tools.develop.agent.tunnel import VERSION, Channel, Message, Tunnel
 from k8sfromscratch.tools.develop.dns_stream import exchange

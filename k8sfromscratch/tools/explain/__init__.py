@@ -2,8 +2,8 @@
 
     Snapshot (objects, events, time) ──► explain(object) ──► Explanation(cause, remedy, details, nodes)
 
-The functions call the same decisions as the components: the filters and scores of `core.scheduler`, the backends of
-`core.controllers`, the evictions of `core.apiserver.verbs`. They read what only a kubelet or an admission plugin knows from the
+The functions call the same decisions as the components: the filters and scores of `components.scheduler.decisions`, the backends of
+`components.controller_manager.decisions`, the evictions of `components.apiserver.verbs.decisions`. They read what only a kubelet or an admission plugin knows from the
 object's status and events.
 
 | module | question |

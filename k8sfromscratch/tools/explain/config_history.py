@@ -6,14 +6,14 @@ from dataclasses import replace
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CONFIG_MAPS
-from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.workloads.config_history import (
+from k8sfromscratch.components.controller_manager.decisions.workloads.config_history import (
     COPY_FAILED,
     SOURCE_MISSING,
     is_settled,
     read_number,
     read_template,
 )
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.pods.config_copies import Source, read_copies
 from k8sfromscratch.tools.explain.object_history import MISSING, Change, format_briefly
 from k8sfromscratch.tools.explain.types import Explanation, Snapshot, as_sentence

@@ -9,8 +9,8 @@ from datetime import timedelta
 from k8sfromscratch.api.objects import Object, is_deleting
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.times import parse_optional_time
+from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
 from k8sfromscratch.tools.explain.types import Explanation, Snapshot, as_sentence, describe_count
 
 RECENT = timedelta(minutes=10)

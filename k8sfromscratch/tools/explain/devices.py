@@ -6,10 +6,9 @@ import numpy as np
 
 from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.registry import RESOURCE_CLAIM_TEMPLATES
-from k8sfromscratch.core.dra.claims import find_claim_names
-from k8sfromscratch.core.scheduler.algorithm import Refusal
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.device_filters import (
+from k8sfromscratch.components.scheduler.decisions.algorithm import Refusal
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.device_filters import (
     NOT_ALLOCATED,
     NOT_AVAILABLE,
     explain_claims,
@@ -17,7 +16,8 @@ from k8sfromscratch.core.scheduler.device_filters import (
     find_nodes,
     fits_devices,
 )
-from k8sfromscratch.core.scheduler.pod import PodInfo
+from k8sfromscratch.core.dra.claims import find_claim_names
+from k8sfromscratch.core.scheduling.pod import PodInfo
 from k8sfromscratch.tools.explain.types import Snapshot, as_sentence
 
 CREATION_FAILED = "FailedResourceClaimCreation"

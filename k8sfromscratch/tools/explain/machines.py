@@ -5,8 +5,8 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, controller_of, is_deleting, key_of, labels_of, spec_of
 from k8sfromscratch.api.registry import NODES, POD_DISRUPTION_BUDGETS, PODS
 from k8sfromscratch.api.selectors.labels import matches
+from k8sfromscratch.components.apiserver.verbs.decisions.disruption import judge_eviction
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.apiserver.verbs.disruption import judge_eviction
 from k8sfromscratch.tools.explain.types import Explanation, Snapshot, as_sentence, describe_count
 
 

@@ -32,15 +32,15 @@ from k8sfromscratch.api.registry import (
     STORAGE_CLASSES,
     VOLUME_ATTACHMENTS,
 )
+from k8sfromscratch.components.scheduler.decisions import scores
+from k8sfromscratch.components.scheduler.decisions.algorithm import Refusal, diagnose, feasible_rows
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.device_filters import PLUGIN
+from k8sfromscratch.components.scheduler.decisions.filters import TOO_MANY_PODS, find_taint, node_affinity
+from k8sfromscratch.components.scheduler.decisions.topology_spread import find_default_constraints
+from k8sfromscratch.components.scheduler.decisions.volume_filters import explain_missing_claims
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.scheduler import scores
-from k8sfromscratch.core.scheduler.algorithm import Refusal, diagnose, feasible_rows
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.device_filters import PLUGIN
-from k8sfromscratch.core.scheduler.filters import TOO_MANY_PODS, find_taint, node_affinity
-from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
-from k8sfromscratch.core.scheduler.topology_spread import find_default_constraints
-from k8sfromscratch.core.scheduler.volume_filters import explain_missing_claims
+from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
 from k8sfromscratch.tools.explain.devices import describe_device_refusal, explain_missing_claim, suggest_for_devices
 from k8sfromscratch.tools.explain.types import NodeResult, Snapshot
 

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from k8sfromscratch.api.objects import Object, is_deleting, labels_of, spec_of, status_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, PODS, SERVICES
+from k8sfromscratch.components.controller_manager.decisions.services import service_backends
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.services import service_backends
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.core.network.service_endpoints import addresses
 from k8sfromscratch.tools.explain.deletion import explain_deletion

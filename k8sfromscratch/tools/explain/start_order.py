@@ -6,9 +6,8 @@ from dataclasses import dataclass, replace
 from k8sfromscratch.api.objects import Object, controller_of, spec_of
 from k8sfromscratch.api.registry import CRON_JOBS, JOBS, PODS, SERVICES
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.services.service_backends import selects
-from k8sfromscratch.core.controllers.start_order import (
+from k8sfromscratch.components.controller_manager.decisions.services.service_backends import selects
+from k8sfromscratch.components.controller_manager.decisions.start_order import (
     OWNERS,
     Finding,
     Known,
@@ -18,6 +17,7 @@ from k8sfromscratch.core.controllers.start_order import (
     check_need,
     format_cycle,
 )
+from k8sfromscratch.core import objects
 from k8sfromscratch.core.pods.needs import NEEDS, InvalidNeeds, Need, is_waiting, name_target, read_needs
 from k8sfromscratch.tools.explain.types import Explanation, Snapshot, describe_count
 

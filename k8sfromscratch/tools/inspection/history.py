@@ -24,8 +24,12 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client
+from k8sfromscratch.components.controller_manager.decisions.workloads.config_history import (
+    get_revision_resource,
+    is_involved,
+    read_template,
+)
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.workloads.config_history import get_revision_resource, is_involved, read_template
 from k8sfromscratch.core.pods.config_copies import CONFIG_RESOURCES, WORKLOADS, Source, read_copies
 from k8sfromscratch.tools.explain.config_history import format_revisions
 from k8sfromscratch.tools.explain.object_history import compare_versions, find_authors, find_time, format_briefly

@@ -19,11 +19,11 @@ from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.api.errors import BadRequest, Forbidden, Invalid
 from k8sfromscratch.api.objects import Object, annotations_of, metadata_of, spec_of, status_of
 from k8sfromscratch.api.registry import NODES, PODS, RESOURCE_CLAIM_TEMPLATES
+from k8sfromscratch.components.controller_manager.decisions.devices import resource_claims
+from k8sfromscratch.components.controller_manager.decisions.volumes import ephemeral_volume
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.devices import resource_claims
-from k8sfromscratch.core.controllers.plan import Create
-from k8sfromscratch.core.controllers.volumes import ephemeral_volume
 from k8sfromscratch.core.dra.claims import POD_CLAIM_ANNOTATION
+from k8sfromscratch.core.plan import Create
 from k8sfromscratch.tools.explain.placement import Placement, place_pod
 from k8sfromscratch.tools.explain.rejections import explain_rejection
 from k8sfromscratch.tools.explain.types import Snapshot, as_sentence

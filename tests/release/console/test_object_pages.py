@@ -6,7 +6,7 @@ from pathlib import Path
 from playwright.sync_api import Locator, Page, expect
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from tests.release.console.test_page import deployment, take_screenshot
 from tests.support.programs.console_page import TIMEOUT_S, activate, go

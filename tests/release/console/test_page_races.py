@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from playwright.sync_api import Page, Route, expect
 
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from tests.release.console.test_page import DEFINITION, POLL_MS, edit
 from tests.support.programs.console_page import Console, go

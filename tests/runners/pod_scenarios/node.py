@@ -18,9 +18,9 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
 from k8sfromscratch.components.apiserver.embedded import embedded
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
-from k8sfromscratch.storage.local import LocalStorage
 from tests.runners.pod_scenarios.isolation import NODE_IP
 from tests.support.programs.kubelet_files import NODE, TOKENS, write_certificate, write_kubeconfig
 from tests.support.runtimes.busybox_image import make_busybox_layer

@@ -11,7 +11,7 @@ from typing import Any
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import CONFIG_MAPS, PODS
-from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
+from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from tests.runners.pod_scenarios.node import PROBE_PORT, Node, until
 from tests.support.programs.kubelet_files import NODE

@@ -16,7 +16,7 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.pods.spec import TERMINAL_PHASES
-from k8sfromscratch.core.kubelet.lifecycle.container_status import list_container_statuses
+from k8sfromscratch.components.kubelet.pods.decisions.container_status import list_container_statuses
 
 _VARYING = (
     (r"\d{4}-\d\d-\d\dT[\d:]{8}Z", "TIME"),

@@ -2,7 +2,7 @@
 
 import orjson
 
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 
 
 class PodCounter:

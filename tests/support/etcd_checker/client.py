@@ -5,7 +5,7 @@ import time
 from collections.abc import AsyncGenerator
 from typing import Any
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.storage.channel import Channel, RpcError
 from k8sfromscratch.storage.interface import Unavailable

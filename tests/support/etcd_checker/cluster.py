@@ -6,7 +6,7 @@ import sys
 import time
 from pathlib import Path
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.etcd_checker import sandbox
 from tests.support.etcd_checker.client import CLIENT_PORT, PEER_PORT, Client, Refused, Unknown
 from tests.support.etcd_checker.replay import Fault

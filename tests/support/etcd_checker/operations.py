@@ -21,7 +21,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.etcd_checker.history import Operation, Outcome
 from tests.support.etcd_checker.replay import DELETE, Fault, Replay, View, in_range, require, run_branch
 

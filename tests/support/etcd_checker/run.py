@@ -14,7 +14,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.etcd_checker import checks
 from tests.support.etcd_checker.client import Client, Refused, Unknown
 from tests.support.etcd_checker.cluster import MEMBERS, POLL_S, Cluster

@@ -7,7 +7,7 @@ from contextlib import aclosing
 from random import Random
 from typing import Any
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.etcd_checker.client import Client, Refused, Unknown
 from tests.support.etcd_checker.history import (
     Batch,

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache
 from pathlib import Path
 
-from k8sfromscratch.api.backup_status import FILE as BACKUP_STATUS
+from k8sfromscratch.core.backup_status import FILE as BACKUP_STATUS
 from k8sfromscratch.machine_tool.layout import UPLOADS
 from k8sfromscratch.provisioning.operations.files import Steps
 from tests.support.fake_machines.processes import CACHED_MAX

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch import DATA_FORMAT, __version__
+from k8sfromscratch.components.etcd.engine.snapshot import read_revision
 from k8sfromscratch.core.lifecycle.keys import MACHINES, list_encryption_keys
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test
@@ -20,7 +21,6 @@ from k8sfromscratch.provisioning.model.decisions.observations import PodTestPlan
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
 from k8sfromscratch.provisioning.model.decisions.workloads import Readiness
 from k8sfromscratch.provisioning.model.fingerprints import fingerprint_certificates
-from k8sfromscratch.storage.engine.snapshot import read_revision
 
 UNKNOWN = "no-such-name"
 CLOSED_PORT = 9

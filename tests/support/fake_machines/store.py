@@ -10,14 +10,14 @@ from typing import IO, Any
 
 from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.volume_fields import LOCAL_NODE
-from k8sfromscratch.core.etcd.mvcc.types import KeyValue
+from k8sfromscratch.components.etcd.disk.lmdb_backend import LmdbBackend, Meta, read_identity
+from k8sfromscratch.components.etcd.engine.snapshot import write_snapshot
+from k8sfromscratch.core.protocols.etcd.types import KeyValue
 from k8sfromscratch.machine_tool import layout, workloads
 from k8sfromscratch.machine_tool.nodes import CORDONED
 from k8sfromscratch.provisioning.backups.restored_data import RECORD, REVOKED
 from k8sfromscratch.provisioning.model.decisions.topology import EtcdData
 from k8sfromscratch.provisioning.model.decisions.workloads import Record, parse_record
-from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta, read_identity
-from k8sfromscratch.storage.engine.snapshot import write_snapshot
 
 NODES, CONTENT = b"/registry/minions/", b"/registry/configmaps/default/content"
 VOLUMES = b"/registry/persistentvolumes/"

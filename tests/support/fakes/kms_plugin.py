@@ -12,7 +12,7 @@ import grpc.aio
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from k8sfromscratch.core.apiserver.encryption.envelope import messages
+from k8sfromscratch.components.apiserver.encryption.decisions.envelope import messages
 
 
 @dataclass

@@ -12,7 +12,7 @@ from typing import Any
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import find_container, spec_hash
 from k8sfromscratch.api.validation.status.pods import validate_pod
-from k8sfromscratch.core.kubelet.lifecycle.actions import (
+from k8sfromscratch.components.kubelet.pods.decisions.actions import (
     Action,
     CreateSandbox,
     RemoveContainer,
@@ -22,11 +22,11 @@ from k8sfromscratch.core.kubelet.lifecycle.actions import (
     StopContainer,
     StopSandbox,
 )
-from k8sfromscratch.core.kubelet.lifecycle.backoff import CrashBackoff
-from k8sfromscratch.core.kubelet.lifecycle.plan import Plan, Situation, plan
-from k8sfromscratch.core.kubelet.lifecycle.report import Report
-from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Ending, Health, PodRuntime, Sandbox
+from k8sfromscratch.components.kubelet.pods.decisions.backoff import CrashBackoff
+from k8sfromscratch.components.kubelet.pods.decisions.plan import Plan, Situation, plan
+from k8sfromscratch.components.kubelet.pods.decisions.report import Report
+from k8sfromscratch.components.kubelet.pods.decisions.status import build_pod_status
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, Ending, Health, PodRuntime, Sandbox
 
 START = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 

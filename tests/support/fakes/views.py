@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS, find_kind
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.apiserver.authz.view import Delta
+from k8sfromscratch.components.apiserver.decisions.authz.view import Delta
 
 
 class MemoryView:

@@ -21,12 +21,12 @@ from types import TracebackType
 from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
-from k8sfromscratch.core.etcd.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2, Message
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.engine.engine import Engine
-from k8sfromscratch.storage.engine.group import Group, MemberInfo
-from k8sfromscratch.storage.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.engine.engine import Engine
+from k8sfromscratch.components.etcd.engine.group import Group, MemberInfo
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.raft.types import ConfChangeSingle, ConfChangeType, ConfChangeV2, Message
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp
 from k8sfromscratch.storage.interface import StorageError
 
 CLUSTER = 0xC1

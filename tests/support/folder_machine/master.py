@@ -12,7 +12,7 @@ from typing import Any
 from k8sfromscratch.components.backup import etcd_tool
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 from k8sfromscratch.machine_tool import layout
 from tests.support.folder_machine.machine import FolderMachine

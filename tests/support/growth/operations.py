@@ -13,7 +13,7 @@ import k8sfromscratch
 from k8sfromscratch.client import Reply, StreamReply, Transport
 
 PACKAGE = f"{Path(k8sfromscratch.__file__).parent}/"
-CACHE = "api/bounded_cache.py"
+CACHE = "common/bounded_cache.py"
 """The contents of these caches depend on the tests that ran before."""
 STORE = "client/store.py"
 PAUSES = "component_base/long_work.py"

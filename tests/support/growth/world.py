@@ -22,10 +22,13 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.controller_manager.app import run_controllers
 from k8sfromscratch.components.controller_manager.controllers.services import POOLS
+from k8sfromscratch.components.controller_manager.decisions.nodes.node_ipam import Pool
+from k8sfromscratch.components.controller_manager.decisions.nodes.node_lifecycle import Monitoring
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.runner import Runner
 from k8sfromscratch.components.controller_manager.table import CONTROLLERS
 from k8sfromscratch.components.dns.cluster import ClusterCaches
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.flannel import app as flannel
 from k8sfromscratch.components.flannel import policies
 from k8sfromscratch.components.flannel.config import FlannelFlags
@@ -34,13 +37,10 @@ from k8sfromscratch.components.proxy.app import Proxy
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.components.scheduler.loop import Scheduler
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.controllers.nodes.node_ipam import Pool
-from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring
+from k8sfromscratch.core.identity.access import LOOPBACK
 from k8sfromscratch.linux import conntrack
 from k8sfromscratch.linux.command import Result
 from k8sfromscratch.linux.host_routes import Uplink
-from k8sfromscratch.storage.local import LocalStorage
 from tests.support.growth.applications import Application, format_name
 from tests.support.growth.operations import UnmeasuredTransport, is_measured
 

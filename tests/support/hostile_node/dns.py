@@ -16,9 +16,9 @@ from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.dns.config import DnsFlags
+from k8sfromscratch.components.dns.decisions.settings import read_configuration
 from k8sfromscratch.components.dns.server import DnsServer
-from k8sfromscratch.core.dns.records import AAAA, CNAME, IN, OPT, SOA, SRV, TXT, A
-from k8sfromscratch.core.dns.settings import read_configuration
+from k8sfromscratch.core.protocols.dns.records import AAAA, CNAME, IN, OPT, SOA, SRV, TXT, A
 from tests.support.hostile_node.cases import Case, Work, repeat
 from tests.support.hostile_node.pod_answers import reject_logged_errors
 from tests.support.hostile_node.servers import exchange

@@ -12,18 +12,18 @@ import orjson
 from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.components.cri_dockerd.container_logs import ContainerLogs
+from k8sfromscratch.components.kubelet.decisions.logs import LogOptions
 from k8sfromscratch.components.kubelet.log_files import read_log
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.pods.pod_observer import _read_log_end
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
 from k8sfromscratch.components.kubelet.volumes.writable_files import TERMINATION_MESSAGE_BYTES_MAX
 from k8sfromscratch.components.log_collector.app import BATCH_MAX
+from k8sfromscratch.components.log_collector.decisions.formats import build_loki, build_otlp
+from k8sfromscratch.components.log_collector.decisions.records import ContainerLines
 from k8sfromscratch.components.log_collector.files import LogFiles, find_container_logs
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
-from k8sfromscratch.core.kubelet.logs import LogOptions
-from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
-from k8sfromscratch.core.telemetry.log_delivery.records import ContainerLines
 from k8sfromscratch.native_runtime.frames import STDERR, STDOUT
 from k8sfromscratch.native_runtime.log_file import LINE_BYTES_MAX, LogFile
 from tests.support.hostile_node.cases import Case, Work, repeat

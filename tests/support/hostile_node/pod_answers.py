@@ -20,8 +20,8 @@ from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint
 from k8sfromscratch.components.apiserver.nodes.proxy import forward
 from k8sfromscratch.components.controller_manager.http_probe import probe_pod
 from k8sfromscratch.components.kubelet.probes.handlers import HandlerResult, Handlers, Target
-from k8sfromscratch.core.controllers.sla import service, terms
 from k8sfromscratch.core.protocols.streams.remotecommand import STDERR, STDOUT
+from k8sfromscratch.core.sla import service, terms
 from k8sfromscratch.node_interfaces.cri.interface import ExecResult
 from k8sfromscratch.node_interfaces.cri.streaming import collect_output
 from tests.support.hostile_node.cases import ENDLESS_FACTOR, Case, Work, repeat

@@ -10,15 +10,15 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env, LoopClock
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.virtual_time.loop import VirtualLoop
+from k8sfromscratch.components.apiserver.aggregation.decisions.api_services import OWN_SERVICE
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.controller_manager.app import run_controllers
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.types import Settings
+from k8sfromscratch.components.controller_manager.decisions.nodes.node_lifecycle import Monitoring
 from k8sfromscratch.components.controller_manager.options import Options
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.scheduler.app import run_scheduler
-from k8sfromscratch.core.apiserver.aggregation.api_services import OWN_SERVICE
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.controllers.autoscaling.types import Settings
-from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.oracle import metrics
 from tests.support.oracle.play import AUTOSCALER_PERIOD_S, EVICTION_RATE, Player, choose_grace_s, run_beside
 from tests.support.oracle.results import Result

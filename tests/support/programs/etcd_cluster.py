@@ -23,7 +23,7 @@ from typing import IO, Any, Self, TypeVar
 import grpc
 
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_process import CALL_S, ETCDCTL, WITHIN_S
 from tests.support.programs.ports import free_port
 

@@ -10,7 +10,7 @@ from k8sfromscratch.component_base import memory
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd import app
 from k8sfromscratch.components.etcd.config import EtcdFlags
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp
+from k8sfromscratch.core.protocols.etcd.types import RangeOp
 from k8sfromscratch.storage.interface import Unavailable
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.support.programs.ports import free_port

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 NODE = "n1"
 TOKENS = {"node-token": UserInfo(f"system:node:{NODE}", ("system:nodes", "system:authenticated"))}

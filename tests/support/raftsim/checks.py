@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass, field
 
-from k8sfromscratch.core.etcd.mvcc.types import Event
-from k8sfromscratch.core.etcd.raft.node import RawNode, Ready
-from k8sfromscratch.core.etcd.raft.types import Entry, Message, MessageType, Role
+from k8sfromscratch.components.etcd.raft.node import RawNode, Ready
+from k8sfromscratch.components.etcd.raft.types import Entry, Message, MessageType, Role
+from k8sfromscratch.core.protocols.etcd.types import Event
 from tests.support.checks.linearizability import Operation, is_linearizable
 
 

@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from random import Random
 
-from k8sfromscratch.core.etcd.mvcc.errors import MvccError
-from k8sfromscratch.core.etcd.mvcc.types import Event, RangeOp
-from k8sfromscratch.core.etcd.raft.types import ProposalDropped
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.mvcc.errors import MvccError
+from k8sfromscratch.components.etcd.raft.types import ProposalDropped
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.types import Event, RangeOp
 from tests.support.checks.linearizability import Operation
 from tests.support.raftsim.member import Member
 from tests.support.raftsim.world import STORM_UNTIL, World

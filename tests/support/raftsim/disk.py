@@ -3,8 +3,8 @@
 from dataclasses import dataclass, field
 from random import Random
 
-from k8sfromscratch.core.etcd.raft.node import Start
-from k8sfromscratch.core.etcd.raft.types import ConfState, Entry, HardState, Snapshot
+from k8sfromscratch.components.etcd.raft.node import Start
+from k8sfromscratch.components.etcd.raft.types import ConfState, Entry, HardState, Snapshot
 
 
 @dataclass(slots=True)

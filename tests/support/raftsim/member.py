@@ -1,15 +1,15 @@
-"""A simulated member: Raft's core (`RawNode`), a simulated disk, and the real state machine (`storage.engine.state_machine`)."""
+"""A simulated member: Raft's core (`RawNode`), a simulated disk, and the real state machine (`components.etcd.engine.state_machine`)."""
 
 from collections.abc import Callable, Sequence
 from random import Random
 
-from k8sfromscratch.core.etcd.mvcc.errors import MvccError
-from k8sfromscratch.core.etcd.mvcc.store import MvccStore
-from k8sfromscratch.core.etcd.mvcc.types import Event
-from k8sfromscratch.core.etcd.raft.node import RawNode, Ready
-from k8sfromscratch.core.etcd.raft.state import Config
-from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, Role, Snapshot
-from k8sfromscratch.storage.engine.state_machine import Kind, StateMachine, read
+from k8sfromscratch.components.etcd.engine.state_machine import Kind, StateMachine, read
+from k8sfromscratch.components.etcd.mvcc.errors import MvccError
+from k8sfromscratch.components.etcd.mvcc.store import MvccStore
+from k8sfromscratch.components.etcd.raft.node import RawNode, Ready
+from k8sfromscratch.components.etcd.raft.state import Config
+from k8sfromscratch.components.etcd.raft.types import Entry, EntryType, Role, Snapshot
+from k8sfromscratch.core.protocols.etcd.types import Event
 from tests.support.raftsim.checks import Checks
 from tests.support.raftsim.disk import Disk, LogFrame
 

@@ -12,7 +12,7 @@
 from collections.abc import Callable
 from random import Random
 
-from k8sfromscratch.core.etcd.raft.types import (
+from k8sfromscratch.components.etcd.raft.types import (
     ConfChangeRefused,
     ConfChangeSingle,
     ConfChangeTransition,

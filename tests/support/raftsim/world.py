@@ -11,9 +11,9 @@ from collections.abc import Callable, Sequence
 from hashlib import blake2b
 from random import Random
 
-from k8sfromscratch.core.etcd.raft.node import Ready, first_start, joining
-from k8sfromscratch.core.etcd.raft.state import Config
-from k8sfromscratch.core.etcd.raft.types import Entry, Message, MessageType, ProposalDropped
+from k8sfromscratch.components.etcd.raft.node import Ready, first_start, joining
+from k8sfromscratch.components.etcd.raft.state import Config
+from k8sfromscratch.components.etcd.raft.types import Entry, Message, MessageType, ProposalDropped
 from tests.support.raftsim.checks import Checks, require
 from tests.support.raftsim.disk import Disk
 from tests.support.raftsim.member import Member

@@ -16,7 +16,7 @@ from urllib.parse import urlencode
 import aiohttp
 import httpcore
 
-from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp, RangeOp, prefix_end
+from k8sfromscratch.core.protocols.etcd.types import DeleteOp, PutOp, RangeOp, prefix_end
 from k8sfromscratch.storage.interface import Storage
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.support.rights.connections import WITHIN_S, Connections

@@ -42,11 +42,16 @@ from k8sfromscratch.components.apiserver.store import compaction
 from k8sfromscratch.components.controller_manager import app as controller_manager
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
 from k8sfromscratch.components.dns.cluster import ClusterCaches
+from k8sfromscratch.components.dns.decisions.zone import Zone, ZoneSettings
 from k8sfromscratch.components.etcd.config import EtcdFlags
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.flannel import policies
 from k8sfromscratch.components.ingress import controller as ingress
 from k8sfromscratch.components.ingress.config import IngressFlags
+from k8sfromscratch.components.ingress.decisions.ingresses.nginx_config import NginxSettings
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import Routing
 from k8sfromscratch.components.ingress.nginx import Nginx
+from k8sfromscratch.components.kubelet.simulated.decisions.addresses import find_pod_network
 from k8sfromscratch.components.kubelet.simulated.http_api import SimulatedKubelet
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.components.local_volumes.app import run_simulated_provisioner
@@ -55,21 +60,16 @@ from k8sfromscratch.components.proxy.app import Proxy
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.scheduler import app as scheduler
 from k8sfromscratch.components.scheduler.config import SchedulerFlags
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.core.dns.message import Query
-from k8sfromscratch.core.dns.records import SRV, A
-from k8sfromscratch.core.dns.zone import Zone, ZoneSettings
-from k8sfromscratch.core.etcd.mvcc.types import Compare, Op, PutOp, TxnResult
-from k8sfromscratch.core.kubelet.simulation.addresses import find_pod_network
-from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
-from k8sfromscratch.core.network.ingress.routes import Routing
+from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
+from k8sfromscratch.core.protocols.dns.message import Query
+from k8sfromscratch.core.protocols.dns.records import SRV, A
+from k8sfromscratch.core.protocols.etcd.types import Compare, Op, PutOp, TxnResult
 from k8sfromscratch.core.telemetry.metrics.objects import GROUP, VERSIONS
 from k8sfromscratch.embedded.activity import Activity
 from k8sfromscratch.embedded.ports import KubeletPort
 from k8sfromscratch.linux import conntrack
 from k8sfromscratch.linux.command import Result
 from k8sfromscratch.storage.interface import TooLarge
-from k8sfromscratch.storage.local import LocalStorage
 from tests.support.programs.installed import Master
 from tests.support.tenant.meter import Command, Meter
 from tests.support.tenant.namespace import NEIGHBOR, NODE, TENANT

@@ -9,7 +9,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.network.ingress.classes import CONTROLLER_CLASS
 from tests.support.recorded.generated import NAMESPACE, all_objects, load_seeds, path_of, resource_of
 from tests.support.tenant.cases import JSON, MERGE, NAME, Send

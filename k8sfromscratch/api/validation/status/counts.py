@@ -5,8 +5,8 @@ Source: the status validations in pkg/apis/apps/validation.
 
 from k8sfromscratch.api.errors import Cause
 from k8sfromscratch.api.objects import Object, status_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.validation.field import check_not_negative, invalid
+from k8sfromscratch.common.records import record
 
 
 @record

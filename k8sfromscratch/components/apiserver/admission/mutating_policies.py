@@ -3,7 +3,7 @@
     first round     all policies that match the request, sorted by name
     second round    the policies with reinvocationPolicy IfNeeded, if the object has changed after them
 
-`core.apiserver.admission.policies.mutating` evaluates the expressions. After each mutation, the types of the object are checked
+`components.apiserver.admission.decisions.policies.mutating` evaluates the expressions. After each mutation, the types of the object are checked
 and its defaults are set again.
 """
 
@@ -15,14 +15,14 @@ from k8sfromscratch.api.registry import MUTATING_ADMISSION_POLICIES, MUTATING_AD
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.schema.node import SchemaNode
+from k8sfromscratch.components.apiserver.admission.decisions.policies import mutating as mutating_policies
+from k8sfromscratch.components.apiserver.admission.decisions.policies.mutating import MutatingPolicy
+from k8sfromscratch.components.apiserver.admission.decisions.policies.validating import Binding
+from k8sfromscratch.components.apiserver.admission.decisions.webhooks import matching as webhooks
+from k8sfromscratch.components.apiserver.admission.decisions.webhooks.matching import Reinvocation
 from k8sfromscratch.components.apiserver.admission.policy_targets import MissingParams, PolicyTargets
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
-from k8sfromscratch.core.apiserver.admission.policies import mutating as mutating_policies
-from k8sfromscratch.core.apiserver.admission.policies.mutating import MutatingPolicy
-from k8sfromscratch.core.apiserver.admission.policies.validating import Binding
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.admission.webhooks import matching as webhooks
-from k8sfromscratch.core.apiserver.admission.webhooks.matching import Reinvocation
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.cel import CelEvaluationError
 from k8sfromscratch.core.patch.values import copy_object
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Generic, TypeVar
 
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.view import View
 
 T = TypeVar("T")

@@ -1,4 +1,4 @@
-"""Admission: runs the plugins of `core.apiserver.admission`, the policies and the webhooks in their order.
+"""Admission: runs the plugins of `components.apiserver.admission.decisions`, the policies and the webhooks in their order.
 
     mutate     plugins ──► mutating policies ──► mutating webhooks
     validate   plugins ──► policies ──► validating webhooks ──► `last`
@@ -16,10 +16,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 from k8sfromscratch.api import errors
 from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX, run_sized
 from k8sfromscratch.component_base.telemetry.tracing import measure
-from k8sfromscratch.components.apiserver.admission.on_demand import OnDemand
-from k8sfromscratch.components.apiserver.requests.call import Call
-from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.apiserver.admission.chain import (
+from k8sfromscratch.components.apiserver.admission.decisions.chain import (
     MUTATING_ADMISSION_POLICY,
     MUTATING_ADMISSION_WEBHOOK,
     THREAD_SAFE,
@@ -27,7 +24,10 @@ from k8sfromscratch.core.apiserver.admission.chain import (
     VALIDATING_ADMISSION_WEBHOOK,
     Chain,
 )
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.components.apiserver.admission.on_demand import OnDemand
+from k8sfromscratch.components.apiserver.requests.call import Call
+from k8sfromscratch.components.apiserver.store.feed import Feed
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.view import View
 
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ class Admission:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of the plugins of `core.apiserver.admission`."""
+        """The names of the plugins of `components.apiserver.admission.decisions`."""
         return self._chain.names
 
     async def mutate(self, request: AdmissionRequest) -> None:

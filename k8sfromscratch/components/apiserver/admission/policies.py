@@ -1,17 +1,21 @@
 """Applies ValidatingAdmissionPolicies: evaluates the policies that match a request, and rejects it or adds warnings.
 
-`core.apiserver.admission.policies.validating` evaluates the expressions, and `core.apiserver.admission.policies.report` applies the results.
+`components.apiserver.admission.decisions.policies.validating` evaluates the expressions, and `components.apiserver.admission.decisions.policies.report` applies the results.
 """
 
 from k8sfromscratch.api.registry import VALIDATING_ADMISSION_POLICIES, VALIDATING_ADMISSION_POLICY_BINDINGS
 from k8sfromscratch.component_base.long_work import run_sized
+from k8sfromscratch.components.apiserver.admission.decisions.policies import checks as policy_checks
+from k8sfromscratch.components.apiserver.admission.decisions.policies import validating as policies
+from k8sfromscratch.components.apiserver.admission.decisions.policies.report import PolicyReport
+from k8sfromscratch.components.apiserver.admission.decisions.policies.validating import (
+    Binding,
+    ValidatingPolicy,
+    Verdict,
+)
+from k8sfromscratch.components.apiserver.admission.decisions.webhooks import matching as webhooks
 from k8sfromscratch.components.apiserver.admission.policy_targets import MissingParams, PolicyTargets
-from k8sfromscratch.core.apiserver.admission.policies import checks as policy_checks
-from k8sfromscratch.core.apiserver.admission.policies import validating as policies
-from k8sfromscratch.core.apiserver.admission.policies.report import PolicyReport
-from k8sfromscratch.core.apiserver.admission.policies.validating import Binding, ValidatingPolicy, Verdict
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.admission.webhooks import matching as webhooks
+from k8sfromscratch.core.admission.types import AdmissionRequest
 
 
 class AdmissionPolicies:

@@ -9,12 +9,12 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NAMESPACES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.selectors.labels import matches
+from k8sfromscratch.components.apiserver.admission.decisions.policies.validating import Binding, Constraints, Policy
+from k8sfromscratch.components.apiserver.admission.decisions.webhooks import matching as webhooks
 from k8sfromscratch.components.apiserver.admission.versions import Versions
 from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog, Served
 from k8sfromscratch.components.apiserver.store.conversion import convert_version
-from k8sfromscratch.core.apiserver.admission.policies.validating import Binding, Constraints, Policy
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.admission.webhooks import matching as webhooks
+from k8sfromscratch.core.admission.types import AdmissionRequest
 
 
 class MissingParams(Exception):

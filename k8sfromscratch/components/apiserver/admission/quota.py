@@ -20,15 +20,15 @@ from dataclasses import dataclass, field
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.pods.resources import add_amounts
-from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.registry import RESOURCE_QUOTAS
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.long_work import run_sized
+from k8sfromscratch.components.apiserver.admission.decisions.plugins import quota
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Store, Write
-from k8sfromscratch.core.apiserver.admission.plugins import quota
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.quota.amounts import ZERO, Amounts, parse, subtract
 from k8sfromscratch.core.view import View
 

@@ -6,12 +6,16 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.component_base.long_work import call_on_loop, run_sized
+from k8sfromscratch.components.apiserver.admission.decisions.webhooks.review import (
+    ReviewObjects,
+    build_condition_values,
+    read_kind,
+)
+from k8sfromscratch.components.apiserver.decisions.scale import apply_scale, build_scale
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.conversion import convert_to_stored, convert_version
-from k8sfromscratch.core.apiserver.admission.cel.authorizer import Authorize, build_values
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.admission.webhooks.review import ReviewObjects, build_condition_values, read_kind
-from k8sfromscratch.core.apiserver.verbs.scale import apply_scale, build_scale
+from k8sfromscratch.core.admission.authorizer import Authorize, build_values
+from k8sfromscratch.core.admission.types import AdmissionRequest
 
 _SCALE = ("autoscaling/v1", "Scale")
 

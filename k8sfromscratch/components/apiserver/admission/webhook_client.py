@@ -22,9 +22,9 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.urls import urlsplit
+from k8sfromscratch.common.bounded_cache import BoundedCache
 from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver, Unresolved

@@ -3,7 +3,7 @@
     mutate     w1 ─► w2 ─► … ─► (if the object has changed: the plugins again) ─► webhooks with reinvocationPolicy IfNeeded
     validate   w1, w2, … at the same time. The client receives the first denial in their order.
 
-`core.apiserver.admission.webhooks.matching` selects the webhooks, `core.apiserver.admission.webhooks.review` builds the reviews, and `webhook_client`
+`components.apiserver.admission.decisions.webhooks.matching` selects the webhooks, `components.apiserver.admission.decisions.webhooks.review` builds the reviews, and `webhook_client`
 sends them.
 """
 
@@ -17,21 +17,21 @@ from k8sfromscratch.api.objects import Object, metadata_of
 from k8sfromscratch.api.registry import MUTATING_WEBHOOK_CONFIGURATIONS, VALIDATING_WEBHOOK_CONFIGURATIONS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.components.apiserver.admission.versions import Versions
-from k8sfromscratch.components.apiserver.admission.webhook_client import CallFailed, WebhookClient
-from k8sfromscratch.components.apiserver.requests.request_metrics import record_wait
-from k8sfromscratch.components.apiserver.store.catalog import CacheView
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.admission.webhooks import conditions
-from k8sfromscratch.core.apiserver.admission.webhooks import matching as webhooks
-from k8sfromscratch.core.apiserver.admission.webhooks.matching import Reinvocation, Webhook
-from k8sfromscratch.core.apiserver.admission.webhooks.review import (
+from k8sfromscratch.components.apiserver.admission.decisions.webhooks import conditions
+from k8sfromscratch.components.apiserver.admission.decisions.webhooks import matching as webhooks
+from k8sfromscratch.components.apiserver.admission.decisions.webhooks.matching import Reinvocation, Webhook
+from k8sfromscratch.components.apiserver.admission.decisions.webhooks.review import (
     InvalidResponse,
     Verdict,
     build_dry_run_error,
     build_review,
     read_verdict,
 )
+from k8sfromscratch.components.apiserver.admission.versions import Versions
+from k8sfromscratch.components.apiserver.admission.webhook_client import CallFailed, WebhookClient
+from k8sfromscratch.components.apiserver.requests.request_metrics import record_wait
+from k8sfromscratch.components.apiserver.store.catalog import CacheView
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.cel import CelEvaluationError
 from k8sfromscratch.core.patch.json_patch import apply_json_patch
 from k8sfromscratch.core.patch.values import copy_object, is_equal

@@ -25,10 +25,8 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response
 from k8sfromscratch.components.apiserver.aggregation.availability_metrics import AvailabilityMetrics
-from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation, identity_headers
-from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog
-from k8sfromscratch.core.apiserver.aggregation import api_services
-from k8sfromscratch.core.apiserver.aggregation.api_services import (
+from k8sfromscratch.components.apiserver.aggregation.decisions import api_services
+from k8sfromscratch.components.apiserver.aggregation.decisions.api_services import (
     AUTOMANAGED,
     FOR_CRD,
     LOCAL,
@@ -36,7 +34,9 @@ from k8sfromscratch.core.apiserver.aggregation.api_services import (
     PASSED,
     Remote,
 )
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation, identity_headers
+from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog
+from k8sfromscratch.core.identity.access import UserInfo
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.nodes.fetching import Fetched

@@ -17,19 +17,19 @@ from urllib.parse import quote, urlencode
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import ServiceUnavailable
 from k8sfromscratch.api.registry import API_SERVICES, RESOURCES
 from k8sfromscratch.api.shapes import API_RESOURCE_LIST, Required, find_mismatch
+from k8sfromscratch.common.bounded_cache import BoundedCache
 from k8sfromscratch.component_base.http.messages import Handler, Request, Response, Upgrade
 from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles, reloading_client_context
+from k8sfromscratch.components.apiserver.aggregation.decisions.api_services import OWN_SERVICE, Remote, list_remotes
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver, Unresolved
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, filter_headers
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
-from k8sfromscratch.core.apiserver.aggregation.api_services import OWN_SERVICE, Remote, list_remotes
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.nodes.fetching import Fetched

@@ -17,12 +17,12 @@ from prometheus_client import CollectorRegistry, Counter
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.components.apiserver.audit.decisions.policy import CachedPolicy, Policy
 from k8sfromscratch.components.apiserver.audit.log_file import LogFile
 from k8sfromscratch.components.apiserver.audit.record import RequestAudit
 from k8sfromscratch.components.apiserver.audit.webhook import Webhook
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
-from k8sfromscratch.core.apiserver.audit.policy import CachedPolicy, Policy
 from k8sfromscratch.core.configuration import ConfigurationError
 
 log = logging.getLogger(__name__)

@@ -17,6 +17,8 @@ from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
 from k8sfromscratch.component_base.long_work import offload
+from k8sfromscratch.components.apiserver.audit.decisions import event as parts
+from k8sfromscratch.components.apiserver.audit.decisions.policy import CachedPolicy, Outcome, Stage
 from k8sfromscratch.components.apiserver.requests.authorization import build_attributes
 from k8sfromscratch.components.apiserver.requests.inflight import is_long_running
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
@@ -28,9 +30,7 @@ from k8sfromscratch.components.apiserver.requests.negotiation import (
 )
 from k8sfromscratch.components.apiserver.requests.pieces import Pieces
 from k8sfromscratch.components.apiserver.requests.work_size import is_heavy
-from k8sfromscratch.core.apiserver.audit import event as parts
-from k8sfromscratch.core.apiserver.audit.policy import CachedPolicy, Outcome, Stage
-from k8sfromscratch.core.apiserver.authz.types import Decision, UserInfo
+from k8sfromscratch.core.identity.access import Decision, UserInfo
 
 NOBODY = UserInfo("")
 _PATCHES = frozenset(

@@ -1,6 +1,6 @@
 """Creates and updates the default FlowSchemas and PriorityLevelConfigurations at each start.
 
-Objects in `core.apiserver.flowcontrol.defaults` are mandatory or suggested:
+Objects in `components.apiserver.requests.decisions.defaults` are mandatory or suggested:
 
     mandatory    always restored. Users can change only `spec.exempt` of the level `exempt`.
     suggested    restored depending on the annotation apf.kubernetes.io/autoupdate-spec:
@@ -19,7 +19,7 @@ from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.registry import FLOW_SCHEMAS, PRIORITY_LEVEL_CONFIGURATIONS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.components.apiserver.bootstrap.flow_schema_conditions import conditions_with_dangling
-from k8sfromscratch.core.apiserver.flowcontrol.defaults import (
+from k8sfromscratch.components.apiserver.requests.decisions.defaults import (
     MANDATORY_LEVELS,
     MANDATORY_SCHEMAS,
     SUGGESTED_LEVELS,

@@ -18,7 +18,7 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.components.apiserver.bootstrap.policy import AUTOUPDATE, Item
 from k8sfromscratch.components.apiserver.bootstrap.policy_cluster import COMPONENTS, NAMESPACED, PEOPLE, PUBLIC
 from k8sfromscratch.components.apiserver.bootstrap.policy_controllers import CONTROLLERS
-from k8sfromscratch.core.apiserver.authz.rules import Rule, covers
+from k8sfromscratch.components.apiserver.decisions.authz.rules import Rule, covers
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.server import ApiServer

@@ -1,6 +1,6 @@
 """Writes the conditions of CustomResourceDefinitions, and deletes the objects of deleted definitions.
 
-    new definition        sets the conditions NamesAccepted and Established (`core.apiserver.custom.names`)
+    new definition        sets the conditions NamesAccepted and Established (`components.apiserver.decisions.names`)
     deleted definition    sets the condition Terminating, deletes all objects, then removes the finalizer
 
 Each apiserver runs this controller. They do not conflict, because each writes a status only if it differs.
@@ -18,6 +18,9 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.custom.definitions import CustomDefinitions
+from k8sfromscratch.components.apiserver.decisions import names
+from k8sfromscratch.components.apiserver.decisions.condition_types import TERMINATING
+from k8sfromscratch.components.apiserver.decisions.deletion import CUSTOM_CLEANUP, DeleteOptions
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.info import parse
 from k8sfromscratch.components.apiserver.requests.negotiation import Output
@@ -26,10 +29,7 @@ from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Write
 from k8sfromscratch.components.apiserver.store.scope import Scope, WholeStore
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.apiserver.custom import names
-from k8sfromscratch.core.apiserver.custom.condition_types import TERMINATING
-from k8sfromscratch.core.apiserver.verbs.deletion import CUSTOM_CLEANUP, DeleteOptions
+from k8sfromscratch.core.identity.access import LOOPBACK
 
 log = logging.getLogger(__name__)
 

@@ -21,10 +21,10 @@ import orjson
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.components.apiserver.admission.webhook_client import CallFailed, WebhookClient
+from k8sfromscratch.components.apiserver.custom.decisions import conversion
+from k8sfromscratch.components.apiserver.custom.decisions.conversion import BadConversion
+from k8sfromscratch.components.apiserver.decisions.custom_version import CustomVersion
 from k8sfromscratch.components.apiserver.store.entries import Entry, encode, insert_revision
-from k8sfromscratch.core.apiserver.custom import conversion
-from k8sfromscratch.core.apiserver.custom.conversion import BadConversion
-from k8sfromscratch.core.apiserver.custom.version import CustomVersion
 from k8sfromscratch.core.patch.values import copy_object
 
 log = logging.getLogger(__name__)

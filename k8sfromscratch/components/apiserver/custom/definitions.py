@@ -19,18 +19,18 @@ import orjson
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS
+from k8sfromscratch.common.records import record
 from k8sfromscratch.components.apiserver.admission.webhook_client import WebhookClient
+from k8sfromscratch.components.apiserver.decisions.condition_types import ESTABLISHED, TERMINATING
 from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.apiserver.custom.condition_types import ESTABLISHED, TERMINATING
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.custom.conversion import WebhookConversion
-    from k8sfromscratch.core.apiserver.custom.version import CustomVersion
+    from k8sfromscratch.components.apiserver.decisions.custom_version import CustomVersion
 
 log = logging.getLogger(__name__)
 
@@ -99,7 +99,7 @@ class CustomDefinitions:
         if before is not None and (before.spec, before.status) == (spec, status):
             return
         from k8sfromscratch.components.apiserver.custom.conversion import WebhookConversion
-        from k8sfromscratch.core.apiserver.custom.version import (
+        from k8sfromscratch.components.apiserver.decisions.custom_version import (
             build_field_reader,
             is_converted_by_webhook,
             parse_versions,

@@ -16,12 +16,18 @@ import logging
 from dataclasses import dataclass
 from typing import Any
 
-from k8sfromscratch.api.bounded_cache import RecentCache
+from k8sfromscratch.common.bounded_cache import RecentCache
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.apiserver.encryption.decisions.ciphers import SEED_BYTES, Cipher, DecryptionError
+from k8sfromscratch.components.apiserver.encryption.decisions.configuration import Kms
+from k8sfromscratch.components.apiserver.encryption.decisions.envelope import (
+    WrappedKey,
+    find_status_problem,
+    messages,
+    pack,
+    unpack,
+)
 from k8sfromscratch.components.apiserver.encryption.providers import ENCRYPTED
-from k8sfromscratch.core.apiserver.encryption.ciphers import SEED_BYTES, Cipher, DecryptionError
-from k8sfromscratch.core.apiserver.encryption.configuration import Kms
-from k8sfromscratch.core.apiserver.encryption.envelope import WrappedKey, find_status_problem, messages, pack, unpack
 from k8sfromscratch.storage.channel import Channel, RpcError
 from k8sfromscratch.storage.interface import KeyUnavailable, Unavailable
 

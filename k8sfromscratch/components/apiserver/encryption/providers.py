@@ -7,7 +7,7 @@ other values                  `Identity`: not encrypted
 
 from typing import Protocol
 
-from k8sfromscratch.core.apiserver.encryption.ciphers import (
+from k8sfromscratch.components.apiserver.encryption.decisions.ciphers import (
     AesCbc,
     AesGcm,
     Cipher,
@@ -15,7 +15,7 @@ from k8sfromscratch.core.apiserver.encryption.ciphers import (
     RandomBytes,
     SecretBox,
 )
-from k8sfromscratch.core.apiserver.encryption.configuration import Keys, Provider
+from k8sfromscratch.components.apiserver.encryption.decisions.configuration import Keys, Provider
 
 ENCRYPTED = b"k8s:enc:"
 """The prefix of all encrypted values. JSON and upstream's protobuf values never start with it."""

@@ -12,10 +12,10 @@ from pathlib import Path
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.configuration_file import decode_yaml, read_content
 from k8sfromscratch.component_base.supervision import Supervisor
+from k8sfromscratch.components.apiserver.encryption.decisions.configuration import EncryptionConfiguration, Provider
 from k8sfromscratch.components.apiserver.encryption.kms import KmsProvider
 from k8sfromscratch.components.apiserver.encryption.providers import ValueProvider, local_providers
 from k8sfromscratch.components.apiserver.encryption.storage import EncryptedStorage, Rules
-from k8sfromscratch.core.apiserver.encryption.configuration import EncryptionConfiguration, Provider
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.storage.interface import Storage
 

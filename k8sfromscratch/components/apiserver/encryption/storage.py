@@ -13,11 +13,11 @@ from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from k8sfromscratch.components.apiserver.encryption.decisions.ciphers import DecryptionError
+from k8sfromscratch.components.apiserver.encryption.decisions.configuration import find
 from k8sfromscratch.components.apiserver.encryption.directories import BUILT_IN, resource_of
 from k8sfromscratch.components.apiserver.encryption.providers import ENCRYPTED, ValueProvider
-from k8sfromscratch.core.apiserver.encryption.ciphers import DecryptionError
-from k8sfromscratch.core.apiserver.encryption.configuration import find
-from k8sfromscratch.core.etcd.mvcc.types import (
+from k8sfromscratch.core.protocols.etcd.types import (
     Compare,
     DeleteResult,
     Event,

@@ -21,16 +21,21 @@ from typing import TYPE_CHECKING
 from urllib.parse import unquote
 
 from k8sfromscratch.api.errors import Unauthorized
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.components.apiserver.decisions.authn.credentials import (
+    REVOKED,
+    Credential,
+    CredentialCheck,
+    Standing,
+)
+from k8sfromscratch.components.apiserver.decisions.authn.revocation import is_revoked
 from k8sfromscratch.components.apiserver.identity.client_certificates import ClientCertificates, VerifiedCertificate
 from k8sfromscratch.components.apiserver.identity.shared_secrets import authenticate_bootstrap_token, is_bootstrap_token
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken, TokenVerifier
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
-from k8sfromscratch.core.apiserver.authn.credentials import REVOKED, Credential, CredentialCheck, Standing
-from k8sfromscratch.core.apiserver.authn.revocation import is_revoked
-from k8sfromscratch.core.apiserver.authz.types import ANONYMOUS, UserInfo
+from k8sfromscratch.core.identity.access import ANONYMOUS, UserInfo
 from k8sfromscratch.core.protocols.streams.websocket_handshake import BEARER_PROTOCOL
 from k8sfromscratch.core.view import View
 

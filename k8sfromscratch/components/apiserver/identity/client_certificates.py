@@ -13,10 +13,10 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from cryptography.x509.oid import NameOID
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.bounded_cache import BoundedCache
+from k8sfromscratch.common.records import record
 from k8sfromscratch.components.apiserver.identity.certificate_metrics import CertificateExpirations
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 CERTIFICATES_BYTES_MAX = 16 * 1024**2
 """Enough for the certificates of 5,000 nodes while they renew them."""

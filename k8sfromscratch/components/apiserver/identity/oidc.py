@@ -1,6 +1,6 @@
 """Verifies ID tokens of OpenID Connect issuers with the keys that the issuers publish.
 
-    token ─issuer─► discovery document ─► JWKS ─► signature, time, audience ─► `core.apiserver.authn.claims` ─► user
+    token ─issuer─► discovery document ─► JWKS ─► signature, time, audience ─► `components.apiserver.decisions.authn.claims` ─► user
 
 The apiserver reads the keys when the first token arrives. It reads them again if no known key matches a signature,
 because the issuer may have changed its keys.
@@ -18,14 +18,14 @@ import aiohttp
 import jwt
 import orjson
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
+from k8sfromscratch.common.bounded_cache import BoundedCache
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.tls.ca_bundle import CaBundle
+from k8sfromscratch.components.apiserver.decisions.authn.claims import Rejected, user_of
+from k8sfromscratch.components.apiserver.decisions.authn.configuration import JwtAuthenticator
+from k8sfromscratch.components.apiserver.decisions.authn.credentials import REVOKED, CredentialCheck, Standing
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
-from k8sfromscratch.core.apiserver.authn.claims import Rejected, user_of
-from k8sfromscratch.core.apiserver.authn.configuration import JwtAuthenticator
-from k8sfromscratch.core.apiserver.authn.credentials import REVOKED, CredentialCheck, Standing
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 log = logging.getLogger(__name__)
 

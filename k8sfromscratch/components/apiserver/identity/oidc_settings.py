@@ -15,9 +15,12 @@ from k8sfromscratch.component_base.configuration_file import decode_yaml, read_c
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
+from k8sfromscratch.components.apiserver.decisions.authn.configuration import (
+    AuthenticationConfiguration,
+    JwtAuthenticator,
+)
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.oidc import ALGORITHMS, OidcAuthenticator
-from k8sfromscratch.core.apiserver.authn.configuration import AuthenticationConfiguration, JwtAuthenticator
 from k8sfromscratch.core.configuration import ConfigurationError
 
 if TYPE_CHECKING:

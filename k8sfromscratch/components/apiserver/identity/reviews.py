@@ -17,15 +17,15 @@ from k8sfromscratch.api.objects import Object, metadata_of, spec_of
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
+from k8sfromscratch.components.apiserver.decisions.authz.chain import MASTERS_GROUP, Authorizer, AuthorizerChain
+from k8sfromscratch.components.apiserver.decisions.authz.node import find_node_name
+from k8sfromscratch.components.apiserver.decisions.authz.view import CachedView
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
 from k8sfromscratch.components.apiserver.identity.typed_body import read_typed_body
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.call import Call, Route, Verb
-from k8sfromscratch.core.apiserver.authz.chain import MASTERS_GROUP, Authorizer, AuthorizerChain
-from k8sfromscratch.core.apiserver.authz.node import find_node_name
-from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
-from k8sfromscratch.core.apiserver.authz.view import CachedView
+from k8sfromscratch.core.identity.access import Attributes, UserInfo
 
 _AUTHORIZATION = "authorization.k8s.io"
 _AUTHENTICATION = "authentication.k8s.io"

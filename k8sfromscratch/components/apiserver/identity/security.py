@@ -19,10 +19,20 @@ from typing import TYPE_CHECKING
 import orjson
 from cryptography import x509
 
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.certificates import CertificateRequester
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.claim_status import ClaimStatusRights
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.device_selectors import DeviceSelectors
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.escalation import EscalationCheck
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.workload_annotations import (
+    ConfigHistory,
+    StartOrder,
+    StartOrderGate,
+)
+from k8sfromscratch.components.apiserver.decisions.authz.chain import AuthorizerChain
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.client_certificates import ClientCertificates
 from k8sfromscratch.components.apiserver.identity.reviews import Reviews
@@ -33,18 +43,8 @@ from k8sfromscratch.components.apiserver.identity.token_keys import (
 from k8sfromscratch.components.apiserver.identity.token_request import TokenRequests
 from k8sfromscratch.components.apiserver.identity.tokens import TokenIssuer, TokenVerifier, openid_configuration
 from k8sfromscratch.components.apiserver.requests.call import Route, Verb
-from k8sfromscratch.core.apiserver.admission.plugins.certificates import CertificateRequester
-from k8sfromscratch.core.apiserver.admission.plugins.claim_status import ClaimStatusRights
-from k8sfromscratch.core.apiserver.admission.plugins.device_selectors import DeviceSelectors
-from k8sfromscratch.core.apiserver.admission.plugins.escalation import EscalationCheck
-from k8sfromscratch.core.apiserver.admission.plugins.workload_annotations import (
-    ConfigHistory,
-    StartOrder,
-    StartOrderGate,
-)
-from k8sfromscratch.core.apiserver.admission.types import Plugin
-from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.admission.types import Plugin
+from k8sfromscratch.core.identity.access import UserInfo
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.apiserver.identity.authentication_info import AuthenticationInfo

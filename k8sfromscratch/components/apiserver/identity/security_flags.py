@@ -14,6 +14,7 @@ from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
+from k8sfromscratch.components.apiserver.decisions.authz.chain import AuthorizerChain
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.authentication_info import AuthenticationInfo
 from k8sfromscratch.components.apiserver.identity.client_certificates import ClientCertificates
@@ -27,7 +28,6 @@ from k8sfromscratch.components.apiserver.identity.token_keys import (
 )
 from k8sfromscratch.components.apiserver.identity.tokens import TokenIssuer, TokenVerifier
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
-from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
 from k8sfromscratch.core.configuration import ConfigurationError
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from k8sfromscratch.api.objects import is_deleting
 from k8sfromscratch.api.registry import SECRETS
 from k8sfromscratch.components.apiserver.identity.tokens import InvalidToken
 from k8sfromscratch.core import bootstrap_tokens
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.view import View
 
 BOOTSTRAP_GROUP = "system:bootstrappers"

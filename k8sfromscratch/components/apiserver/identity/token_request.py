@@ -23,7 +23,7 @@ from k8sfromscratch.components.apiserver.identity.typed_body import read_typed_b
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.view import View
 
 _AUTHENTICATION = "authentication.k8s.io/v1"

@@ -22,17 +22,17 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.api.registry import NODES, PODS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.common.bounded_cache import BoundedCache
+from k8sfromscratch.common.records import mutable_record, record
 from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.components.apiserver.decisions.authn.credentials import REVOKED, CredentialCheck, Standing
 from k8sfromscratch.components.apiserver.identity.token_keys import SigningKey, VerificationKey
-from k8sfromscratch.core.apiserver.authn.credentials import REVOKED, CredentialCheck, Standing
-from k8sfromscratch.core.apiserver.authz.service_accounts import build_account_groups
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
+from k8sfromscratch.core.identity.service_account_users import build_account_groups
 from k8sfromscratch.core.view import View
 
 RECHECK_S = 10.0

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, TypeVar
 from k8sfromscratch.api.errors import ApiError, InternalError, ServiceUnavailable, not_found
 from k8sfromscratch.api.nodes import node_addresses
 from k8sfromscratch.api.objects import status_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NODES
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.http.sockets import watch_peer
 from k8sfromscratch.component_base.tls.ca_bundle import CaBundle

@@ -4,7 +4,7 @@
     pods/https:web:8443/proxy/        the address of the pod. The default is the first port of a container.
     services/web:http/proxy/          a ready pod of the service. The port is a name or a number.
 
-The proxy adds its own path to absolute links and redirects (`core.apiserver.verbs.html_links`), so that a browser stays with
+The proxy adds its own path to absolute links and redirects (`components.apiserver.decisions.html_links`), so that a browser stays with
 the same pod or service.
 
 It rejects connections that need an upgrade. Clients use exec, attach and port-forward instead.
@@ -27,11 +27,11 @@ from k8sfromscratch.api.registry import NODES, PODS, SERVICES
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.component_base.tls.contexts import client_context
+from k8sfromscratch.components.apiserver.decisions.html_links import proxied_url, rewrite_links
 from k8sfromscratch.components.apiserver.nodes.fetching import fetch_proxied
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint, Kubelets, filter_headers
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.info import split_name
-from k8sfromscratch.core.apiserver.verbs.html_links import proxied_url, rewrite_links
 from k8sfromscratch.core.network import service_endpoints
 from k8sfromscratch.core.network.service_endpoints import is_proxyable, is_simulated
 from k8sfromscratch.core.view import View

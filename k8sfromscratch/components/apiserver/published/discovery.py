@@ -23,12 +23,12 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.subresource_kinds import describe_subresource
 from k8sfromscratch.api.version_order import rank_version
 from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.components.apiserver.aggregation.decisions import api_services
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.accept import parse
 from k8sfromscratch.components.apiserver.requests.negotiation import Output
 from k8sfromscratch.components.apiserver.store.catalog import Catalog, Served
-from k8sfromscratch.core.apiserver.aggregation import api_services
 
 _GROUP_LIST = "APIGroupDiscoveryList"
 _AGGREGATED = f"g=apidiscovery.k8s.io;v=v2;as={_GROUP_LIST}"

@@ -10,8 +10,8 @@ from datetime import timedelta
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.times import format_micro_time
 from k8sfromscratch.component_base.http.messages import Request, Response
+from k8sfromscratch.components.apiserver.requests.decisions.queues import ESTIMATED_S
 from k8sfromscratch.components.apiserver.requests.flow_control import FlowControl
-from k8sfromscratch.core.apiserver.flowcontrol.queues import ESTIMATED_S
 
 _Rows = Iterator[Sequence[object]]
 _NEVER = "0001-01-01T00:00:00Z"

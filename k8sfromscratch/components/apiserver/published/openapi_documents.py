@@ -19,8 +19,8 @@ import orjson
 
 from k8sfromscratch.api.errors import NotAcceptable, NotFound
 from k8sfromscratch.api.openapi import protobuf as openapi_protobuf
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.long_work import offload
 from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation

@@ -15,7 +15,7 @@ from k8sfromscratch.components.apiserver.published.openapi_documents import Open
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.requests.flow_control import FlowControl
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry

@@ -10,15 +10,15 @@ from typing import Protocol
 
 from k8sfromscratch.api.errors import Forbidden, ServiceUnavailable, Unauthorized
 from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.components.apiserver.decisions.authn.credentials import Credential, CredentialCheck
+from k8sfromscratch.components.apiserver.decisions.authz.chain import Authorizer
+from k8sfromscratch.components.apiserver.decisions.authz.errors import build_forbidden
 from k8sfromscratch.components.apiserver.requests.authorization import build_attributes
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.impersonation import find_impersonation
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
-from k8sfromscratch.core.apiserver.authn.credentials import Credential, CredentialCheck
-from k8sfromscratch.core.apiserver.authz.chain import Authorizer
-from k8sfromscratch.core.apiserver.authz.errors import build_forbidden
-from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
+from k8sfromscratch.core.identity.access import Attributes, Decision, UserInfo
 
 _ALLOWED = Decision(True)
 _NEED_CREATE = frozenset({"exec", "attach", "portforward"})

@@ -1,7 +1,7 @@
 """Converts requests to the attributes that authorizers evaluate."""
 
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
-from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
+from k8sfromscratch.core.identity.access import Attributes, UserInfo
 
 
 def build_attributes(user: UserInfo, info: RequestInfo) -> Attributes:

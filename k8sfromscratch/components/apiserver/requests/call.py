@@ -6,15 +6,15 @@ from dataclasses import field
 from typing import ParamSpec, TypeVar
 
 from k8sfromscratch.api.errors import BadRequest, Cause, invalid_options
-from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.schema.decode import FieldValidation
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, Output
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.scope import Scope
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 T = TypeVar("T")
 P = ParamSpec("P")

@@ -7,7 +7,7 @@
 A seat is the right to run a request. Each priority level has a number of seats. Watches and streams are classified, but
 take no seats, because they run for a long time.
 
-`core.apiserver.flowcontrol` makes the decisions. This module reads the configuration objects, lets requests wait and updates the
+`components.apiserver.requests.decisions` makes the decisions. This module reads the configuration objects, lets requests wait and updates the
 metrics. Source: KEP-1040.
 """
 
@@ -15,25 +15,25 @@ import asyncio
 import math
 from collections.abc import Iterable, Mapping
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import read_int64
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import FLOW_SCHEMAS, PRIORITY_LEVEL_CONFIGURATIONS
+from k8sfromscratch.common.bounded_cache import BoundedCache
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.components.apiserver.requests.decisions.classification import FlowSchema, Subject, flow_schemas
+from k8sfromscratch.components.apiserver.requests.decisions.defaults import MANDATORY_LEVELS, MANDATORY_SCHEMAS
+from k8sfromscratch.components.apiserver.requests.decisions.levels import Level, Levels
+from k8sfromscratch.components.apiserver.requests.decisions.queues import Ticket
 from k8sfromscratch.components.apiserver.requests.flow_metrics import FlowMetrics, FlowStats
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.requests.request_metrics import record_wait
 from k8sfromscratch.components.apiserver.requests.terminations import Overloaded
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.entries import Entry
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.apiserver.flowcontrol.classification import FlowSchema, Subject, flow_schemas
-from k8sfromscratch.core.apiserver.flowcontrol.defaults import MANDATORY_LEVELS, MANDATORY_SCHEMAS
-from k8sfromscratch.core.apiserver.flowcontrol.levels import Level, Levels
-from k8sfromscratch.core.apiserver.flowcontrol.queues import Ticket
+from k8sfromscratch.core.identity.access import UserInfo
 
 WAIT_S = 15.0
 """How long a request can wait in a queue: a quarter of the time limit for requests."""

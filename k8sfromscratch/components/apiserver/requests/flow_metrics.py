@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING
 
-from k8sfromscratch.core.apiserver.flowcontrol.levels import UNLIMITED, Levels
+from k8sfromscratch.components.apiserver.requests.decisions.levels import UNLIMITED, Levels
 
 if TYPE_CHECKING:
     from prometheus_client.core import GaugeMetricFamily, Metric

@@ -6,7 +6,7 @@ apiservers (`aggregation.proxy`).
 
 from collections.abc import Mapping
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 
 @record

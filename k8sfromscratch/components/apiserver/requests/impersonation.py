@@ -2,7 +2,7 @@
 
     Impersonate-User: ann      Impersonate-Group: devs      Impersonate-Uid: 42      Impersonate-Extra-Reason: drill
 
-Impersonate-Group and Impersonate-Extra-* can occur several times. Commas do not separate values. `core.apiserver.authz` decides
+Impersonate-Group and Impersonate-Extra-* can occur several times. Commas do not separate values. `components.apiserver.decisions.authz` decides
 whether the user has the permissions. The request then has only the rights of the impersonated user.
 """
 
@@ -11,11 +11,11 @@ from urllib.parse import unquote
 
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.components.apiserver.decisions.authz.errors import build_forbidden
+from k8sfromscratch.components.apiserver.decisions.authz.impersonation import Denial, Impersonation, impersonate
 from k8sfromscratch.components.apiserver.requests.authorization import build_attributes
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
-from k8sfromscratch.core.apiserver.authz.errors import build_forbidden
-from k8sfromscratch.core.apiserver.authz.impersonation import Denial, Impersonation, impersonate
-from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
+from k8sfromscratch.core.identity.access import Attributes, Decision, UserInfo
 
 _PREFIX = "impersonate-"
 _EXTRA = "impersonate-extra-"

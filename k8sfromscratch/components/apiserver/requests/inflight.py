@@ -14,7 +14,7 @@ from k8sfromscratch.components.apiserver.requests.metrics import Metrics
 from k8sfromscratch.components.apiserver.requests.owners import is_part_of_cluster
 from k8sfromscratch.components.apiserver.requests.request_metrics import build_kind
 from k8sfromscratch.components.apiserver.requests.terminations import Overloaded
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 STREAMS_PER_USER_MAX = 5000
 """The largest number of open watches and streams of a user. An operator in a large cluster needs some hundreds."""

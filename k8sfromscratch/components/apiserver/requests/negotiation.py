@@ -13,10 +13,10 @@ from typing import Any, Literal
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.encoding import protobuf_body, protobuf_messages
 from k8sfromscratch.api.errors import BadRequest, NotAcceptable, RequestEntityTooLarge, UnsupportedMediaType
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.bounded_cache import BoundedCache
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests.accept import Clause, parse
 

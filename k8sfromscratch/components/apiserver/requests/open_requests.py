@@ -2,7 +2,7 @@
 
     request ─► its credential ─► group of the requests with this credential ─► one check every CHECK_S
 
-`core.apiserver.authn.credentials` decides what happens to a request. `Response.end` ends a watch normally, and the
+`components.apiserver.decisions.authn.credentials` decides what happens to a request. `Response.end` ends a watch normally, and the
 budget's account closes a connection, or one stream of HTTP/2. The events of a watch do not pass through this module.
 
 The checks read only the caches, so they continue while etcd or an OIDC issuer is away. Requests of users in the same
@@ -18,12 +18,17 @@ from functools import partial
 from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES
 from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
 from k8sfromscratch.component_base.long_work import Pace
+from k8sfromscratch.components.apiserver.decisions.authn.credentials import (
+    Credential,
+    CredentialCheck,
+    Standing,
+    choose_action,
+)
+from k8sfromscratch.components.apiserver.decisions.authn.revocation import read_entries
 from k8sfromscratch.components.apiserver.requests.access import AccessControl, Authenticator
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
-from k8sfromscratch.core.apiserver.authn.credentials import Credential, CredentialCheck, Standing, choose_action
-from k8sfromscratch.core.apiserver.authn.revocation import read_entries
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 log = logging.getLogger(__name__)
 

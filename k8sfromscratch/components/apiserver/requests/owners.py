@@ -5,8 +5,8 @@ from collections.abc import Callable
 from k8sfromscratch.component_base.http.budget import Party
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.component_base.long_work import PRIVILEGED, set_owner
-from k8sfromscratch.core.apiserver.authz.types import ANONYMOUS, LOOPBACK, Attributes, Decision, UserInfo
-from k8sfromscratch.core.apiserver.write_shares import Writer
+from k8sfromscratch.components.apiserver.decisions.write_shares import Writer
+from k8sfromscratch.core.identity.access import ANONYMOUS, LOOPBACK, Attributes, Decision, UserInfo
 
 _CLUSTER = ("system:node:", "system:kube-", "system:serviceaccount:kube-system:")
 """The names of nodes, of the control plane and of add-ons begin with these."""

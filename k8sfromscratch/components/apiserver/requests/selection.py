@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import NAMESPACES, NODES
 from k8sfromscratch.api.selectors import fields, labels
 from k8sfromscratch.api.selectors.field_reader import FieldReader
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.long_work import collect, run_sized
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.entries import Entry

@@ -10,13 +10,13 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.api import columns
-from k8sfromscratch.api.bounded_cache import shrink
 from k8sfromscratch.api.encoding.protobuf_encode import encode_content
 from k8sfromscratch.api.errors import BadRequest, NotAcceptable
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.registry import PODS, STORAGE_CLASSES
 from k8sfromscratch.api.schema.null_fields import with_nulls
+from k8sfromscratch.common.bounded_cache import shrink
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.long_work import map_sized

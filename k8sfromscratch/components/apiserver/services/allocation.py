@@ -9,7 +9,7 @@ objects that users have deleted or changed.
 The addresses come from the ranges of all ServiceCIDRs that are ready. `bootstrap.service_cidr` creates the first one from
 --service-cluster-ip-range.
 
-`core.apiserver.services.needs` defines what a Service needs, and what it keeps after a change.
+`components.apiserver.services.decisions.needs` defines what a Service needs, and what it keeps after a change.
 """
 
 import ipaddress
@@ -20,21 +20,21 @@ import orjson
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object, key_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.apiserver.services.decisions import needs as service_needs
+from k8sfromscratch.components.apiserver.services.decisions.allocation_repair import address_labels
+from k8sfromscratch.components.apiserver.services.decisions.needs import Needs
 from k8sfromscratch.components.apiserver.store import field_labels, keys
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import Catalog
 from k8sfromscratch.components.apiserver.store.entries import encode
 from k8sfromscratch.components.apiserver.store.objects import AllocationChanges, Delete, Write
-from k8sfromscratch.core.apiserver.services import needs as service_needs
-from k8sfromscratch.core.apiserver.services.allocation_repair import address_labels
-from k8sfromscratch.core.apiserver.services.needs import Needs
-from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, PutOp
 from k8sfromscratch.core.patch.values import copy_object
+from k8sfromscratch.core.protocols.etcd.types import Compare, DeleteOp, PutOp
 from k8sfromscratch.core.service_cidrs import Address, Network, has_address, list_open_networks
 
 PORTS_DIRECTORY = "ranges/servicenodeports"
@@ -153,7 +153,7 @@ class Allocations:
 
     def _find_free_address(self, family: str) -> str:
         """Selects an address of any range, or raises InternalError if all are full."""
-        from k8sfromscratch.core.apiserver.services.address_range import propose_addresses
+        from k8sfromscratch.components.apiserver.services.decisions.address_range import propose_addresses
 
         networks = self._list_open_networks(family)
         self._env.rng.shuffle(networks)

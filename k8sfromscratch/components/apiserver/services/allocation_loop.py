@@ -14,16 +14,16 @@ from k8sfromscratch.api.registry import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
 from k8sfromscratch.client import Client, EventRecorder
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.services.allocation import Allocations, build_port_key, build_port_record
-from k8sfromscratch.components.apiserver.store.cache import ResourceCache
-from k8sfromscratch.components.apiserver.store.catalog import Catalog
-from k8sfromscratch.core.apiserver.services.allocation_repair import (
+from k8sfromscratch.components.apiserver.services.decisions.allocation_repair import (
     Problem,
     Release,
     Take,
     find_address_problems,
     find_port_problems,
 )
-from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Op, PutOp
+from k8sfromscratch.components.apiserver.store.cache import ResourceCache
+from k8sfromscratch.components.apiserver.store.catalog import Catalog
+from k8sfromscratch.core.protocols.etcd.types import Compare, DeleteOp, Op, PutOp
 from k8sfromscratch.core.service_cidrs import list_networks
 from k8sfromscratch.storage.interface import Storage, StorageError
 

@@ -21,9 +21,9 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
-from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp, RangeOp, prefix_end
 from k8sfromscratch.core.network.families import name_family
 from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
+from k8sfromscratch.core.protocols.etcd.types import DeleteOp, PutOp, RangeOp, prefix_end
 from k8sfromscratch.storage.interface import LeaseNotFound, Storage, StorageError
 
 log = logging.getLogger(__name__)

@@ -20,8 +20,8 @@ from functools import partial
 from itertools import accumulate
 from weakref import WeakSet
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.selectors.field_reader import FieldReader
+from k8sfromscratch.common.bounded_cache import BoundedCache
 from k8sfromscratch.components.apiserver.store.entries import Entry
 from k8sfromscratch.components.apiserver.store.events import CacheEvent, Cursor, WindowPassed, copy_at_revision
 from k8sfromscratch.components.apiserver.store.listeners import Listener, Listeners, Term

@@ -12,22 +12,22 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, LEASES, PODS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.node import SchemaNode
+from k8sfromscratch.common.bounded_cache import BoundedCache
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.long_work import call_on_loop
+from k8sfromscratch.components.apiserver.decisions.authz.view import Delta
 from k8sfromscratch.components.apiserver.store import field_labels, keys
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.entries import Entry, upgrade_stored
 from k8sfromscratch.components.apiserver.store.events import Cursor, WindowPassed
-from k8sfromscratch.core.apiserver.authz.view import Delta
 
 if TYPE_CHECKING:
-    from k8sfromscratch.core.apiserver.custom.version import CustomVersion
+    from k8sfromscratch.components.apiserver.decisions.custom_version import CustomVersion
 
 LEASES_PAUSE_S = 0.2
 """5,000 nodes renew 500 Leases in each second. Their watchers get these events together, because none is urgent."""
@@ -188,7 +188,7 @@ class Catalog:
 class CacheView:
     """Reads the cached objects for admission plugins and authorizers.
 
-    Implements `core.view.View` and `core.apiserver.authz.view.CachedView`. Threads may call `get` and `list`.
+    Implements `core.view.View` and `components.apiserver.decisions.authz.view.CachedView`. Threads may call `get` and `list`.
     """
 
     def __init__(self, catalog: Catalog) -> None:

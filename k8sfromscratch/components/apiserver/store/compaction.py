@@ -20,7 +20,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from k8sfromscratch.component_base.clock import Clock
-from k8sfromscratch.core.etcd.mvcc.types import Compare, PutOp, RangeOp, RangeResult
+from k8sfromscratch.core.protocols.etcd.types import Compare, PutOp, RangeOp, RangeResult
 from k8sfromscratch.storage.interface import Compacted, Storage, StorageError
 
 log = logging.getLogger(__name__)

@@ -22,10 +22,10 @@ from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.schema.null_fields import drop_nulls, with_nulls
 from k8sfromscratch.api.selectors.field_reader import FieldReader
+from k8sfromscratch.common.result_cache import ResultCache
 
 STORED_DEPTH_MAX = DEPTH_MAX - 14
 """Includes `managedFields`. The other levels are for lists, tables, events of watches and reviews."""

@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.components.apiserver.store.entries import Entry
 
 _ADDED, _MODIFIED, _DELETED = (

@@ -27,13 +27,13 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import field
 
 from k8sfromscratch.api.errors import ServiceUnavailable, Timeout
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.long_work import Pace
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.apiserver.store import keys
 from k8sfromscratch.components.apiserver.store.cache import WINDOW_S, ResourceCache, limit_windows
-from k8sfromscratch.core.etcd.mvcc.types import Event, RangeOp, WatchBatch, prefix_end
+from k8sfromscratch.core.protocols.etcd.types import Event, RangeOp, WatchBatch, prefix_end
 from k8sfromscratch.storage.interface import Compacted, Storage, StorageError
 
 log = logging.getLogger(__name__)

@@ -8,11 +8,11 @@ import asyncio
 import logging
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.heavy_writer import HeavyWriter
 from k8sfromscratch.api.registry import EVENTS
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.apiserver.store.space import Space
+from k8sfromscratch.core.heavy_writer import HeavyWriter
 
 log = logging.getLogger(__name__)
 

@@ -21,17 +21,26 @@ import orjson
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object, is_deleting
-from k8sfromscratch.api.records import mutable_record, record
 from k8sfromscratch.api.registry import EVENTS
+from k8sfromscratch.common.records import mutable_record, record
 from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.component_base.telemetry.tracing import measure
+from k8sfromscratch.components.apiserver.decisions.write_shares import APISERVER, Charge, Writer
 from k8sfromscratch.components.apiserver.store.catalog import Served
 from k8sfromscratch.components.apiserver.store.entries import Entry, encode, encode_new, insert_revision
 from k8sfromscratch.components.apiserver.store.event_leases import EventLeases
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.space import Space, StoreFull
-from k8sfromscratch.core.apiserver.write_shares import APISERVER, Charge, Writer
-from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Op, PutOp, RangeOp, RangeResult, TxnOp, TxnResult
+from k8sfromscratch.core.protocols.etcd.types import (
+    Compare,
+    DeleteOp,
+    Op,
+    PutOp,
+    RangeOp,
+    RangeResult,
+    TxnOp,
+    TxnResult,
+)
 from k8sfromscratch.storage.interface import KeyUnavailable, LeaseNotFound, NoSpace, Storage, TooLarge, Unavailable
 
 _ATTEMPTS_MAX = 50

@@ -17,7 +17,6 @@ from typing import cast
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import (
     ENDPOINT_SLICES,
     NAMESPACES,
@@ -28,7 +27,9 @@ from k8sfromscratch.api.registry import (
     SERVICE_ACCOUNTS,
 )
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.long_work import run_sized
+from k8sfromscratch.components.apiserver.decisions.write_shares import APISERVER, Writer
 from k8sfromscratch.components.apiserver.store.cache import ResourceCache
 from k8sfromscratch.components.apiserver.store.catalog import CacheView, Catalog, Served
 from k8sfromscratch.components.apiserver.store.entries import Entry
@@ -36,8 +37,7 @@ from k8sfromscratch.components.apiserver.store.events import CacheEvent
 from k8sfromscratch.components.apiserver.store.listeners import Listener, Term
 from k8sfromscratch.components.apiserver.store.objects import Change, Outcome, Store, Write
 from k8sfromscratch.components.apiserver.store.snapshot import Item, Snapshot, Source
-from k8sfromscratch.core.apiserver.write_shares import APISERVER, Writer
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp, prefix_end
+from k8sfromscratch.core.protocols.etcd.types import RangeOp, prefix_end
 from k8sfromscratch.storage.interface import Compacted, Storage, StorageError
 
 RELATED: Mapping[tuple[str, str], tuple[Resource, ...]] = {

@@ -1,7 +1,7 @@
 """Admits each write to etcd only if there is room for it, so that no client can cause the alarm NOSPACE.
 
-    Store ─► admit ─► etcd ─► settle          `core.apiserver.write_shares` decides
-    Feed ─► add_change ─► wakes `upkeep`      `core.etcd.space` estimates the size
+    Store ─► admit ─► etcd ─► settle          `components.apiserver.decisions.write_shares` decides
+    Feed ─► add_change ─► wakes `upkeep`      `core.protocols.etcd.space` estimates the size
 
 A write is in flight from `admit` until the feed has received it. From then on, the estimate contains it.
 """
@@ -12,9 +12,9 @@ from contextlib import suppress
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.component_base.clock import Clock
+from k8sfromscratch.components.apiserver.decisions.write_shares import Account, Accounts, Charge, Room, Verdict
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.apiserver.write_shares import Account, Accounts, Charge, Room, Verdict
-from k8sfromscratch.core.etcd.space import CLUSTER_LIMIT, STEP, USERS_LIMIT, Usage
+from k8sfromscratch.core.protocols.etcd.space import CLUSTER_LIMIT, STEP, USERS_LIMIT, Usage
 
 _DELETION_WAIT_S = 20.0
 """How long a deletion waits for a compaction or a defragmentation. A request ends after 60 s."""

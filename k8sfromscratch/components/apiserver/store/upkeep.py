@@ -3,7 +3,7 @@
     measure ─► compact ─► measure ─► defragment one member ─► measure ─► … ─► clear the alarm
 
 A round begins when 1 % of the quota was written, when a write has found no room, and every IDLE_S if other programs can
-write to the store. Most rounds only measure. `core.etcd.space` makes the decisions. `compaction` deletes history by age.
+write to the store. Most rounds only measure. `core.protocols.etcd.space` makes the decisions. `compaction` deletes history by age.
 
 All apiservers run rounds. They use no lock, because etcd cannot store one while it has the alarm. A second compaction of
 the same revision has no effect, and all apiservers defragment the members in the same order.
@@ -17,7 +17,7 @@ from k8sfromscratch.api.errors import Timeout
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.space import Space
-from k8sfromscratch.core.etcd.space import StoreSize, can_clear_alarm, select_fragmented
+from k8sfromscratch.core.protocols.etcd.space import StoreSize, can_clear_alarm, select_fragmented
 from k8sfromscratch.storage.interface import Compacted, Maintenance, StorageError, Unavailable
 
 log = logging.getLogger(__name__)

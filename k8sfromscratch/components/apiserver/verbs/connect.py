@@ -22,7 +22,7 @@ from k8sfromscratch.components.apiserver.nodes.messages import LOG_PROTOCOLS, se
 from k8sfromscratch.components.apiserver.nodes.proxy import Proxy
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.protocols.streams import remotecommand
 from k8sfromscratch.core.protocols.streams.websocket_handshake import select_protocol
 

@@ -15,6 +15,8 @@ from k8sfromscratch.api.subresource_kinds import RETURNS_DELETED
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
+from k8sfromscratch.components.apiserver.decisions import deletion
+from k8sfromscratch.components.apiserver.decisions.deletion import DeleteOptions
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import decode_body
@@ -25,9 +27,7 @@ from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, W
 from k8sfromscratch.components.apiserver.store.snapshot import Snapshot
 from k8sfromscratch.components.apiserver.store.space import StoreFull
 from k8sfromscratch.components.apiserver.verbs.reads import Reads, list_from_cache, parse_integer
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.verbs import deletion
-from k8sfromscratch.core.apiserver.verbs.deletion import DeleteOptions
+from k8sfromscratch.core.admission.types import AdmissionRequest
 
 COLLECTION_WORKERS = 16
 """The number of objects of a collection that are deleted at the same time. More would delay other writes."""

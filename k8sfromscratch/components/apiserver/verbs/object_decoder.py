@@ -54,8 +54,8 @@ def _find_definition_faults(call: Call, obj: Object, old: Object | None) -> list
     if call.served.stored != CUSTOM_RESOURCE_DEFINITIONS:
         return []
     from k8sfromscratch.api.custom_resources.definition import validate_definition, validate_stored_versions
-    from k8sfromscratch.core.apiserver.custom.rule_costs import find_cost_faults
-    from k8sfromscratch.core.apiserver.custom.rules import find_definition_faults
+    from k8sfromscratch.components.apiserver.custom.decisions.rule_costs import find_cost_faults
+    from k8sfromscratch.components.apiserver.decisions.rules import find_definition_faults
 
     if call.info.subresource:
         return validate_stored_versions(obj)

@@ -4,7 +4,7 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.components.apiserver.requests.call import Call
-from k8sfromscratch.core.apiserver.verbs.updates import VERSION_REQUIRED
+from k8sfromscratch.components.apiserver.verbs.decisions.updates import VERSION_REQUIRED
 
 
 def check_identity(call: Call, obj: Object, old: Object) -> None:

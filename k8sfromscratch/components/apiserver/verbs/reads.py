@@ -19,10 +19,10 @@ from functools import partial
 import orjson
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.bounded_cache import shrink
 from k8sfromscratch.api.encoding.protobuf_encode import encode_envelope
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import read_int64
+from k8sfromscratch.common.bounded_cache import shrink
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.long_work import map_sized, run_sized
 from k8sfromscratch.components.apiserver.requests import responses

@@ -9,8 +9,8 @@ packages: tokens, access reviews, exec.
 from collections.abc import Mapping
 
 from k8sfromscratch.api import errors
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.common.records import record
 from k8sfromscratch.components.apiserver.requests.call import Route, Verb
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.verbs.component_statuses import ComponentStatuses

@@ -1,7 +1,7 @@
 """Sets the fields that the apiserver controls, such as the initial status and the generation.
 
 Also restores fields that a request cannot change. Three small tables define the behavior of most kinds. A few kinds
-(pods, namespaces, …) have their own functions in `_ON_CREATE` and `_ON_UPDATE`. `core.apiserver.services.needs` defines which
+(pods, namespaces, …) have their own functions in `_ON_CREATE` and `_ON_UPDATE`. `components.apiserver.services.decisions.needs` defines which
 allocations a Service keeps.
 
 Source: the strategy.go of each kind in pkg/registry.
@@ -16,12 +16,12 @@ from k8sfromscratch.api.pods.label_keys import apply_label_keys
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.decode import find_schema
+from k8sfromscratch.components.apiserver.services.decisions.needs import keep_allocated
 from k8sfromscratch.components.apiserver.verbs.generation import (
     COUNTS_GENERATION,
     count_generation,
     count_template_generation,
 )
-from k8sfromscratch.core.apiserver.services.needs import keep_allocated
 from k8sfromscratch.core.patch.values import copy_object
 
 _INITIAL_STATUS: dict[str, Object] = {

@@ -16,6 +16,8 @@ from k8sfromscratch.api.validation.metadata import validate_labels
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
+from k8sfromscratch.components.apiserver.decisions.scale import apply_scale, build_scale
+from k8sfromscratch.components.apiserver.decisions.scale_paths import ScalePaths
 from k8sfromscratch.components.apiserver.requests import negotiation, responses
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.transforms import Transformer, check_form
@@ -24,15 +26,18 @@ from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.keys import object_key
 from k8sfromscratch.components.apiserver.store.objects import Delete, Write
 from k8sfromscratch.components.apiserver.verbs import patches
+from k8sfromscratch.components.apiserver.verbs.decisions.disruption import (
+    Verdict,
+    is_ending,
+    judge_eviction,
+    record_disruption,
+)
 from k8sfromscratch.components.apiserver.verbs.deletes import Deletes, parse_body_options
 from k8sfromscratch.components.apiserver.verbs.object_decoder import SCALE, ObjectDecoder
 from k8sfromscratch.components.apiserver.verbs.ownership import check_options
 from k8sfromscratch.components.apiserver.verbs.preconditions import check_namespace
 from k8sfromscratch.components.apiserver.verbs.writes import Writes
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.custom.scale_paths import ScalePaths
-from k8sfromscratch.core.apiserver.verbs.disruption import Verdict, is_ending, judge_eviction, record_disruption
-from k8sfromscratch.core.apiserver.verbs.scale import apply_scale, build_scale
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.patch.values import copy_object
 
 _EVICTION_ATTEMPTS = 5

@@ -19,7 +19,12 @@ from k8sfromscratch.api.registry import LIMIT_RANGES, NAMESPACES, PODS, SERVICE_
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.serviceaccount import (
+    DEFAULT_ACCOUNT,
+    ServiceAccount,
+)
 from k8sfromscratch.components.apiserver.admission.phases import Admission, build_options
+from k8sfromscratch.components.apiserver.decisions import deletion
 from k8sfromscratch.components.apiserver.requests import negotiation
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.names import generate_name
@@ -30,6 +35,7 @@ from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.apiserver.store.objects import Delete, Outcome, Write
 from k8sfromscratch.components.apiserver.store.scope import Scope
 from k8sfromscratch.components.apiserver.verbs import strategies
+from k8sfromscratch.components.apiserver.verbs.decisions.updates import CREATED_BY_UPDATE
 from k8sfromscratch.components.apiserver.verbs.generation import count_generation
 from k8sfromscratch.components.apiserver.verbs.object_decoder import ObjectDecoder
 from k8sfromscratch.components.apiserver.verbs.ownership import (
@@ -42,10 +48,7 @@ from k8sfromscratch.components.apiserver.verbs.ownership import (
 from k8sfromscratch.components.apiserver.verbs.patches import APPLY_PATCH, build_patcher
 from k8sfromscratch.components.apiserver.verbs.preconditions import check_identity, check_name, check_uid
 from k8sfromscratch.components.apiserver.verbs.reads import Reads
-from k8sfromscratch.core.apiserver.admission.plugins.serviceaccount import DEFAULT_ACCOUNT, ServiceAccount
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.verbs import deletion
-from k8sfromscratch.core.apiserver.verbs.updates import CREATED_BY_UPDATE
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.patch.values import copy_object
 
 _GENERATE_ATTEMPTS = 8

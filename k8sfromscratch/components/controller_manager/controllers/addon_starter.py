@@ -8,7 +8,6 @@ from datetime import datetime
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.on_demand import is_waiting
 from k8sfromscratch.api.registry import (
     CUSTOM_RESOURCE_DEFINITIONS,
     DAEMON_SETS,
@@ -20,10 +19,11 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, index_if, own_key
+from k8sfromscratch.components.controller_manager.decisions import addon_starter
 from k8sfromscratch.components.controller_manager.watches_on_demand import ANY, WatchesOnDemand
-from k8sfromscratch.core.controllers import addon_starter
-from k8sfromscratch.core.controllers.plan import NOTHING, Plan
-from k8sfromscratch.core.network.gateway.references import GATEWAY_CLASSES, GATEWAYS
+from k8sfromscratch.core.network.ingress.references import GATEWAY_CLASSES, GATEWAYS
+from k8sfromscratch.core.on_demand import is_waiting
+from k8sfromscratch.core.plan import NOTHING, Plan
 
 INGRESS_CONTROLLER, PROVISIONER = "kube-system/ingress-nginx-controller", "kube-system/local-path-provisioner"
 

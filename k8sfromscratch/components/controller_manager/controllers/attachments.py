@@ -1,4 +1,4 @@
-"""The attach/detach controller. `core.controllers.volumes.attach_detach` describes its decisions."""
+"""The attach/detach controller. `components.controller_manager.decisions.volumes.attach_detach` describes its decisions."""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -23,10 +23,10 @@ from k8sfromscratch.components.controller_manager.controller import (
     Trigger,
     index_by,
 )
+from k8sfromscratch.components.controller_manager.decisions.volumes import attach_detach
+from k8sfromscratch.components.controller_manager.decisions.volumes.attach_detach import NodeVolumes, WantedVolume
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Plan
-from k8sfromscratch.core.controllers.volumes import attach_detach
-from k8sfromscratch.core.controllers.volumes.attach_detach import NodeVolumes, WantedVolume
+from k8sfromscratch.core.plan import Plan
 from k8sfromscratch.core.volumes import csi
 
 

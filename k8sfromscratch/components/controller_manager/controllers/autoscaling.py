@@ -13,13 +13,13 @@ from k8sfromscratch.api.selectors.indexes import SelectorIndex
 from k8sfromscratch.client import TransportError
 from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, find_labeled
+from k8sfromscratch.components.controller_manager.decisions.autoscaling import horizontal
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.behavior import History
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.horizontal import Target
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
 from k8sfromscratch.components.controller_manager.metric_reader import read_metrics
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.autoscaling import horizontal
-from k8sfromscratch.core.controllers.autoscaling.behavior import History
-from k8sfromscratch.core.controllers.autoscaling.horizontal import Target
-from k8sfromscratch.core.controllers.plan import NOTHING, Plan, Step
+from k8sfromscratch.core.plan import NOTHING, Plan, Step
 
 USAGE_BYTES = 80
 """The size of a container's usage in an answer. Each metric reads that of all containers."""

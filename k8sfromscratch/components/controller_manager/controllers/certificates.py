@@ -8,9 +8,9 @@ from k8sfromscratch.api.objects import Object, spec_of, status_of
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS, POD_CERTIFICATE_REQUESTS, SUBJECT_ACCESS_REVIEWS
 from k8sfromscratch.component_base.tls.pki import PkiError
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
-from k8sfromscratch.core.controllers.identity import certificates
-from k8sfromscratch.core.controllers.identity.certificates import Permission
-from k8sfromscratch.core.controllers.plan import NOTHING, Plan
+from k8sfromscratch.core.identity import certificates
+from k8sfromscratch.core.identity.certificates import Permission
+from k8sfromscratch.core.plan import NOTHING, Plan
 
 _RECHECK_S = 60.0
 """Interval at which a kubelet's request without permission is checked again, since the role may be bound later."""

@@ -15,11 +15,11 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.selectors.labels import format_selector
 from k8sfromscratch.client import Client
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger
+from k8sfromscratch.components.controller_manager.decisions.workloads import config_history
+from k8sfromscratch.components.controller_manager.decisions.workloads.config_history import is_involved, read_template
 from k8sfromscratch.components.controller_manager.watches_on_demand import WatchesOnDemand, keep_identity
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import NOTHING, Plan
-from k8sfromscratch.core.controllers.workloads import config_history
-from k8sfromscratch.core.controllers.workloads.config_history import is_involved, read_template
+from k8sfromscratch.core.plan import NOTHING, Plan
 from k8sfromscratch.core.pods.config_copies import (
     CONFIG_RESOURCES,
     COPIES,

@@ -25,11 +25,11 @@ from k8sfromscratch.components.controller_manager.controller import (
     find_labeled,
     own_key,
 )
+from k8sfromscratch.components.controller_manager.decisions.workloads import disruption
+from k8sfromscratch.components.controller_manager.decisions.workloads.disruption import Scales
 from k8sfromscratch.components.controller_manager.discovery import find_by_kind
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Plan
-from k8sfromscratch.core.controllers.workloads import disruption
-from k8sfromscratch.core.controllers.workloads.disruption import Scales
+from k8sfromscratch.core.plan import Plan
 
 # Kinds with `spec.replicas`.
 _OWNERS = (REPLICATION_CONTROLLERS, REPLICA_SETS, STATEFUL_SETS, DEPLOYMENTS)

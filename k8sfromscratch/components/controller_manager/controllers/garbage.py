@@ -24,11 +24,17 @@ from k8sfromscratch.api.shapes import OWNERSHIP, find_mismatch
 from k8sfromscratch.client import Informer, TransportError
 from k8sfromscratch.component_base.supervision import Supervisor
 from k8sfromscratch.components.controller_manager.controller import Context, Controller
+from k8sfromscratch.components.controller_manager.decisions import garbage_collector
+from k8sfromscratch.components.controller_manager.decisions.garbage_collector import OwnerState
+from k8sfromscratch.components.controller_manager.decisions.garbage_graph import (
+    Graph,
+    Node,
+    group_kind_of,
+    identity_of,
+    node_of,
+)
 from k8sfromscratch.components.controller_manager.discovery import discover
-from k8sfromscratch.core.controllers import garbage_collector
-from k8sfromscratch.core.controllers.garbage_collector import OwnerState
-from k8sfromscratch.core.controllers.garbage_graph import Graph, Node, group_kind_of, identity_of, node_of
-from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.plan import Plan
 
 log = logging.getLogger(__name__)
 

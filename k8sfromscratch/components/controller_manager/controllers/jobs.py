@@ -18,10 +18,10 @@ from k8sfromscratch.components.controller_manager.controller import (
     dependent_keys,
     own_key,
 )
+from k8sfromscratch.components.controller_manager.decisions.jobs import cronjob, job, job_pods, ttl_after_finished
+from k8sfromscratch.components.controller_manager.decisions.jobs.job_backoff import Streak, update_streak
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.jobs import cronjob, job, job_pods, ttl_after_finished
-from k8sfromscratch.core.controllers.jobs.job_backoff import Streak, update_streak
-from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.plan import Plan
 
 
 def ttl_after_finished_controller(context: Context) -> Controller:

@@ -7,9 +7,9 @@ from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, STORAGE_VERSION_MIGRATIONS
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, index_by
+from k8sfromscratch.components.controller_manager.decisions import storage_version_migration as migrating
 from k8sfromscratch.components.controller_manager.discovery import discover
-from k8sfromscratch.core.controllers import storage_version_migration as migrating
-from k8sfromscratch.core.controllers.plan import NOTHING, Plan
+from k8sfromscratch.core.plan import NOTHING, Plan
 
 
 def storage_version_migrator_controller(context: Context) -> Controller:

@@ -11,12 +11,12 @@ from k8sfromscratch.api.registry import CONFIG_MAPS, NAMESPACES, SERVICE_ACCOUNT
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import TransportError
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, KeysOf, Trigger, own_key
+from k8sfromscratch.components.controller_manager.decisions import namespace
+from k8sfromscratch.components.controller_manager.decisions.namespace import Content
 from k8sfromscratch.components.controller_manager.discovery import discover
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers import namespace
-from k8sfromscratch.core.controllers.identity import serviceaccount
-from k8sfromscratch.core.controllers.namespace import Content
-from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.identity import serviceaccount
+from k8sfromscratch.core.plan import Plan
 
 PARALLEL_LISTS_MAX = 10
 """Maximum number of concurrent list requests for one namespace."""

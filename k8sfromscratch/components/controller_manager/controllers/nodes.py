@@ -19,10 +19,17 @@ from k8sfromscratch.components.controller_manager.controller import (
     index_if,
     own_key,
 )
+from k8sfromscratch.components.controller_manager.decisions.nodes import (
+    node_ipam,
+    node_lifecycle,
+    node_ttl,
+    pod_gc,
+    taint_eviction,
+    taints,
+)
 from k8sfromscratch.components.controller_manager.metrics import BackupMetrics
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.nodes import node_ipam, node_lifecycle, node_ttl, pod_gc, taint_eviction, taints
-from k8sfromscratch.core.controllers.plan import Emit, Plan
+from k8sfromscratch.core.plan import Emit, Plan
 
 log = logging.getLogger(__name__)
 

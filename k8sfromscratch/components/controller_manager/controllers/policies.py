@@ -12,7 +12,7 @@ from k8sfromscratch.api.schema.node import SchemaNode
 from k8sfromscratch.client import Client
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, own_key
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import NOTHING, Patch, Plan
+from k8sfromscratch.core.plan import NOTHING, Patch, Plan
 
 if TYPE_CHECKING:
     from k8sfromscratch.core.cel import CelType
@@ -40,7 +40,7 @@ def policy_status_controller(context: Context) -> Controller:
 
 async def _find_warnings(client: Client, policy: Object) -> list[Object]:
     # Most clusters have no policies, and CEL takes time and memory to load.
-    from k8sfromscratch.core.apiserver.admission.policies import type_checking
+    from k8sfromscratch.core.admission import type_checking
     from k8sfromscratch.core.cel import DYN
     from k8sfromscratch.core.cel.openapi import convert_node
 

@@ -18,10 +18,10 @@ from k8sfromscratch.components.controller_manager.controller import (
     count_in_namespace,
     own_key,
 )
+from k8sfromscratch.components.controller_manager.decisions import resource_quota
 from k8sfromscratch.components.controller_manager.discovery import discover
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers import resource_quota
-from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.plan import Plan
 from k8sfromscratch.core.quota.usage import PodUsages
 
 _BUILT_IN = {resource.group_resource: resource for resource in RESOURCES}

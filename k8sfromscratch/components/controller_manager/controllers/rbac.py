@@ -8,9 +8,9 @@ from k8sfromscratch.api.registry import CLUSTER_ROLES
 from k8sfromscratch.api.selectors.labels import parse_object
 from k8sfromscratch.client.selecting import Selecting
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, find_labeled, own_key
+from k8sfromscratch.components.controller_manager.decisions.identity import clusterrole_aggregation
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.identity import clusterrole_aggregation
-from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.plan import Plan
 
 
 def clusterrole_aggregation_controller(context: Context) -> Controller:

@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 from datetime import datetime
 
-from k8sfromscratch.api.bounded_cache import RecentCache
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object, controller_of, key_of, spec_of, status_of
 from k8sfromscratch.api.registry import PODS, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS
+from k8sfromscratch.common.bounded_cache import RecentCache
 from k8sfromscratch.components.controller_manager.controller import (
     BY_CONTROLLER,
     BY_RESOURCE_CLAIM,
@@ -15,11 +15,11 @@ from k8sfromscratch.components.controller_manager.controller import (
     Trigger,
     of_template,
 )
+from k8sfromscratch.components.controller_manager.decisions.devices import resource_claims
 from k8sfromscratch.components.controller_manager.metrics import ClaimMetrics
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.devices import resource_claims
-from k8sfromscratch.core.controllers.plan import Plan
 from k8sfromscratch.core.dra.claims import find_claim_names, is_pod_done, list_created_claims, uses_claims
+from k8sfromscratch.core.plan import Plan
 
 DELETED_MAX = 500
 """Maximum number of deleted pods that the controller remembers. For other missing pods, it asks the apiserver."""

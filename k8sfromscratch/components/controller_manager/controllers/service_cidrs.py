@@ -6,8 +6,8 @@ from datetime import datetime
 from k8sfromscratch.api.objects import Object, is_deleting, key_of
 from k8sfromscratch.api.registry import IP_ADDRESSES, SERVICE_CIDRS
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, index_if, own_key
-from k8sfromscratch.core.controllers.plan import Plan
-from k8sfromscratch.core.controllers.services import service_cidr
+from k8sfromscratch.components.controller_manager.decisions.services import service_cidr
+from k8sfromscratch.core.plan import Plan
 
 
 def service_cidr_controller(context: Context) -> Controller:

@@ -29,17 +29,17 @@ from k8sfromscratch.components.controller_manager.controller import (
     find_labeled,
     index_by,
 )
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.pod_usage import read_requests_m
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.samples import read_resource_samples
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.types import MetricUnavailable
+from k8sfromscratch.components.controller_manager.decisions.sla.assessment import Assessment, assess, with_cpu
+from k8sfromscratch.components.controller_manager.decisions.sla.decision import Decision, Nothing, Scale, decide
+from k8sfromscratch.components.controller_manager.decisions.sla.plan import build_plan
 from k8sfromscratch.components.controller_manager.metric_reader import read_metric
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.autoscaling.pod_usage import read_requests_m
-from k8sfromscratch.core.controllers.autoscaling.samples import read_resource_samples
-from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable
-from k8sfromscratch.core.controllers.plan import NOTHING, Plan
-from k8sfromscratch.core.controllers.sla.assessment import Assessment, assess, with_cpu
-from k8sfromscratch.core.controllers.sla.decision import Decision, Nothing, Scale, decide
-from k8sfromscratch.core.controllers.sla.measurements import Result
-from k8sfromscratch.core.controllers.sla.plan import build_plan
-from k8sfromscratch.core.controllers.sla.service import (
+from k8sfromscratch.core.plan import NOTHING, Plan
+from k8sfromscratch.core.sla.measurements import Result
+from k8sfromscratch.core.sla.service import (
     PortUnknown,
     Service,
     Target,
@@ -49,7 +49,7 @@ from k8sfromscratch.core.controllers.sla.service import (
     is_serving,
     list_targets,
 )
-from k8sfromscratch.core.controllers.sla.terms import SERVICE_SLAS, Terms, read_terms
+from k8sfromscratch.core.sla.terms import SERVICE_SLAS, Terms, read_terms
 
 log = logging.getLogger(__name__)
 

@@ -25,18 +25,18 @@ from k8sfromscratch.components.controller_manager.controller import (
     index_if,
     own_key,
 )
-from k8sfromscratch.core import objects
-from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.controllers.plan import Plan
-from k8sfromscratch.core.controllers.services import (
+from k8sfromscratch.components.controller_manager.decisions.services import (
     endpoints,
     endpointslice,
     endpointslice_mirroring,
     service_lb,
     zone_hints,
 )
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.network.load_balancers.addresses import addresses_of
 from k8sfromscratch.core.network.service_endpoints import service_name_of
+from k8sfromscratch.core.plan import Plan
 
 if TYPE_CHECKING:
     from k8sfromscratch.core.network.load_balancers.address_pools import AddressPool

@@ -10,11 +10,11 @@ from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, ENDPOINT_SL
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client.resources import Resources
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, InNamespace, Trigger
+from k8sfromscratch.components.controller_manager.decisions import start_order
 from k8sfromscratch.components.controller_manager.watches_on_demand import WatchesOnDemand, keep_identity
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers import start_order
-from k8sfromscratch.core.controllers.plan import Emit, Plan
 from k8sfromscratch.core.network.service_endpoints import service_name_of
+from k8sfromscratch.core.plan import Emit, Plan
 from k8sfromscratch.core.pods.needs import Need, is_waiting
 
 WAITING = "waiting"

@@ -19,10 +19,15 @@ from k8sfromscratch.components.controller_manager.controller import (
     index_if,
     own_key,
 )
+from k8sfromscratch.components.controller_manager.decisions.volumes import (
+    claim_binder,
+    ephemeral_volume,
+    volume_binder,
+    volume_expander,
+)
+from k8sfromscratch.components.controller_manager.decisions.volumes.claim_binder import Surroundings
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Plan
-from k8sfromscratch.core.controllers.volumes import claim_binder, ephemeral_volume, volume_binder, volume_expander
-from k8sfromscratch.core.controllers.volumes.claim_binder import Surroundings
+from k8sfromscratch.core.plan import Plan
 
 
 def volume_binder_controller(context: Context) -> Controller:

@@ -14,9 +14,9 @@ from k8sfromscratch.components.controller_manager.controller import (
     index_by,
     own_key,
 )
+from k8sfromscratch.components.controller_manager.decisions.volumes import storage_protection
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Plan
-from k8sfromscratch.core.controllers.volumes import storage_protection
+from k8sfromscratch.core.plan import Plan
 
 
 def pvc_protection_controller(context: Context) -> Controller:

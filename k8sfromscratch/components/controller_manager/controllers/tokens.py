@@ -8,10 +8,11 @@ from k8sfromscratch.api.objects import Object, is_deleting, key_of
 from k8sfromscratch.api.registry import CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.client import Informer
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, index_by, own_key
+from k8sfromscratch.components.controller_manager.decisions.identity import bootstrap_tokens
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.bootstrap_tokens import NAMESPACE, SECRET_TYPE
-from k8sfromscratch.core.controllers.identity import bootstrap_tokens, serviceaccount_token
-from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.identity import serviceaccount_token
+from k8sfromscratch.core.plan import Plan
 
 
 def serviceaccount_token_controller(context: Context) -> Controller:

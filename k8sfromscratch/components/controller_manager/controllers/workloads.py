@@ -39,21 +39,20 @@ from k8sfromscratch.components.controller_manager.controller import (
     find_orphans,
     own_key,
 )
-from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.nodes import taints
-from k8sfromscratch.core.controllers.plan import Plan
-from k8sfromscratch.core.controllers.workloads import (
+from k8sfromscratch.components.controller_manager.decisions.nodes import taints
+from k8sfromscratch.components.controller_manager.decisions.workloads import (
     daemonset,
     deployment,
-    deployment_revisions,
-    deployment_sizes,
     replica_counts,
     replicaset,
     statefulset,
 )
-from k8sfromscratch.core.controllers.workloads.config_history import hold
-from k8sfromscratch.core.controllers.workloads.daemon_backoff import Failure, update_failures
-from k8sfromscratch.core.controllers.workloads.daemon_nodes import node_name_of
+from k8sfromscratch.components.controller_manager.decisions.workloads.config_history import hold
+from k8sfromscratch.components.controller_manager.decisions.workloads.daemon_backoff import Failure, update_failures
+from k8sfromscratch.components.controller_manager.decisions.workloads.daemon_nodes import node_name_of
+from k8sfromscratch.core import objects
+from k8sfromscratch.core.deployments import deployment_revisions, deployment_sizes
+from k8sfromscratch.core.plan import Plan
 
 
 def deployment_controller(context: Context) -> Controller:

@@ -16,9 +16,9 @@ from k8sfromscratch.component_base.http.messages import Handler, Request, Respon
 from k8sfromscratch.component_base.http.shared import Shared
 from k8sfromscratch.component_base.long_work import run_sized
 from k8sfromscratch.components.etcd.connection import ClientConnection
+from k8sfromscratch.components.etcd.decisions import json_gateway
+from k8sfromscratch.components.etcd.decisions.json_gateway import InvalidJson, Route, encode_error
 from k8sfromscratch.components.etcd.pages import TEXT
-from k8sfromscratch.core.etcd.rpc import json_gateway
-from k8sfromscratch.core.etcd.rpc.json_gateway import InvalidJson, Route, encode_error
 from k8sfromscratch.core.protocols.rpc import grpc
 
 _METADATA = {"authorization": "authorization", "grpc-metadata-token": "token", "grpc-metadata-hasleader": "hasleader"}

@@ -7,8 +7,8 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerDevices
-from k8sfromscratch.core.kubelet.devices.cdi import apply_cdi_devices
+from k8sfromscratch.core.containers.cdi import apply_cdi_devices
+from k8sfromscratch.core.containers.runtime_config import ContainerDevices
 from k8sfromscratch.node_interfaces.cri.cdi_files import CDI_DIRECTORIES, read_cdi_files
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeVersion
 

@@ -4,7 +4,7 @@
     admission of a pod ─► GetPreferredAllocation, Allocate ─► DeviceTable ─► checkpoint file
     start of a container ─► PreStartContainer ─► devices, mounts, variables and annotations for the runtime
 
-`core.kubelet.devices.allocations` selects the devices. Their containers keep them if the plugin or the kubelet restarts. After a restart
+`core.containers.device_allocations` selects the devices. Their containers keep them if the plugin or the kubelet restarts. After a restart
 of the machine, a container starts only when the plugin reports its devices again.
 """
 
@@ -21,10 +21,14 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import is_extended
 from k8sfromscratch.component_base.grpc.server import Rejected, serve_socket
+from k8sfromscratch.components.kubelet.devices.decisions.checkpoint import (
+    InvalidCheckpoint,
+    decode_checkpoint,
+    encode_checkpoint,
+)
 from k8sfromscratch.components.kubelet.devices.plugin_client import PluginClient, PluginFailed
 from k8sfromscratch.components.kubelet.measurements import Measurements
-from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerDevices, Device, Mount
-from k8sfromscratch.core.kubelet.devices.allocations import (
+from k8sfromscratch.core.containers.device_allocations import (
     Choice,
     DeviceCount,
     DevicesUnavailable,
@@ -32,8 +36,8 @@ from k8sfromscratch.core.kubelet.devices.allocations import (
     Owner,
     requested_devices,
 )
-from k8sfromscratch.core.kubelet.devices.checkpoint import InvalidCheckpoint, decode_checkpoint, encode_checkpoint
-from k8sfromscratch.core.kubelet.node_resources.hints import Nodes
+from k8sfromscratch.core.containers.runtime_config import ContainerDevices, Device, Mount
+from k8sfromscratch.core.node_resources.hints import Nodes
 from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.node_interfaces.device_plugins.messages import VERSION, messages
 

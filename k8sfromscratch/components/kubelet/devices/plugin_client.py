@@ -6,7 +6,7 @@ from typing import Any
 import grpc.aio
 
 from k8sfromscratch.component_base.grpc.client import SocketChannel
-from k8sfromscratch.core.kubelet.devices.allocations import Choice, Device
+from k8sfromscratch.core.containers.device_allocations import Choice, Device
 from k8sfromscratch.node_interfaces.device_plugins.messages import HEALTHY, VERSION, messages
 
 CONNECT_TIMEOUT_S = 10.0

@@ -1,4 +1,4 @@
-"""Runs credential providers and caches their answers. `core.kubelet.images.credential_providers` defines the protocol."""
+"""Runs credential providers and caches their answers. `components.kubelet.images.decisions.credential_providers` defines the protocol."""
 
 import asyncio
 import logging
@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.kubelet.images.credential_providers import (
+from k8sfromscratch.components.kubelet.images.decisions.credential_providers import (
     InvalidProviderConfig,
     Provider,
     ProviderAnswer,
@@ -16,7 +16,7 @@ from k8sfromscratch.core.kubelet.images.credential_providers import (
     parse_answer,
     parse_providers,
 )
-from k8sfromscratch.core.kubelet.images.registry_credentials import Entry, is_matched_by
+from k8sfromscratch.core.images.registry_credentials import Entry, is_matched_by
 
 log = logging.getLogger(__name__)
 

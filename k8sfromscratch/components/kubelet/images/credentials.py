@@ -10,13 +10,13 @@ from pathlib import Path
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import record
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.common.records import record
 from k8sfromscratch.components.kubelet.images.credential_plugins import CredentialPlugins
 from k8sfromscratch.components.kubelet.sources.objects import Sources
-from k8sfromscratch.core.kubelet.containers.environment import Reference
-from k8sfromscratch.core.kubelet.images.registry_credentials import (
+from k8sfromscratch.core.containers.environment import Reference
+from k8sfromscratch.core.images.registry_credentials import (
     RegistryCredentials,
     find_credentials,
     read_docker_config,

@@ -10,7 +10,7 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure

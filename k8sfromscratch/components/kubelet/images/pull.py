@@ -5,7 +5,7 @@ failed pull, the next attempt follows after 10 s. This delay doubles with each f
 container waits with the reason ImagePullBackOff. `pull_slots` limits the number of concurrent pulls.
 
 `credentials` finds the credentials for private registries. If several match the image, all are tried. A pod that
-needs no pull must be allowed to use the image (`core.kubelet.images.access`). Events and messages are upstream's.
+needs no pull must be allowed to use the image (`components.kubelet.images.decisions.access`). Events and messages are upstream's.
 """
 
 from contextlib import suppress
@@ -15,18 +15,18 @@ from typing import Literal, NoReturn
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_duration
 from k8sfromscratch.client import EventRecorder
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.images.credentials import FoundCredentials, ImageCredentials
 from k8sfromscratch.components.kubelet.images.pull_slots import PullSlots
 from k8sfromscratch.components.kubelet.images.records import ImageRecords
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.kubelet.containers.container_config import ImageUser
-from k8sfromscratch.core.kubelet.images.names import parse_image_name, pull_policy
-from k8sfromscratch.core.kubelet.images.registry_credentials import InvalidPullSecret, RegistryCredentials
+from k8sfromscratch.core.containers.container_config import ImageUser
+from k8sfromscratch.core.images.names import parse_image_name, pull_policy
+from k8sfromscratch.core.images.registry_credentials import InvalidPullSecret, RegistryCredentials
 from k8sfromscratch.node_interfaces.cri.interface import Image, Runtime, RuntimeFailure
 
 BACKOFF_S = 10.0

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import orjson
 
-from k8sfromscratch.core.kubelet.images.access import ImageAccess
+from k8sfromscratch.components.kubelet.images.decisions.access import ImageAccess
 from k8sfromscratch.linux.durable_files import replace_file
 
 log = logging.getLogger(__name__)

@@ -1,6 +1,6 @@
 """Pod admission: accepts or rejects the pods that are bound to this node, and allocates resources to accepted ones.
 
-`core.kubelet.admission` decides about new pods, `core.kubelet.lifecycle.resize` about accepted ones whose resources a user has changed.
+`components.kubelet.decisions.admission` decides about new pods, `components.kubelet.decisions.resize` about accepted ones whose resources a user has changed.
 This module provides the node and the pods that use its resources:
 
     accepted    pods that have a sandbox or a start time, or that this kubelet accepted
@@ -18,15 +18,15 @@ from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.client import EventRecorder
+from k8sfromscratch.components.kubelet.decisions.admission import NodePolicy, find_rejection
+from k8sfromscratch.components.kubelet.decisions.allocations import Allocations
+from k8sfromscratch.components.kubelet.decisions.resize import PendingResize
 from k8sfromscratch.components.kubelet.node.arrivals import Arrivals
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods
 from k8sfromscratch.components.kubelet.node.registration import NodeReporter
 from k8sfromscratch.components.kubelet.node_resources.managers import NodeResources
-from k8sfromscratch.core.kubelet.admission import NodePolicy, find_rejection
-from k8sfromscratch.core.kubelet.lifecycle.allocations import Allocations
-from k8sfromscratch.core.kubelet.lifecycle.resize import PendingResize
-from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed
-from k8sfromscratch.core.kubelet.runtime_state import Ending
+from k8sfromscratch.core.containers.runtime_state import Ending
+from k8sfromscratch.core.node_resources.errors import AllocationFailed
 
 log = logging.getLogger(__name__)
 

@@ -19,22 +19,17 @@ from pathlib import Path
 from cryptography import x509
 
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import Access
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Clock, Env
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsError, TlsFiles
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.controllers.identity.certificates import (
-    KUBELET_CLIENT,
-    KUBELET_SERVING,
-    NODE_PREFIX,
-    NODES_GROUP,
-)
-from k8sfromscratch.core.controllers.identity.kubelet_certificates import (
+from k8sfromscratch.core.identity.certificates import KUBELET_CLIENT, KUBELET_SERVING, NODE_PREFIX, NODES_GROUP
+from k8sfromscratch.core.identity.kubelet_certificates import (
     RequestRefused,
     build_signing_request,
     renewal_time,

@@ -11,9 +11,9 @@ from dataclasses import field
 from datetime import UTC, datetime
 from pathlib import Path
 
-from k8sfromscratch.api.records import record
-from k8sfromscratch.core.kubelet.containers.names import parse_resolv_conf
-from k8sfromscratch.core.kubelet.containers.runtime_config import Dns
+from k8sfromscratch.common.records import record
+from k8sfromscratch.core.containers.names import parse_resolv_conf
+from k8sfromscratch.core.containers.runtime_config import Dns
 from k8sfromscratch.linux.cgroup_usage import GroupReader, GroupUsage
 from k8sfromscratch.linux.cgroups import read_memory_limit
 from k8sfromscratch.linux.cpu_topology import read_usable_cpus

@@ -9,13 +9,13 @@ from k8sfromscratch.api.conditions import conditions_by_type
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.resources import is_extended
 from k8sfromscratch.api.quantity import format_milli, format_quantity
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.common.records import record
+from k8sfromscratch.components.kubelet.decisions.thresholds import Amount
 from k8sfromscratch.components.kubelet.node.machine import Capacity, Identity
-from k8sfromscratch.core.kubelet.containers.huge_pages import name_resource
-from k8sfromscratch.core.kubelet.containers.runtime_features import describe_features
-from k8sfromscratch.core.kubelet.devices.allocations import DeviceCount
-from k8sfromscratch.core.kubelet.pressure.thresholds import Amount
+from k8sfromscratch.core.containers.device_allocations import DeviceCount
+from k8sfromscratch.core.containers.huge_pages import name_resource
+from k8sfromscratch.core.containers.runtime_features import describe_features
 from k8sfromscratch.node_interfaces.cri.interface import Image, RuntimeReadiness, RuntimeVersion
 
 IMAGES_MAX = 50
@@ -54,7 +54,7 @@ class NodeSettings:
     """Settings from the flags. `taints` and `labels` apply only when the node is registered.
 
     Pods cannot use `minimums`, the hard eviction thresholds by signal, and `reserved`, the amounts for the system by
-    resource (`core.kubelet.containers.cgroup_tree.parse_reserved`).
+    resource (`core.containers.cgroup_tree.parse_reserved`).
     """
 
     name: str

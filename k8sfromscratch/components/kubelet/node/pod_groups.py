@@ -1,4 +1,4 @@
-"""Creates the cgroups that contain the pods, and finds those of existing pods. `core.kubelet.containers.cgroup_tree` defines them."""
+"""Creates the cgroups that contain the pods, and finds those of existing pods. `core.containers.cgroup_tree` defines them."""
 
 import asyncio
 import logging
@@ -7,7 +7,7 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import (
+from k8sfromscratch.core.containers.cgroup_tree import (
     ROOT,
     find_class_shares,
     is_slice,

@@ -22,6 +22,7 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.supervision import run_supervised
+from k8sfromscratch.components.kubelet.decisions.node_events import list_node_events
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.node.node_object import (
     NodeFindings,
@@ -33,8 +34,7 @@ from k8sfromscratch.components.kubelet.node.node_object import (
     has_changed,
 )
 from k8sfromscratch.core.backoff import pace_s
-from k8sfromscratch.core.kubelet.devices.allocations import DeviceCount
-from k8sfromscratch.core.kubelet.node_events import list_node_events
+from k8sfromscratch.core.containers.device_allocations import DeviceCount
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
 
 log = logging.getLogger(__name__)

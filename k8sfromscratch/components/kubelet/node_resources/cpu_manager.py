@@ -1,6 +1,6 @@
 """Exclusive processors of containers (`--cpu-manager-policy=static`), with a file for the next kubelet.
 
-`core.kubelet.node_resources.cpu_policy` decides. `cpuset_updates` moves running containers after each change.
+`components.kubelet.node_resources.decisions.cpu_policy` decides. `cpuset_updates` moves running containers after each change.
 """
 
 import asyncio
@@ -9,11 +9,15 @@ from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.components.kubelet.measurements import Measurements
+from k8sfromscratch.components.kubelet.node_resources.decisions.cpu_checkpoint import (
+    STATIC,
+    decode_cpu_state,
+    encode_cpu_state,
+)
+from k8sfromscratch.components.kubelet.node_resources.decisions.cpu_policy import StaticCpuPolicy, count_exclusive_cpus
 from k8sfromscratch.components.kubelet.node_resources.state_file import StateFile
-from k8sfromscratch.core.kubelet.node_resources.cpu_checkpoint import STATIC, decode_cpu_state, encode_cpu_state
-from k8sfromscratch.core.kubelet.node_resources.cpu_policy import StaticCpuPolicy, count_exclusive_cpus
-from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed
-from k8sfromscratch.core.kubelet.node_resources.hints import Hint
+from k8sfromscratch.core.node_resources.errors import AllocationFailed
+from k8sfromscratch.core.node_resources.hints import Hint
 
 CPU_STATE = "cpu_manager_state"
 CORE, CACHE = "physical_cpu", "uncore_cache"

@@ -8,9 +8,9 @@ import asyncio
 import logging
 
 from k8sfromscratch.components.kubelet.node_resources.cpu_manager import CpuManager
-from k8sfromscratch.core.kubelet.containers.runtime_config import Resources
-from k8sfromscratch.core.kubelet.node_resources.cpu_lists import format_cpu_list
-from k8sfromscratch.core.kubelet.runtime_state import ContainerState
+from k8sfromscratch.core.containers.runtime_config import Resources
+from k8sfromscratch.core.containers.runtime_state import ContainerState
+from k8sfromscratch.core.node_resources.cpu_lists import format_cpu_list
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure
 
 log = logging.getLogger(__name__)

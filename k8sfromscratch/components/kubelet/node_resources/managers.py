@@ -14,18 +14,18 @@ from contextlib import nullcontext
 
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.pods import spec
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.components.kubelet.devices.manager import DeviceManager
 from k8sfromscratch.components.kubelet.devices.plugin_client import PluginFailed
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node_resources.cpu_manager import CpuManager
+from k8sfromscratch.components.kubelet.node_resources.decisions.device_hints import list_device_hints
 from k8sfromscratch.components.kubelet.node_resources.memory_manager import MemoryManager
-from k8sfromscratch.core.kubelet.containers.runtime_config import Placement
-from k8sfromscratch.core.kubelet.devices.allocations import DevicesUnavailable
-from k8sfromscratch.core.kubelet.node_resources.cpu_lists import format_cpu_list
-from k8sfromscratch.core.kubelet.node_resources.device_hints import list_device_hints
-from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed, TopologyAffinityError
-from k8sfromscratch.core.kubelet.node_resources.hints import SINGLE, Distances, Hint, Nodes, merge_hints
+from k8sfromscratch.core.containers.device_allocations import DevicesUnavailable
+from k8sfromscratch.core.containers.runtime_config import Placement
+from k8sfromscratch.core.node_resources.cpu_lists import format_cpu_list
+from k8sfromscratch.core.node_resources.errors import AllocationFailed, TopologyAffinityError
+from k8sfromscratch.core.node_resources.hints import SINGLE, Distances, Hint, Nodes, merge_hints
 
 log = logging.getLogger(__name__)
 

@@ -1,6 +1,6 @@
 """Memory in selected NUMA nodes for containers (`--memory-manager-policy=Static`), with a file for the next kubelet.
 
-`core.kubelet.node_resources.memory_policy` decides.
+`core.node_resources.memory_policy` decides.
 """
 
 from collections.abc import Set
@@ -8,15 +8,15 @@ from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.components.kubelet.measurements import Measurements
-from k8sfromscratch.components.kubelet.node_resources.state_file import StateFile
-from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed
-from k8sfromscratch.core.kubelet.node_resources.hints import Hint
-from k8sfromscratch.core.kubelet.node_resources.memory_checkpoint import (
+from k8sfromscratch.components.kubelet.node_resources.decisions.memory_checkpoint import (
     STATIC,
     decode_memory_state,
     encode_memory_state,
 )
-from k8sfromscratch.core.kubelet.node_resources.memory_policy import StaticMemoryPolicy, read_memory_requests
+from k8sfromscratch.components.kubelet.node_resources.state_file import StateFile
+from k8sfromscratch.core.node_resources.errors import AllocationFailed
+from k8sfromscratch.core.node_resources.hints import Hint
+from k8sfromscratch.core.node_resources.memory_policy import StaticMemoryPolicy, read_memory_requests
 
 MEMORY_STATE = "memory_manager_state"
 

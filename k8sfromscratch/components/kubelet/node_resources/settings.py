@@ -5,20 +5,20 @@ from collections.abc import Mapping
 from dataclasses import field
 from pathlib import Path
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.components.kubelet.decisions.cpu_options import choose_reserved_cpus, parse_cpu_options
+from k8sfromscratch.components.kubelet.decisions.topology_options import TopologyOptions
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node_resources.cpu_manager import CPU_STATE, CpuManager
+from k8sfromscratch.components.kubelet.node_resources.decisions.cpu_checkpoint import decode_cpu_state
+from k8sfromscratch.components.kubelet.node_resources.decisions.cpu_policy import StaticCpuPolicy
+from k8sfromscratch.components.kubelet.node_resources.decisions.memory_checkpoint import decode_memory_state
 from k8sfromscratch.components.kubelet.node_resources.managers import Alignment
 from k8sfromscratch.components.kubelet.node_resources.memory_manager import MEMORY_STATE, MemoryManager
 from k8sfromscratch.components.kubelet.node_resources.state_file import StateFile
-from k8sfromscratch.core.kubelet.node_resources.cpu_checkpoint import decode_cpu_state
-from k8sfromscratch.core.kubelet.node_resources.cpu_lists import format_cpu_list
-from k8sfromscratch.core.kubelet.node_resources.cpu_options import choose_reserved_cpus, parse_cpu_options
-from k8sfromscratch.core.kubelet.node_resources.cpu_policy import StaticCpuPolicy
-from k8sfromscratch.core.kubelet.node_resources.memory_checkpoint import decode_memory_state
-from k8sfromscratch.core.kubelet.node_resources.memory_policy import StaticMemoryPolicy, build_machine
-from k8sfromscratch.core.kubelet.node_resources.topology_options import TopologyOptions
+from k8sfromscratch.core.node_resources.cpu_lists import format_cpu_list
+from k8sfromscratch.core.node_resources.memory_policy import StaticMemoryPolicy, build_machine
 from k8sfromscratch.linux.cpu_topology import read_cpu_topology
 from k8sfromscratch.linux.numa_memory import read_numa_distances, read_numa_memory
 

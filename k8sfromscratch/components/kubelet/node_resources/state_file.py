@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from k8sfromscratch.component_base.errors import StartError
-from k8sfromscratch.core.kubelet.node_resources.errors import InvalidState
+from k8sfromscratch.core.node_resources.errors import InvalidState
 from k8sfromscratch.linux.durable_files import replace_file
 
 log = logging.getLogger(__name__)

@@ -7,11 +7,11 @@ from functools import partial
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.components.kubelet.pods.context import Context
+from k8sfromscratch.components.kubelet.pods.decisions.container_status import list_container_statuses
+from k8sfromscratch.components.kubelet.probes.decisions.probes import Kind
 from k8sfromscratch.components.kubelet.probes.handlers import Target
 from k8sfromscratch.components.kubelet.probes.prober import Prober
-from k8sfromscratch.core.kubelet.lifecycle.container_status import list_container_statuses
-from k8sfromscratch.core.kubelet.lifecycle.probes import Kind
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Health, PodRuntime
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, Health, PodRuntime
 
 
 class ContainerProbes:

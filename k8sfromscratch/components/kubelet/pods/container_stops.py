@@ -8,9 +8,9 @@ from datetime import datetime, timedelta
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.times import seconds_until
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.kubelet.pods.decisions.actions import StopContainer
 from k8sfromscratch.components.kubelet.pods.pod_actions import STEP_RETRY_S, PodActions, StepFailed
-from k8sfromscratch.core.kubelet.lifecycle.actions import StopContainer
-from k8sfromscratch.core.kubelet.runtime_state import PodRuntime
+from k8sfromscratch.core.containers.runtime_state import PodRuntime
 
 log = logging.getLogger(__name__)
 

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from k8sfromscratch.api.records import record
 from k8sfromscratch.client import Client, EventRecorder, Informer
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.telemetry.tracing import Tracer
 from k8sfromscratch.components.kubelet.dra.claims import DraClaims
@@ -17,7 +17,7 @@ from k8sfromscratch.components.kubelet.probes.handlers import Handlers
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes.image_volumes import ImageVolumes
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
-from k8sfromscratch.core.kubelet.containers.container_config import NodeFacts
+from k8sfromscratch.core.containers.container_config import NodeFacts
 from k8sfromscratch.node_interfaces.cri.interface import Runtime
 
 

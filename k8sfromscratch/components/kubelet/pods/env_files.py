@@ -1,9 +1,9 @@
-"""Reads files with environment variables from the emptyDir volumes of a pod. `core.kubelet.containers.env_file` parses them."""
+"""Reads files with environment variables from the emptyDir volumes of a pod. `core.containers.env_file` parses them."""
 
 from collections.abc import Iterable
 from pathlib import Path
 
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.linux.beneath import Directory
 
 ENV_FILE_BYTES_MAX = 1 << 20

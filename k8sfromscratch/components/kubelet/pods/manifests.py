@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from k8sfromscratch.api.objects import Object, key_of
-from k8sfromscratch.core.kubelet.static_pods import InvalidManifest, build_static_pod
+from k8sfromscratch.components.kubelet.decisions.static_pods import InvalidManifest, build_static_pod
 
 log = logging.getLogger(__name__)
 

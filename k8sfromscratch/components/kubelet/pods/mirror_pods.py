@@ -14,10 +14,10 @@ from k8sfromscratch.api.pods.static_pods import is_mirror_of, is_mirror_pod
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.components.kubelet.decisions.static_pods import build_mirror_pod
 from k8sfromscratch.components.kubelet.node.node_pods import NodePods
 from k8sfromscratch.components.kubelet.node.registration import NodeReporter
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.kubelet.static_pods import build_mirror_pod
 
 log = logging.getLogger(__name__)
 

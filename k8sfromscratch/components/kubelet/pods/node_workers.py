@@ -27,7 +27,7 @@ from k8sfromscratch.components.kubelet.pods.manifests import Manifests
 from k8sfromscratch.components.kubelet.pods.mirror_pods import MirrorPods
 from k8sfromscratch.components.kubelet.pods.pod_worker import PodWorker
 from k8sfromscratch.components.kubelet.pods.relist_timer import RelistTimer
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Ending, PodRuntime
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, Ending, PodRuntime
 from k8sfromscratch.node_interfaces.cri.interface import PodIdentity, RuntimeFailure
 
 log = logging.getLogger(__name__)

@@ -1,7 +1,7 @@
 """Executes the actions of a pod's plan: creates, starts, stops and removes its sandbox and containers.
 
-Each method executes one action, emits events, and raises `StepFailed` after a failure. `core.kubelet.lifecycle.plan` decides about
-the actions and their order, and `core.kubelet.containers.container_config` builds the configurations.
+Each method executes one action, emits events, and raises `StepFailed` after a failure. `components.kubelet.pods.decisions.plan` decides about
+the actions and their order, and `core.containers.container_config` builds the configurations.
 """
 
 import logging
@@ -16,6 +16,7 @@ from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import is_static_pod
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.cancellation import run_to_end
+from k8sfromscratch.components.kubelet.decisions.resize import describe_resize
 from k8sfromscratch.components.kubelet.devices.cdi import resolve_cdi
 from k8sfromscratch.components.kubelet.devices.plugin_client import PluginFailed
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed
@@ -23,33 +24,32 @@ from k8sfromscratch.components.kubelet.images.pull import FoundImage, ImageProbl
 from k8sfromscratch.components.kubelet.log_files import make_log_directory
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.pods.context import Context
+from k8sfromscratch.components.kubelet.pods.decisions.actions import ResizeContainer, StartContainer, StopContainer
+from k8sfromscratch.components.kubelet.pods.decisions.plan import GRACE_MIN_S
 from k8sfromscratch.components.kubelet.pods.env_files import read_env_files
 from k8sfromscratch.components.kubelet.pods.user_ids import reserve_user_ids
+from k8sfromscratch.components.kubelet.probes.decisions.probes import UnsupportedProbe, read_probes
 from k8sfromscratch.components.kubelet.probes.handlers import HandlerResult, Target
 from k8sfromscratch.components.kubelet.volumes.mount_failure import NODE_FULL, MountFailure
-from k8sfromscratch.core.kubelet.containers import environment
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import is_slice
-from k8sfromscratch.core.kubelet.containers.container_config import (
+from k8sfromscratch.core.containers import environment
+from k8sfromscratch.core.containers.cgroup_tree import is_slice
+from k8sfromscratch.core.containers.container_config import (
     build_container_config,
     build_sandbox_config,
     place_resources,
 )
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.kubelet.containers.names import ClusterDns, build_hosts_file, describe_omitted_dns
-from k8sfromscratch.core.kubelet.containers.resources import container_resources, pod_limits
-from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerConfig, SandboxConfig
-from k8sfromscratch.core.kubelet.containers.runtime_features import (
+from k8sfromscratch.core.containers.device_allocations import DevicesUnavailable
+from k8sfromscratch.core.containers.environment import ConfigError
+from k8sfromscratch.core.containers.names import ClusterDns, build_hosts_file, describe_omitted_dns
+from k8sfromscratch.core.containers.resources import container_resources, pod_limits
+from k8sfromscratch.core.containers.runtime_config import ContainerConfig, SandboxConfig
+from k8sfromscratch.core.containers.runtime_features import (
     HandlerFeatures,
     make_recursive,
     require_user_namespaces,
     wants_recursive_read_only,
 )
-from k8sfromscratch.core.kubelet.devices.allocations import DevicesUnavailable
-from k8sfromscratch.core.kubelet.lifecycle.actions import ResizeContainer, StartContainer, StopContainer
-from k8sfromscratch.core.kubelet.lifecycle.plan import GRACE_MIN_S
-from k8sfromscratch.core.kubelet.lifecycle.probes import UnsupportedProbe, read_probes
-from k8sfromscratch.core.kubelet.lifecycle.resize import describe_resize
-from k8sfromscratch.core.kubelet.runtime_state import ContainerState, Ending, PodRuntime, Sandbox, Waiting
+from k8sfromscratch.core.containers.runtime_state import ContainerState, Ending, PodRuntime, Sandbox, Waiting
 from k8sfromscratch.linux import cgroups
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 

@@ -12,11 +12,11 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import find_container
+from k8sfromscratch.components.kubelet.decisions.logs import LogFilter, MalformedLog, tail_offset
 from k8sfromscratch.components.kubelet.log_files import open_log
 from k8sfromscratch.components.kubelet.pods.context import Context
-from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
-from k8sfromscratch.core.kubelet.logs import LogFilter, MalformedLog, tail_offset
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, PodRuntime, Sandbox
+from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, PodRuntime, Sandbox
 from k8sfromscratch.core.network.families import get_version, order_families
 from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime
 

@@ -16,8 +16,12 @@ from k8sfromscratch.api.objects import Object, is_deleting, is_newer, key_of, st
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.pods.context import Context
+from k8sfromscratch.components.kubelet.pods.decisions.status_patch import (
+    build_status_patch,
+    find_terminations,
+    may_wait,
+)
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch, find_terminations, may_wait
 
 log = logging.getLogger(__name__)
 

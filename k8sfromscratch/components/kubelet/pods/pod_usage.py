@@ -1,6 +1,6 @@
 """Reads what the running pods use, from their cgroups and network namespaces.
 
-    GROUP                    all processes of the pod (`core.kubelet.containers.cgroup_tree`)
+    GROUP                    all processes of the pod (`core.containers.cgroup_tree`)
     GROUP/CONTAINER-ID       one container
     GROUP/SANDBOX-ID         the process that holds the pod's network namespace
 
@@ -12,10 +12,10 @@ from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.kubelet.node.pod_groups import locate_container_group, locate_pod_group
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, PodRuntime
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, PodRuntime
 from k8sfromscratch.linux.cgroup_usage import GroupReader, GroupUsage
 from k8sfromscratch.linux.interface_usage import Interface, read_interfaces
 

@@ -4,7 +4,7 @@
     PLEG ─► poke() ──┼─► wake ─► _sync() ─────┼─► PodActions: create, start, remove; canceled if the pod must end
     probes, timers ──┘   observe, then plan   └─► ContainerStops: hooks and signals, in separate tasks
 
-`core.kubelet.lifecycle.plan` decides about the actions. The worker stores only what it cannot observe: restart delays, failed steps
+`components.kubelet.pods.decisions.plan` decides about the actions. The worker stores only what it cannot observe: restart delays, failed steps
 and their next attempts, and containers that are being stopped. So after an unexpected exception, `pods` can replace it
 by a new worker.
 """
@@ -18,21 +18,20 @@ from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, key_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.static_pods import is_static_pod
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.long_work import measure_json, run_sized, set_owner
+from k8sfromscratch.components.kubelet.decisions.resize import (
+    RESIZE_IN_PROGRESS,
+    describe_resize,
+    desired_resources,
+    is_resizing,
+)
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed
 from k8sfromscratch.components.kubelet.log_links import LogLinks
 from k8sfromscratch.components.kubelet.pods.container_probes import ContainerProbes
 from k8sfromscratch.components.kubelet.pods.container_stops import ContainerStops
 from k8sfromscratch.components.kubelet.pods.context import Context
-from k8sfromscratch.components.kubelet.pods.pod_actions import STEP_RETRY_S, PodActions, StepFailed
-from k8sfromscratch.components.kubelet.pods.pod_network import wait_for_network
-from k8sfromscratch.components.kubelet.pods.pod_observer import PodObserver
-from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
-from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, REFRESH_S
-from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.kubelet.containers.container_config import log_directory
-from k8sfromscratch.core.kubelet.lifecycle.actions import (
+from k8sfromscratch.components.kubelet.pods.decisions.actions import (
     Action,
     CreateSandbox,
     Notice,
@@ -43,17 +42,18 @@ from k8sfromscratch.core.kubelet.lifecycle.actions import (
     StopContainer,
     StopSandbox,
 )
-from k8sfromscratch.core.kubelet.lifecycle.backoff import CrashBackoff
-from k8sfromscratch.core.kubelet.lifecycle.plan import Plan, Situation, must_end, plan
-from k8sfromscratch.core.kubelet.lifecycle.report import Report
-from k8sfromscratch.core.kubelet.lifecycle.resize import (
-    RESIZE_IN_PROGRESS,
-    describe_resize,
-    desired_resources,
-    is_resizing,
-)
-from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status, with_own_status
-from k8sfromscratch.core.kubelet.runtime_state import Ending, PodRuntime, Waiting
+from k8sfromscratch.components.kubelet.pods.decisions.backoff import CrashBackoff
+from k8sfromscratch.components.kubelet.pods.decisions.plan import Plan, Situation, must_end, plan
+from k8sfromscratch.components.kubelet.pods.decisions.report import Report
+from k8sfromscratch.components.kubelet.pods.decisions.status import build_pod_status, with_own_status
+from k8sfromscratch.components.kubelet.pods.pod_actions import STEP_RETRY_S, PodActions, StepFailed
+from k8sfromscratch.components.kubelet.pods.pod_network import wait_for_network
+from k8sfromscratch.components.kubelet.pods.pod_observer import PodObserver
+from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
+from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, REFRESH_S
+from k8sfromscratch.core.backoff import backoff_s
+from k8sfromscratch.core.containers.container_config import log_directory
+from k8sfromscratch.core.containers.runtime_state import Ending, PodRuntime, Waiting
 from k8sfromscratch.linux import cgroups
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 

@@ -1,13 +1,13 @@
 """Keeps the IDs of a pod's user namespace in the file ROOT/pods/UID/userns.
 
 The files are the only state. A restarted kubelet therefore finds the IDs of running pods, and the IDs are free as soon as
-the pod's directory is deleted. `core.kubelet.containers.user_namespaces` selects them.
+the pod's directory is deleted. `core.containers.user_namespaces` selects them.
 """
 
 from pathlib import Path
 
 from k8sfromscratch.components.kubelet.node import machine
-from k8sfromscratch.core.kubelet.containers.user_namespaces import (
+from k8sfromscratch.core.containers.user_namespaces import (
     decode_record,
     encode_record,
     find_allowed_ids,

@@ -6,7 +6,7 @@
                                               ▼
     usage of pods ──► core.kubelet.pressure.eviction ─► the one pod to evict, then wait until it has ended
 
-Pods that exceed their own storage limits are evicted in any case (`core.kubelet.pressure.storage_limits`).
+Pods that exceed their own storage limits are evicted in any case (`components.kubelet.pressure.decisions.storage_limits`).
 """
 
 import asyncio
@@ -16,24 +16,29 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from k8sfromscratch.api.objects import Object, key_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.client import EventRecorder
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.kubelet.decisions.eviction import PodUsage, build_eviction, rank_pods
+from k8sfromscratch.components.kubelet.decisions.signals import Observation, Pressure, list_unresolved
+from k8sfromscratch.components.kubelet.decisions.thresholds import PODS_MEMORY, SIGNALS, Threshold
+from k8sfromscratch.components.kubelet.decisions.volumes import PAGE_BYTES
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.node.registration import NodeReporter
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.pods.pod_usage import MeasuredPod, read_pods
+from k8sfromscratch.components.kubelet.pressure.decisions.storage_limits import (
+    STORAGE,
+    PodStorage,
+    find_excess,
+    has_storage_limits,
+)
 from k8sfromscratch.components.kubelet.pressure.image_collector import ImageCollector
 from k8sfromscratch.components.kubelet.pressure.pod_storage import measure_storage
 from k8sfromscratch.components.kubelet.pressure.spare_space import adjust_spare_space
 from k8sfromscratch.components.kubelet.volumes.volume_files import LARGE_POD_BYTES
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import ROOT, locate_slice
-from k8sfromscratch.core.kubelet.pressure.eviction import PodUsage, build_eviction, rank_pods
-from k8sfromscratch.core.kubelet.pressure.signals import Observation, Pressure, list_unresolved
-from k8sfromscratch.core.kubelet.pressure.storage_limits import STORAGE, PodStorage, find_excess, has_storage_limits
-from k8sfromscratch.core.kubelet.pressure.thresholds import PODS_MEMORY, SIGNALS, Threshold
-from k8sfromscratch.core.kubelet.runtime_state import Ending
-from k8sfromscratch.core.kubelet.volumes import PAGE_BYTES
+from k8sfromscratch.core.containers.cgroup_tree import ROOT, locate_slice
+from k8sfromscratch.core.containers.runtime_state import Ending
 from k8sfromscratch.linux.cgroup_usage import GroupReader
 from k8sfromscratch.linux.cgroups import read_memory_limit
 from k8sfromscratch.linux.command import CommandError

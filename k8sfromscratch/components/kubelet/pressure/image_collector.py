@@ -1,4 +1,4 @@
-"""Deletes unused images if the disk is almost full. `core.kubelet.images.garbage` selects them.
+"""Deletes unused images if the disk is almost full. `components.kubelet.images.decisions.garbage` selects them.
 
 It checks the disk every 5 minutes. The eviction manager also calls it if the disk is under pressure, before it evicts a
 pod.
@@ -14,10 +14,15 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.client import EventRecorder
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.kubelet.images.decisions.garbage import (
+    GarbageLimits,
+    ImageGarbage,
+    UnusedImage,
+    describe_failure,
+)
 from k8sfromscratch.components.kubelet.images.image_service import ImageService
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
-from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits, ImageGarbage, UnusedImage, describe_failure
-from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.node_interfaces.cri.interface import Image, Runtime, RuntimeFailure
 
 log = logging.getLogger(__name__)

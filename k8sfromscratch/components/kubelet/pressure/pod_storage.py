@@ -13,10 +13,10 @@ from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods import spec
+from k8sfromscratch.components.kubelet.decisions.volume_plugins import find_plugin
+from k8sfromscratch.components.kubelet.pressure.decisions.storage_limits import PodStorage
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.kubelet.containers.container_config import log_directory
-from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage
-from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
+from k8sfromscratch.core.containers.container_config import log_directory
 from k8sfromscratch.linux.command import LOW_PRIORITY, run_command
 from k8sfromscratch.linux.kernel_tables import read_mounts
 from k8sfromscratch.node_interfaces.cri.interface import Runtime

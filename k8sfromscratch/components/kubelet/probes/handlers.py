@@ -7,11 +7,11 @@ from typing import Any
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import port_number
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
+from k8sfromscratch.components.kubelet.probes.decisions.probe_request import build_headers, build_target
 from k8sfromscratch.components.kubelet.probes.grpc_health import check_health
 from k8sfromscratch.components.kubelet.probes.http_get import BrokenBody, NoResponse, NoTls, describe_dial_error, fetch
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand_words
-from k8sfromscratch.core.kubelet.lifecycle.probe_request import build_headers, build_target
+from k8sfromscratch.core.containers.environment import ConfigError, expand_words
 from k8sfromscratch.core.network.families import format_host
 from k8sfromscratch.node_interfaces.cri.interface import (
     NotInRuntime,

@@ -12,8 +12,7 @@ from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
-from k8sfromscratch.components.kubelet.probes.http_response import BODY_BYTES_MAX, LINES_BYTES_MAX, ResponseReader
-from k8sfromscratch.core.kubelet.lifecycle.probe_request import (
+from k8sfromscratch.components.kubelet.probes.decisions.probe_request import (
     add_credentials,
     build_http2_request,
     build_request,
@@ -21,6 +20,7 @@ from k8sfromscratch.core.kubelet.lifecycle.probe_request import (
     remove_credentials,
     resolve_location,
 )
+from k8sfromscratch.components.kubelet.probes.http_response import BODY_BYTES_MAX, LINES_BYTES_MAX, ResponseReader
 from k8sfromscratch.core.network.families import format_host
 
 if TYPE_CHECKING:

@@ -1,4 +1,4 @@
-"""Runs the probes of one container, with one task for each probe. `core.kubelet.lifecycle.probes` counts the results.
+"""Runs the probes of one container, with one task for each probe. `components.kubelet.probes.decisions.probes` counts the results.
 
 If the container's health changes, the prober calls `changed`, so that the pod's worker plans again.
 """
@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable
 from datetime import timedelta
 
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.kubelet.probes.decisions.probes import KINDS, HealthTally, Kind, Probe
 from k8sfromscratch.components.kubelet.probes.handlers import Handlers, Target
-from k8sfromscratch.core.kubelet.lifecycle.probes import KINDS, HealthTally, Kind, Probe
-from k8sfromscratch.core.kubelet.runtime_state import Container, Health
+from k8sfromscratch.core.containers.runtime_state import Container, Health
 
 log = logging.getLogger(__name__)
 

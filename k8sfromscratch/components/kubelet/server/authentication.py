@@ -15,7 +15,7 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.client.delegated_access import MASTERS, DelegatedAccess, Lifetimes
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 APISERVER_USER = "kube-apiserver-kubelet-client"
 LIFETIMES = Lifetimes(token_s=120.0, allowed_s=300.0, denied_s=30.0)

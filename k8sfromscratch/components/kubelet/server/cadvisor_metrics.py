@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from pathlib import Path
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.components.kubelet.node.machine import Capacity, Identity, read_machine_usage
 from k8sfromscratch.components.kubelet.pods.pod_usage import MeasuredPod
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import BEST_EFFORT, BURSTABLE, ROOT, locate_slice
+from k8sfromscratch.core.containers.cgroup_tree import BEST_EFFORT, BURSTABLE, ROOT, locate_slice
 from k8sfromscratch.core.telemetry.metrics.exposition import Family, Sample, counter, gauge, render
 from k8sfromscratch.linux.cgroup_details import PRESSURE_RESOURCES, DetailsReader, GroupDetails
 from k8sfromscratch.linux.cgroup_usage import DiskUsage, GroupReader, GroupUsage, find_device

@@ -8,7 +8,7 @@ from k8sfromscratch.api.quantity import format_quantity
 from k8sfromscratch.api.times import format_duration
 from k8sfromscratch.components.kubelet.config import KubeletFlags, parse_taint
 from k8sfromscratch.components.kubelet.configuration_file import API_VERSION, FIELDS, KIND
-from k8sfromscratch.core.kubelet.node_resources.memory_policy import parse_reserved_memory
+from k8sfromscratch.core.node_resources.memory_policy import parse_reserved_memory
 
 if TYPE_CHECKING:
     from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration

@@ -18,7 +18,9 @@ from k8sfromscratch.component_base.http.messages import Request, Response, Upgra
 from k8sfromscratch.component_base.http.routing import find_route
 from k8sfromscratch.component_base.long_work import set_owner
 from k8sfromscratch.component_base.telemetry import health
+from k8sfromscratch.components.kubelet.decisions.logs import LogOptions, MalformedLog
 from k8sfromscratch.components.kubelet.log_files import open_log, read_log
+from k8sfromscratch.components.kubelet.pods.decisions.container_status import waiting_reason
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.pods.pod_worker import PodWorker
 from k8sfromscratch.components.kubelet.server.authentication import AccessControl
@@ -28,9 +30,7 @@ from k8sfromscratch.components.kubelet.server.resource_metrics import render_pro
 from k8sfromscratch.components.kubelet.server.running_pods import list_running_pods
 from k8sfromscratch.components.kubelet.server.stats import Stats
 from k8sfromscratch.components.kubelet.server.streaming import tunnel
-from k8sfromscratch.core.kubelet.lifecycle.container_status import waiting_reason
-from k8sfromscratch.core.kubelet.logs import LogOptions, MalformedLog
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState
 from k8sfromscratch.core.telemetry.metrics.exposition import CONTENT_TYPE
 from k8sfromscratch.node_interfaces.cri.interface import NotInRuntime, Runtime, RuntimeFailure
 

@@ -16,7 +16,12 @@ from urllib.parse import quote
 
 from k8sfromscratch.api.errors import MethodNotAllowed, NotAcceptable, NotFound
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.core.kubelet.node_logs import LogQuery, build_journal_command, list_file_names, parse_query
+from k8sfromscratch.components.kubelet.decisions.node_logs import (
+    LogQuery,
+    build_journal_command,
+    list_file_names,
+    parse_query,
+)
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.command import LOW_PRIORITY, CommandError, run_command
 

@@ -10,7 +10,7 @@ from k8sfromscratch.api.quantity import read_int64
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
-from k8sfromscratch.core.kubelet.logs import LogOptions
+from k8sfromscratch.components.kubelet.decisions.logs import LogOptions
 
 
 def log_options(request: Request, env: Env) -> LogOptions:

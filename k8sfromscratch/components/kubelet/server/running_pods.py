@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.kubelet.runtime_state import Container, Sandbox
+from k8sfromscratch.core.containers.runtime_state import Container, Sandbox
 from k8sfromscratch.node_interfaces.cri.interface import PodIdentity
 
 

@@ -11,20 +11,20 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.images.image_service import ImageService
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.node.machine import Capacity
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.pods.pod_usage import MeasuredPod, read_pods
+from k8sfromscratch.components.kubelet.pressure.decisions.storage_limits import PodStorage
 from k8sfromscratch.components.kubelet.pressure.pod_storage import measure_storage
 from k8sfromscratch.components.kubelet.server.cadvisor_metrics import read_rows, render_cadvisor_metrics
 from k8sfromscratch.components.kubelet.server.resource_metrics import render_resource_metrics
 from k8sfromscratch.components.kubelet.server.summary import Measurement, SummaryBuilder, build_file_system
 from k8sfromscratch.components.kubelet.volumes.volume_stats import VolumeStats
-from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage
 from k8sfromscratch.linux.command import CommandError
 from k8sfromscratch.node_interfaces.cri.interface import Runtime
 

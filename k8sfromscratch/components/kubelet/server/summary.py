@@ -5,8 +5,8 @@ from dataclasses import replace
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object, status_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.common.records import record
 from k8sfromscratch.components.kubelet.node.machine import (
     Capacity,
     read_boot_time,
@@ -14,8 +14,8 @@ from k8sfromscratch.components.kubelet.node.machine import (
     read_machine_usage,
 )
 from k8sfromscratch.components.kubelet.pods.pod_usage import MeasuredContainer, MeasuredPod
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import ROOT, locate_slice
-from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage
+from k8sfromscratch.components.kubelet.pressure.decisions.storage_limits import PodStorage
+from k8sfromscratch.core.containers.cgroup_tree import ROOT, locate_slice
 from k8sfromscratch.linux.cgroup_details import DetailsReader, GroupDetails, Pressure
 from k8sfromscratch.linux.cgroup_usage import GroupReader, GroupUsage
 from k8sfromscratch.linux.cgroups import find_group

@@ -1,10 +1,10 @@
 """Answers the probes of ServiceSLAs for simulated pods, which accept no connections."""
 
 from k8sfromscratch.api.pods import spec
-from k8sfromscratch.core.controllers.sla.measurements import Result
-from k8sfromscratch.core.controllers.sla.service import Target
-from k8sfromscratch.core.controllers.sla.terms import Probe
-from k8sfromscratch.core.kubelet.simulation.behavior import InvalidBehavior, behavior_of
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import InvalidBehavior, behavior_of
+from k8sfromscratch.core.sla.measurements import Result
+from k8sfromscratch.core.sla.service import Target
+from k8sfromscratch.core.sla.terms import Probe
 
 
 async def answer_probe(target: Target, probe: Probe) -> Result:

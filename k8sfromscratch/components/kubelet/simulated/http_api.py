@@ -20,11 +20,17 @@ from k8sfromscratch.client.observe import observe
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Connection, Request, Response, Upgrade
 from k8sfromscratch.component_base.supervision import run_until_first
+from k8sfromscratch.components.kubelet.decisions.logs import LogFilter, tail_offset
+from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status, waiting_reason
 from k8sfromscratch.components.kubelet.server.request_options import log_options, streams
-from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status, waiting_reason
-from k8sfromscratch.core.kubelet.logs import LogFilter, tail_offset
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX, Behavior, ExecAnswer, InvalidBehavior, behavior_of
-from k8sfromscratch.core.kubelet.simulation.logs import read_run
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import (
+    PREFIX,
+    Behavior,
+    ExecAnswer,
+    InvalidBehavior,
+    behavior_of,
+)
+from k8sfromscratch.components.kubelet.simulated.decisions.logs import read_run
 from k8sfromscratch.core.protocols.streams.command_server import CommandServer
 from k8sfromscratch.core.protocols.streams.remotecommand import ERROR, SPDY_PROTOCOL, STDERR, STDOUT, RequestedStreams
 from k8sfromscratch.core.protocols.streams.spdy import SpdyError

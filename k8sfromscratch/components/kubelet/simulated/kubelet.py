@@ -5,7 +5,7 @@ On a virtual-time loop, a run is deterministic.
 
     informer ─► queue ─► core.kubelet.simulation.SimulatedPod.step ─► status patch; the next step is due at its `wake_at`
 
-Annotations of a pod set its behavior (`core.kubelet.simulation.behavior`).
+Annotations of a pod set its behavior (`components.kubelet.simulated.decisions.behavior`).
 
 The Python API also adopts the Nodes that clients create. Such a node gets the labels and the status that it lacks, and
 runs pods until it is deleted.
@@ -36,23 +36,27 @@ from k8sfromscratch.api.objects import (
 )
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.resources import is_extended
-from k8sfromscratch.api.records import mutable_record
 from k8sfromscratch.api.registry import LEASE_NAMESPACE, LEASES, NODES, PODS
 from k8sfromscratch.api.times import format_micro_time, format_time
 from k8sfromscratch.client import Client, Informer, Informers, KeyWorker
 from k8sfromscratch.client.events import EventRecorder
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.long_work import measure_json, run_sized, set_owner
+from k8sfromscratch.components.kubelet.decisions.allocations import Allocations
+from k8sfromscratch.components.kubelet.decisions.resize import desired_resources
+from k8sfromscratch.components.kubelet.pods.decisions.report import Report
+from k8sfromscratch.components.kubelet.pods.decisions.status import build_pod_status
+from k8sfromscratch.components.kubelet.pods.decisions.status_patch import build_status_patch
 from k8sfromscratch.components.kubelet.pods.disconnected import DisconnectedNodes
-from k8sfromscratch.core.kubelet.lifecycle.allocations import Allocations
-from k8sfromscratch.core.kubelet.lifecycle.report import Report
-from k8sfromscratch.core.kubelet.lifecycle.resize import desired_resources
-from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
-from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
-from k8sfromscratch.core.kubelet.simulation.addresses import build_node_address, list_pod_ranges, list_spare_ranges
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
-from k8sfromscratch.core.kubelet.simulation.pod import SimulatedPod
+from k8sfromscratch.components.kubelet.simulated.decisions.addresses import (
+    build_node_address,
+    list_pod_ranges,
+    list_spare_ranges,
+)
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.pod import SimulatedPod
 
 log = logging.getLogger(__name__)
 
@@ -90,7 +94,7 @@ async def run_simulated_nodes(
 ) -> None:
     """Runs the nodes PREFIX-1 to PREFIX-count until canceled. Raises ValueError if their addresses do not suffice.
 
-    Each gets a /24 for its pods, from `pod_cidr` or from `core.kubelet.simulation.addresses.find_pod_network`.
+    Each gets a /24 for its pods, from `pod_cidr` or from `components.kubelet.simulated.decisions.addresses.find_pod_network`.
     With `names`, also adopts the Nodes that clients create, and keeps their names in this set while they exist.
     """
     ranges = list_pod_ranges(count, None if pod_cidr is None else ipaddress.IPv4Network(pod_cidr))

@@ -21,9 +21,9 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
-from k8sfromscratch.core.kubelet.simulation.behavior import Behavior, InvalidBehavior, behavior_of
-from k8sfromscratch.core.kubelet.simulation.load import share_load_m
+from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import Behavior, InvalidBehavior, behavior_of
+from k8sfromscratch.components.kubelet.simulated.decisions.load import share_load_m
 from k8sfromscratch.core.telemetry.metrics.usage import ClusterUsage, Usage
 
 WINDOW_S = 10.0

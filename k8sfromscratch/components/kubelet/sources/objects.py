@@ -12,18 +12,18 @@ from contextlib import nullcontext
 from datetime import datetime, timedelta
 from weakref import WeakValueDictionary
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object, metadata_of, spec_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import CLUSTER_TRUST_BUNDLES, CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS
 from k8sfromscratch.api.selectors.labels import matches
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.client import Client
+from k8sfromscratch.common.bounded_cache import BoundedCache
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.kubelet.decisions.volumes import TokenRequest, TrustReference
 from k8sfromscratch.components.kubelet.sources.pod_certificates import PodCertificates
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference
-from k8sfromscratch.core.kubelet.volumes import TokenRequest, TrustReference
+from k8sfromscratch.core.containers.environment import ConfigError, Reference
 
 FRESH_S = 2.0
 """Maximum age of objects for a container that is about to start. All containers of a pod can share one request."""

@@ -28,8 +28,8 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.kubelet.volumes import Credentials
+from k8sfromscratch.components.kubelet.decisions.volumes import Credentials
+from k8sfromscratch.core.containers.environment import ConfigError
 
 log = logging.getLogger(__name__)
 

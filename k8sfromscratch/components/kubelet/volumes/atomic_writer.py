@@ -24,7 +24,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import UTC, datetime
 from typing import Any, BinaryIO
 
-from k8sfromscratch.core.kubelet.volumes import File, measure_file
+from k8sfromscratch.components.kubelet.decisions.volumes import File, measure_file
 from k8sfromscratch.linux.beneath import Directory
 
 DATA = "..data"

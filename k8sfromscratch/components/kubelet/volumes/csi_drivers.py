@@ -18,7 +18,7 @@ from k8sfromscratch.client.retry import retry_on_conflict
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.volumes.plugin_registration import PluginInfo, RegistrationFailed
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.core.volumes import csi_node
 from k8sfromscratch.core.volumes.csi_node import DriverOnNode, TopologyCollision
 from k8sfromscratch.node_interfaces.csi.driver import Driver, DriverError

@@ -18,12 +18,12 @@ from functools import partial
 from typing import Any
 from weakref import WeakValueDictionary
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.components.kubelet.volumes.csi_drivers import CsiDrivers
 from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiLayout, CsiVolume
 from k8sfromscratch.components.kubelet.volumes.group_ownership import set_group
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.node_interfaces.csi.driver import Driver, DriverError
 

@@ -5,15 +5,15 @@ from collections.abc import Mapping
 
 from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.objects import Object, spec_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.client import Informer
+from k8sfromscratch.common.records import record
+from k8sfromscratch.components.kubelet.decisions.volumes import TOKEN_EXPIRATION_S, TokenRequest
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes.csi_drivers import CsiDrivers
 from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiVolume
 from k8sfromscratch.components.kubelet.volumes.csi_mounter import MountRequest
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference, secret_data
-from k8sfromscratch.core.kubelet.volumes import TOKEN_EXPIRATION_S, TokenRequest
+from k8sfromscratch.core.containers.environment import ConfigError, Reference, secret_data
 from k8sfromscratch.core.volumes import csi
 from k8sfromscratch.node_interfaces.csi.messages import messages
 

@@ -26,7 +26,7 @@ from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiLayout, CsiV
 from k8sfromscratch.components.kubelet.volumes.csi_mounter import CsiMounter
 from k8sfromscratch.components.kubelet.volumes.csi_requests import CsiRequests, VolumeUse
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.core.volumes import expansion
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 from k8sfromscratch.node_interfaces.csi.messages import messages

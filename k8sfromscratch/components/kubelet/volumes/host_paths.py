@@ -9,7 +9,7 @@ import stat
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 
 _CHECKS = {
     "Directory": stat.S_ISDIR,

@@ -2,7 +2,7 @@
 
 from typing import Self
 
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 
 NODE_FULL = "VolumeAttachmentLimitExceeded"
 

@@ -1,4 +1,4 @@
-"""Prepares the mount points of `core.kubelet.nested_mounts` for the start of a container.
+"""Prepares the mount points of `components.kubelet.decisions.nested_mounts` for the start of a container.
 
 `atomic_writer` has created them. Whether a subPath or a hostPath is a file or a directory is known only now.
 """
@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.components.kubelet.decisions.nested_mounts import NAMES_MAX, find_mount_points, group_mount_points
+from k8sfromscratch.components.kubelet.decisions.volumes import volume_type
 from k8sfromscratch.components.kubelet.volumes.atomic_writer import fit_mount_point
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.kubelet.containers.runtime_config import Mount
-from k8sfromscratch.core.kubelet.nested_mounts import NAMES_MAX, find_mount_points, group_mount_points
-from k8sfromscratch.core.kubelet.volumes import volume_type
+from k8sfromscratch.core.containers.environment import ConfigError
+from k8sfromscratch.core.containers.runtime_config import Mount
 from k8sfromscratch.linux.beneath import Directory
 
 

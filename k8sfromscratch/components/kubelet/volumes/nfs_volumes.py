@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.command import CommandError, run_command

@@ -14,10 +14,11 @@ from pathlib import Path
 from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, is_deleting
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.common.records import record
+from k8sfromscratch.components.kubelet.decisions.volume_plugins import find_plugin
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiVolume
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import CsiVolumes, Usage
@@ -26,8 +27,7 @@ from k8sfromscratch.components.kubelet.volumes.host_paths import check_host_path
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import KIND as NFS
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.core.pods.node_selection import is_selected_by_volume
 from k8sfromscratch.linux.beneath import Directory
 

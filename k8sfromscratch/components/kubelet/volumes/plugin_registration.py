@@ -21,8 +21,8 @@ from typing import Protocol
 import grpc.aio
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.records import record
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.node_interfaces.plugin_registration import messages

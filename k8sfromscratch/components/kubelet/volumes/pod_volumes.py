@@ -28,6 +28,9 @@ from k8sfromscratch.api.pods.spec import all_containers
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.cancellation import run_to_end
 from k8sfromscratch.component_base.long_work import Pace, offload, run_sized, set_owner
+from k8sfromscratch.components.kubelet.decisions.nested_mounts import group_mount_points
+from k8sfromscratch.components.kubelet.decisions.volume_plugins import find_plugin
+from k8sfromscratch.components.kubelet.decisions.volumes import FROM_OBJECTS, MOUNTED, volume_type
 from k8sfromscratch.components.kubelet.log_files import delete_logs
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.sources.objects import FRESH_S, Sources
@@ -44,13 +47,10 @@ from k8sfromscratch.components.kubelet.volumes.writable_files import (
     read_termination_log,
     truncate_files,
 )
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError, expand_sub_path
-from k8sfromscratch.core.kubelet.containers.huge_pages import MEDIUM, find_page_bytes
-from k8sfromscratch.core.kubelet.containers.resources import size_memory_volume
-from k8sfromscratch.core.kubelet.containers.runtime_config import Device, Mount
-from k8sfromscratch.core.kubelet.nested_mounts import group_mount_points
-from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
-from k8sfromscratch.core.kubelet.volumes import FROM_OBJECTS, MOUNTED, volume_type
+from k8sfromscratch.core.containers.environment import ConfigError, expand_sub_path
+from k8sfromscratch.core.containers.huge_pages import MEDIUM, find_page_bytes
+from k8sfromscratch.core.containers.resources import size_memory_volume
+from k8sfromscratch.core.containers.runtime_config import Device, Mount
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 

@@ -14,8 +14,8 @@ import errno
 import os
 import stat
 
-from k8sfromscratch.api.records import record
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.common.records import record
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 

@@ -19,9 +19,7 @@ from weakref import WeakValueDictionary
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.component_base.long_work import Pace, run_sized
-from k8sfromscratch.components.kubelet.sources.objects import BULK_OBJECTS, Sources, measure_object
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.kubelet.volumes import (
+from k8sfromscratch.components.kubelet.decisions.volumes import (
     File,
     VolumeBuilder,
     VolumeSources,
@@ -32,6 +30,8 @@ from k8sfromscratch.core.kubelet.volumes import (
     trust_references,
     volume_type,
 )
+from k8sfromscratch.components.kubelet.sources.objects import BULK_OBJECTS, Sources, measure_object
+from k8sfromscratch.core.containers.environment import ConfigError
 
 ON_TMPFS = ("secret", "projected")
 NAMESPACE_MEMORY_BYTES_MAX = 256 * 1024**2

@@ -15,12 +15,12 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from k8sfromscratch.api.objects import Object, spec_of
-from k8sfromscratch.api.records import record
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import Usage
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes, ReadyVolume
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 

@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 
 from k8sfromscratch.api.objects import Object, labels_of
 from k8sfromscratch.api.selectors.labels import matches
+from k8sfromscratch.core.network.address_ranges import read_block
 from k8sfromscratch.core.network.families import parse_address
-from k8sfromscratch.core.network.policies.ranges import read_block
 
 
 def find_lost_rules(

@@ -10,7 +10,7 @@ The configuration has the format of MetalLB's ConfigMap:
 A Service can request an address with `spec.loadBalancerIP` or with MetalLB's annotation `loadBalancerIPs`, and a pool
 with the annotation `address-pool`. Without them, it gets the lowest free address of the first pool that has one. A
 dual-stack Service gets an address of each family.
-`core.controllers.services.service_lb` writes the address into the Service.
+`components.controller_manager.decisions.services.service_lb` writes the address into the Service.
 """
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
@@ -24,8 +24,8 @@ from pydantic import AfterValidator, Field
 from k8sfromscratch.api.objects import annotations_of
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.configuration_model import ConfigurationModel
+from k8sfromscratch.core.network.address_ranges import AddressRange
 from k8sfromscratch.core.network.families import get_version, parse_address, parse_network, select_family
-from k8sfromscratch.core.network.policies.ranges import AddressRange
 
 ADDRESS_ANNOTATIONS = ("metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs")
 POOL_ANNOTATIONS = ("metallb.io/address-pool", "metallb.universe.tf/address-pool")

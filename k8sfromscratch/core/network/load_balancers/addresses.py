@@ -17,9 +17,9 @@ from collections.abc import Iterable, Mapping
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, labels_of, status_of
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.core.network.families import get_version, read_addresses
-from k8sfromscratch.core.network.proxy.services import ServicePort
+from k8sfromscratch.core.network.service_ports import ServicePort
 
 ASSIGNED = "k8sfromscratch.io/AddressAssigned"
 """The condition of a Service whose addresses are from our pools. Only such Services are announced."""

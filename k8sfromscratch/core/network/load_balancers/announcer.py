@@ -23,8 +23,8 @@ from dataclasses import dataclass, field
 
 import orjson
 
-from k8sfromscratch.api.bounded_cache import cached
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.bounded_cache import cached
+from k8sfromscratch.common.records import record
 from k8sfromscratch.core.network.families import parse_address
 
 HEARTBEAT_S = 0.25

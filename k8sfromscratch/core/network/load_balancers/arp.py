@@ -6,7 +6,7 @@ Ethernet: destination 6, source 6, type 0x0806 â”‚ 1, 0x0800, 6, 4, operation â”
 import struct
 from ipaddress import IPv4Address
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 ETHERNET_TYPE = 0x0806
 REQUEST, REPLY = 1, 2

@@ -8,7 +8,7 @@ The option "link-layer address" contains the hardware address: type 1 (source) o
 import struct
 from ipaddress import IPv6Address
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 ETHERNET_TYPE = 0x86DD
 ICMPV6 = 58

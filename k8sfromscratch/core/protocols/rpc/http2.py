@@ -14,7 +14,7 @@ stream.
 import struct
 from dataclasses import dataclass
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 from k8sfromscratch.core.protocols.rpc import frames
 from k8sfromscratch.core.protocols.rpc.frames import DATA, END_HEADERS, END_STREAM, HEAD, HEADERS, frame
 from k8sfromscratch.core.protocols.rpc.headers import HeaderError, HeaderReader, Headers

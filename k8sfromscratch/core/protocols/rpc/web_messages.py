@@ -7,9 +7,9 @@ forwards some requests with HTTP/1.1. A request that this version cannot express
 import re
 from collections.abc import Iterable
 
-from k8sfromscratch.api.bounded_cache import BoundedCache
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.api.records import mutable_record
+from k8sfromscratch.common.bounded_cache import BoundedCache
+from k8sfromscratch.common.records import mutable_record
 from k8sfromscratch.core.protocols.rpc.headers import MALFORMED, Headers, encode_headers
 
 _CONNECTION_HEADERS = frozenset({"connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"})

@@ -10,7 +10,7 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Literal
 
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.records import record
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 

@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from k8sfromscratch.api.backup_status import read_status
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.core.backup_status import read_status
 from k8sfromscratch.core.lifecycle.renewal import EXPIRIES
 from k8sfromscratch.provisioning.check.decisions.addons import judge_addons
 from k8sfromscratch.provisioning.check.decisions.applications import judge_applications, judge_workloads
@@ -50,7 +50,7 @@ class ApiView:
     """The objects of kube-system in the format of `machine_tool.cluster_objects.read`, if they could be read."""
     applications: ApplicationObjects | None = None
     heavy_writers: Sequence[Object] = ()
-    """The Events of `api.heavy_writer`."""
+    """The Events of `core.heavy_writer`."""
     serving_certificate: Validity | None = None
     client_certificate: Validity | None = None
     errors: Mapping[Topic, str] = field(default_factory=dict)

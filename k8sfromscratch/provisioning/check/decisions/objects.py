@@ -5,10 +5,10 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
-from k8sfromscratch.api.backup_status import BackupStatus
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.core.backup_status import BackupStatus
 from k8sfromscratch.provisioning.check.decisions.applications import judge_placement
 from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods
 from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding

@@ -10,10 +10,10 @@ of an add-on, or of its machines  the topic of this add-on
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from k8sfromscratch.api import on_demand
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER, storage_class_of
+from k8sfromscratch.core import on_demand
 from k8sfromscratch.provisioning.check.decisions.addons import NAME_PARTS, find_topic, list_pods, select_objects
 from k8sfromscratch.provisioning.check.decisions.applications import find_default_class, is_open
 from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods

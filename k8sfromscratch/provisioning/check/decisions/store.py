@@ -5,8 +5,8 @@ Also names the user that fills any etcd, including an external one.
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from k8sfromscratch.api.heavy_writer import describe_heaviest
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.heavy_writer import describe_heaviest
 from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding
 from k8sfromscratch.provisioning.model.decisions.observations import Observed
 
@@ -35,7 +35,7 @@ def describe_lost_quorum(down: Collection[str], masters: int) -> Finding:
 
 
 def judge_writers(events: Iterable[Object], now_s: float) -> Iterator[Finding]:
-    """`events` are the apiservers' reports of `api.heavy_writer`."""
+    """`events` are the apiservers' reports of `core.heavy_writer`."""
     if cause := describe_heaviest(events, now_s):
         remedy = (
             "correct or stop this client, or delete objects. The apiserver rejects its writes with 429 before etcd is"

@@ -11,7 +11,6 @@ from urllib.parse import parse_qsl, urlsplit
 
 from cryptography import x509
 
-from k8sfromscratch.api import heavy_writer
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import (
@@ -29,6 +28,7 @@ from k8sfromscratch.api.shapes import Required
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.core import heavy_writer
 from k8sfromscratch.machine_tool import application_objects
 from k8sfromscratch.machine_tool.cluster_objects import list_drained, list_unavailable
 from k8sfromscratch.provisioning.check.decisions.api_view import ApiView, Validity, diagnose_api, diagnose_silence

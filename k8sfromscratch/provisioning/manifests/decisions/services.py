@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, spec_of
-from k8sfromscratch.core.apiserver.services.needs import HEADLESS, needs_node_ports, read_allocated
+from k8sfromscratch.components.apiserver.services.decisions.needs import HEADLESS, needs_node_ports, read_allocated
 
 
 def is_service(manifest: Object) -> bool:

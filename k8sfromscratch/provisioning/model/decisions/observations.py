@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
-from k8sfromscratch.api.backup_status import BackupStatus
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.backup_status import BackupStatus
 from k8sfromscratch.core.lifecycle.keys import KeySet
 from k8sfromscratch.provisioning.model.decisions.rollout import Release
 from k8sfromscratch.provisioning.model.decisions.topology import Etcd

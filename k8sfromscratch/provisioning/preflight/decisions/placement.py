@@ -9,11 +9,11 @@ from dataclasses import replace
 
 from k8sfromscratch.api.objects import Object, controller_of, key_of, labels_of, spec_of
 from k8sfromscratch.api.pods.spec import is_terminal
+from k8sfromscratch.components.scheduler.decisions.algorithm import diagnose
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.volume_filters import is_reached
 from k8sfromscratch.core.pods.requests import pod_requests
-from k8sfromscratch.core.scheduler.algorithm import diagnose
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
-from k8sfromscratch.core.scheduler.volume_filters import is_reached
+from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
 from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     SPARE_BYTES,
     LocalVolume,

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from k8sfromscratch.core.kubelet.pressure.thresholds import parse_minimums
+from k8sfromscratch.components.kubelet.decisions.thresholds import parse_minimums
 from k8sfromscratch.provisioning.model.decisions.local_volumes import Storage
 
 ANY_NUMBER = 2**60

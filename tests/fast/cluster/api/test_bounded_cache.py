@@ -7,9 +7,9 @@ from contextlib import suppress
 import pytest
 
 from k8sfromscratch.api import names, quantity, regexes, urls
-from k8sfromscratch.api.bounded_cache import BoundedCache, RecentCache, cached
 from k8sfromscratch.api.defaults.images import choose_pull_policy
-from k8sfromscratch.api.records import record
+from k8sfromscratch.common.bounded_cache import BoundedCache, RecentCache, cached
+from k8sfromscratch.common.records import record
 
 
 @record

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.api.records import mutable_record, record
+from k8sfromscratch.common.records import mutable_record, record
 
 IMMUTABLE: list[Callable[[type], type]] = [record, dataclass(frozen=True, slots=True)]
 MUTABLE: list[Callable[[type], type]] = [mutable_record, dataclass(slots=True)]

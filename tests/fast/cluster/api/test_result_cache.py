@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from k8sfromscratch.api import result_cache as module
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.validation import validate_create
+from k8sfromscratch.common import result_cache as module
+from k8sfromscratch.common.result_cache import ResultCache
 
 
 class CountedFunction:

@@ -25,7 +25,7 @@ from k8sfromscratch.client.leader_election import RELEASE_S
 from k8sfromscratch.client.lease_fence import FencedTransport, LeaseFence
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.support.faults.virtual import run_virtual
 from tests.support.faults.virtual_process import ProcessLoop, VirtualProcess
 

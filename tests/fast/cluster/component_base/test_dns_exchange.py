@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.component_base.dns_exchange import exchange_by_udp
-from k8sfromscratch.core.dns.forwarding import Upstream
+from k8sfromscratch.core.protocols.dns.forwarding import Upstream
 
 
 @pytest.fixture

@@ -22,8 +22,8 @@ from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.registry import JOBS, PODS, RESOURCE_QUOTAS, VALIDATING_WEBHOOK_CONFIGURATIONS
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.validation import validate_create, validate_update
-from k8sfromscratch.core.apiserver.admission.plugins.runtime_class import merge_tolerations
-from k8sfromscratch.core.apiserver.verbs.html_links import rewrite_links
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.runtime_class import merge_tolerations
+from k8sfromscratch.components.apiserver.decisions.html_links import rewrite_links
 from k8sfromscratch.core.patch import managed_fields
 from k8sfromscratch.core.patch.json_patch import apply_json_patch
 from k8sfromscratch.core.patch.managed_fields import Manager, Ownership

@@ -13,8 +13,8 @@ import yaml
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.etcd.disk.wal import Wal
 from k8sfromscratch.embedded.cluster import Settings, cluster
-from k8sfromscratch.storage.disk.wal import Wal
 from k8sfromscratch.storage.interface import Unavailable
 from k8sfromscratch.tools.up import find_storage_error
 

@@ -6,11 +6,11 @@ from collections.abc import Callable
 import pytest
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.api.result_cache import ResultCache
 from k8sfromscratch.api.schema.known_specs import KnownSpecs, encode_spec
 from k8sfromscratch.client.store import Store
+from k8sfromscratch.common.result_cache import ResultCache
 from k8sfromscratch.components.apiserver.store.entries import encode
-from k8sfromscratch.core.scheduler.pod import read_pod
+from k8sfromscratch.core.scheduling.pod import read_pod
 
 COUNT = 200
 Keep = Callable[[Object], object]

@@ -6,7 +6,7 @@ import pytest
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
 from k8sfromscratch.embedded.python_api import BlockingCluster
 
 TIMEOUT_S = 120

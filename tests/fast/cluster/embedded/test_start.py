@@ -9,7 +9,7 @@ from pathlib import Path
 
 from k8sfromscratch.component_base.clock import Env, LoopClock
 from k8sfromscratch.component_base.virtual_time.network import NetworkedLoop
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp
+from k8sfromscratch.core.protocols.etcd.types import RangeOp
 from k8sfromscratch.embedded.cluster import Settings, cluster
 from k8sfromscratch.embedded.late_imports import PACKAGES, import_workers
 

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from k8sfromscratch.core.kubelet.node_resources.cpu_topology import Cpu
+from k8sfromscratch.core.node_resources.cpu_topology import Cpu
 from k8sfromscratch.linux.cpu_topology import read_cpu_topology, read_usable_cpus
 from k8sfromscratch.linux.numa_memory import read_numa_distances, read_numa_memory
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.kubelet.images.decisions.access import ImageAccess
 from k8sfromscratch.components.kubelet.images.records import ImageRecords
+from k8sfromscratch.components.kubelet.node_resources.decisions.cpu_checkpoint import decode_cpu_state
 from k8sfromscratch.components.kubelet.node_resources.state_file import StateFile
-from k8sfromscratch.core.kubelet.images.access import ImageAccess
-from k8sfromscratch.core.kubelet.node_resources.cpu_checkpoint import decode_cpu_state
 from k8sfromscratch.linux.durable_files import open_replacement, replace_file
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.native_runtime.registry import Credentials, _Registry
 from k8sfromscratch.native_runtime.registry_servers import RegistryServer
 

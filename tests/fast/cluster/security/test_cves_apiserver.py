@@ -15,8 +15,8 @@ import pytest
 from k8sfromscratch.client.https import HttpsTransport
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.http.server import serve
-from k8sfromscratch.core.apiserver.admission.chain import UnknownPlugin, build_chain
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.chain import UnknownPlugin, build_chain
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 
 pytestmark = pytest.mark.default_objects

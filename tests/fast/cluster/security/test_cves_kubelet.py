@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.kubelet.decisions.logs import LogOptions
+from k8sfromscratch.components.kubelet.decisions.volumes import File
 from k8sfromscratch.components.kubelet.log_files import delete_logs, open_log, read_log, rotate
 from k8sfromscratch.components.kubelet.volumes.atomic_writer import write_files
-from k8sfromscratch.core.kubelet.logs import LogOptions
-from k8sfromscratch.core.kubelet.volumes import File
 from k8sfromscratch.linux.beneath import Directory
 
 SECRET = "a file of the node"

@@ -11,7 +11,7 @@ import pytest
 
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.verbs import object_decoder
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.fast.cluster.components.apiserver.conftest import serving
 from tests.support.checks.instructions import count_instructions
 from tests.support.effort import choose

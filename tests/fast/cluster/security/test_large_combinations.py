@@ -7,23 +7,23 @@ from functools import partial
 import pytest
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.controllers.services import service_backends
-from k8sfromscratch.core.dns.message import Query
-from k8sfromscratch.core.dns.records import SRV
-from k8sfromscratch.core.dns.zone import ClusterObjects, Zone, ZoneSettings
-from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
-from k8sfromscratch.core.kubelet.simulation.pod import SimulatedPod
+from k8sfromscratch.components.controller_manager.decisions.services import service_backends
+from k8sfromscratch.components.dns.decisions.zone import ClusterObjects, Zone, ZoneSettings
+from k8sfromscratch.components.flannel.decisions.policies.objects import read_pod, read_policy
+from k8sfromscratch.components.flannel.decisions.policies.planner import LocatedPod, PolicyPlanner
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import ObjectLookup
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import REJECTED, Routing, build_routing
+from k8sfromscratch.components.kubelet.pods.decisions.status import build_pod_status
+from k8sfromscratch.components.kubelet.simulated.decisions.pod import SimulatedPod
+from k8sfromscratch.components.scheduler.decisions.domain_counts import selects
 from k8sfromscratch.core.network.ingress.annotations import PREFIX
-from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
-from k8sfromscratch.core.network.ingress.routes import REJECTED, Routing, build_routing
 from k8sfromscratch.core.network.nft_table import IPV4
-from k8sfromscratch.core.network.policies.objects import read_pod, read_policy
-from k8sfromscratch.core.network.policies.planner import LocatedPod, PolicyPlanner
-from k8sfromscratch.core.network.proxy.services import build_service_ports
 from k8sfromscratch.core.network.service_endpoints import SERVICE_NAME_LABEL
+from k8sfromscratch.core.network.service_ports import build_service_ports
 from k8sfromscratch.core.pods.requests import pod_requests
-from k8sfromscratch.core.scheduler import pod as scheduler_pod
-from k8sfromscratch.core.scheduler.domain_counts import selects
+from k8sfromscratch.core.protocols.dns.message import Query
+from k8sfromscratch.core.protocols.dns.records import SRV
+from k8sfromscratch.core.scheduling import pod as scheduler_pod
 from tests.support.checks.instructions import count_instructions
 from tests.support.tenant.cases import NAME
 from tests.support.tenant.combinations import COMBINATIONS, Objects, list_names

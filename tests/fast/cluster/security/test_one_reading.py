@@ -18,7 +18,7 @@ from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.nodes.metrics_api import MetricsApi
 from k8sfromscratch.components.kubelet.server.authentication import AccessControl
 from k8sfromscratch.components.kubelet.server.http_api import KubeletApi
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.telemetry.metrics import objects
 from tests.fast.cluster.components.apiserver.conftest import serving
 from tests.support.faults.virtual import run_virtual

@@ -23,17 +23,17 @@ from k8sfromscratch.api.registry import CLUSTER_ROLES, NAMESPACES, RESOURCES, RO
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls.pki import make_key
+from k8sfromscratch.components.apiserver.decisions.authz.chain import AuthorizerChain
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.server import ApiServer
-from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, Attributes, UserInfo
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK, Attributes, UserInfo
 from k8sfromscratch.core.lifecycle.renewal import find_certificate
 from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.machine_tool.layout import MANIFESTS
 from k8sfromscratch.machine_tool.objects import is_removed
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.roles import addons, node, pki
-from k8sfromscratch.storage.local import LocalStorage
 from tests.support.deploys.run import cluster_data, run_role
 from tests.support.deploys.simulated_host import SimulatedHost
 from tests.support.faults.virtual import run_virtual

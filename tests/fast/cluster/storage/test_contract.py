@@ -13,8 +13,9 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, PutOp, RangeOp, TxnOp, WatchBatch, prefix_end
-from k8sfromscratch.storage.durable import DurableStorage
+from k8sfromscratch.components.etcd.in_process.durable import DurableStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.protocols.etcd.types import Compare, DeleteOp, PutOp, RangeOp, TxnOp, WatchBatch, prefix_end
 from k8sfromscratch.storage.interface import (
     Compacted,
     FutureRevision,
@@ -23,7 +24,6 @@ from k8sfromscratch.storage.interface import (
     StorageError,
     Unavailable,
 )
-from k8sfromscratch.storage.local import LocalStorage
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.support.programs.etcd_task import run_etcd
 from tests.support.programs.ports import free_port

@@ -7,8 +7,8 @@ import pytest
 
 from k8sfromscratch.api.enablement import load_feature_gates
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.components.apiserver.admission.decisions.chain import NOT_SUPPORTED, UnknownPlugin, build_chain
 from k8sfromscratch.components.apiserver.bootstrap.rbac import POLICY
-from k8sfromscratch.core.apiserver.admission.chain import NOT_SUPPORTED, UnknownPlugin, build_chain
 from tests.support.recorded import generated
 
 RECORDED = orjson.loads((generated.RECORDED / "defaults.json").read_bytes())

@@ -15,8 +15,8 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver import app
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.handler import requests_log
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.faults.virtual import run_virtual
 from tests.support.recorded import generated
 from tests.support.recorded.openapi import RECORDING, summarize_operations

@@ -13,8 +13,8 @@ from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.bare_apiserver import omit_default_objects
 from tests.support.faults.virtual import run_virtual
 from tests.support.recorded import corpus, page

@@ -17,8 +17,8 @@ from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.app import back_up
 from k8sfromscratch.components.backup.config import BackupFlags
-from k8sfromscratch.core.etcd.mvcc.types import DeleteOp
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set
+from k8sfromscratch.core.protocols.etcd.types import DeleteOp
 from k8sfromscratch.provisioning.model.decisions.restored_keys import IDENTITY
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.support.programs.etcd_process import EtcdProcess

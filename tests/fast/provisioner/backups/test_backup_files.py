@@ -24,8 +24,9 @@ from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.backup import archive, etcd_tool
 from k8sfromscratch.components.backup.__main__ import main as back_up_now
 from k8sfromscratch.components.backup.app import back_up
+from k8sfromscratch.components.etcd.disk.lmdb_backend import read_identity
 from k8sfromscratch.components.etcd.restore import main as restore_snapshot
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.machine_tool import cluster_state
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.backups.opening import PASSPHRASE, open_backup, select_cipher
@@ -34,7 +35,6 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands.own import OwnCluster
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.runner.run import Outcome
-from k8sfromscratch.storage.disk.lmdb_backend import read_identity
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.fast.provisioner.backups.conftest import ENCRYPTION, PASSWORD, Source
 from tests.fast.provisioner.backups.test_volume_archives import pack_volume

@@ -18,15 +18,15 @@ import pytest
 from k8sfromscratch.components.backup import archive, etcd_tool
 from k8sfromscratch.components.backup.app import back_up
 from k8sfromscratch.components.backup.archive import BackupError, Cipher
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.components.etcd.disk.lmdb_backend import LmdbBackend
 from k8sfromscratch.core.lifecycle.backups import name_backup
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.provisioning.backups.opening import open_backup, select_cipher
 from k8sfromscratch.provisioning.backups.restored_data import build_members
 from k8sfromscratch.provisioning.backups.stored import LATEST, Stored, report_stored
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend
 from tests.fast.provisioner.backups.conftest import Source
 from tests.support.checks.error_codes import naming
 from tests.support.folder_machine.folder import Broken, Folder

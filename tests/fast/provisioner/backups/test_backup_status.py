@@ -2,8 +2,8 @@
 
 from prometheus_client import CollectorRegistry
 
-from k8sfromscratch.api.backup_status import ANNOTATION, LATE_S, BackupStatus
 from k8sfromscratch.components.controller_manager.metrics import BackupMetrics
+from k8sfromscratch.core.backup_status import ANNOTATION, LATE_S, BackupStatus
 from k8sfromscratch.provisioning.check.decisions.objects import judge_backup
 
 

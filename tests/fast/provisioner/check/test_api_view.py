@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.api.heavy_writer import CURRENT_S, HeavyWriter
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.core.heavy_writer import CURRENT_S, HeavyWriter
 from k8sfromscratch.core.lifecycle.renewal import EXPIRIES
 from k8sfromscratch.provisioning.check.decisions.api_view import ApiView, diagnose_api
 from k8sfromscratch.provisioning.model.decisions.findings import TOPICS

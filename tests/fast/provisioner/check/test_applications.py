@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.api.on_demand import WAITING
 from k8sfromscratch.api.pods.problems import NO_SCHEDULER, explain_pod
 from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, LOCAL_PROVISIONER
+from k8sfromscratch.core.on_demand import WAITING
 from k8sfromscratch.machine_tool import objects
 from k8sfromscratch.provisioning.check.decisions.addons import judge_addons, judge_edits
 from k8sfromscratch.provisioning.check.decisions.applications import (

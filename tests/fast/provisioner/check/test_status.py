@@ -7,9 +7,9 @@ import pytest
 from junitparser import JUnitXml
 
 from k8sfromscratch import KUBERNETES_VERSION, Cluster
-from k8sfromscratch.api import backup_status
 from k8sfromscratch.cli.main import main
 from k8sfromscratch.client.kubeconfig import load_kubeconfig
+from k8sfromscratch.core import backup_status
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.commands.processes import ProcessCluster
 from k8sfromscratch.provisioning.model.decisions.findings import TOPICS

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.etcd.disk.lmdb_backend import Identity, LmdbBackend
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.core.lifecycle.keys import AUTHORITIES, ENCRYPTION_KEY
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.connections.installation import Installation
 from k8sfromscratch.provisioning.model import fingerprints
-from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend
 from tests.support.folder_machine.machine import FolderMachine
 
 

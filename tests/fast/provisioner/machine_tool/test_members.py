@@ -17,6 +17,7 @@ import lmdb
 import pytest
 
 from k8sfromscratch.components.backup.etcd_tool import EtcdError
+from k8sfromscratch.components.etcd.disk.lmdb_backend import Identity, LmdbBackend
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.machine_tool import cluster_state, etcd_file, members
@@ -26,7 +27,6 @@ from k8sfromscratch.provisioning.connections.installation import parse_etcd
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.members import etcd_steps
 from k8sfromscratch.provisioning.model.decisions.topology import Etcd, EtcdData, MachineState, Role, Topology
-from k8sfromscratch.storage.disk.lmdb_backend import Identity, LmdbBackend
 from tests.support.programs.etcd_cluster import until
 
 NETWORK = f"127.{64 + os.getpid() // 256 % 128}.{os.getpid() % 256}"

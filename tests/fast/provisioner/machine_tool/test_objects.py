@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
 from k8sfromscratch.machine_tool.objects import (
     ANNOTATION,
     LAST_APPLIED,

@@ -19,8 +19,8 @@ from k8sfromscratch import DATA_FORMAT, __version__
 from k8sfromscratch.components.backup import archive, etcd_tool
 from k8sfromscratch.components.backup.app import back_up
 from k8sfromscratch.components.backup.config import BackupFlags
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
 from k8sfromscratch.core.lifecycle.keys import ENCRYPTION_KEY, MACHINES, KeySet
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 from k8sfromscratch.machine_tool import cluster_state, layout, members, nodes
 from k8sfromscratch.machine_tool.api import Api

@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.api.heavy_writer import HeavyWriter
+from k8sfromscratch.core.heavy_writer import HeavyWriter
 from k8sfromscratch.provisioning.check.diagnosis import diagnose
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed

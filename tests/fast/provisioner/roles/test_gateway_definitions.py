@@ -7,8 +7,8 @@ import pytest
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.errors import Invalid
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
-from k8sfromscratch.core.network.gateway.definitions.schemas import GROUP
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
+from k8sfromscratch.components.ingress.decisions.gateways.definitions.schemas import GROUP
 from k8sfromscratch.embedded.python_api import BlockingCluster
 
 HTTP = {"name": "http", "port": 80, "protocol": "HTTP"}

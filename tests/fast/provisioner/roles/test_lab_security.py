@@ -5,9 +5,9 @@ from pathlib import Path
 
 import yaml
 
-from k8sfromscratch.core.apiserver.audit.policy import Policy
-from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
-from k8sfromscratch.core.apiserver.encryption.configuration import EncryptionConfiguration
+from k8sfromscratch.components.apiserver.audit.decisions.policy import Policy
+from k8sfromscratch.components.apiserver.encryption.decisions.configuration import EncryptionConfiguration
+from k8sfromscratch.core.identity.access import Attributes, UserInfo
 from k8sfromscratch.provisioning.files import render
 
 POLICY = Path(__file__).resolve().parents[4] / "templates" / "audit-policy.yaml"

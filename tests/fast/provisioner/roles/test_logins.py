@@ -7,7 +7,7 @@ from pathlib import Path
 import bcrypt
 import yaml
 
-from k8sfromscratch.core.kubelet.images.registry_credentials import read_docker_config, select_credentials
+from k8sfromscratch.core.images.registry_credentials import read_docker_config, select_credentials
 from k8sfromscratch.core.lifecycle import rotation
 from k8sfromscratch.core.lifecycle.keys import PASSWORDS, KeySet
 from k8sfromscratch.machine_tool.layout import MANIFESTS

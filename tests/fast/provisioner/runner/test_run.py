@@ -122,4 +122,4 @@ def test_the_order_of_operations_needs_no_source(tmp_path: Path) -> None:
 def test_a_deployment_does_not_load_the_storage_of_etcd() -> None:
     code = "import sys, k8sfromscratch.deploy; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert "k8sfromscratch.storage.engine.snapshot" not in loaded
+    assert "k8sfromscratch.components.etcd.engine.snapshot" not in loaded

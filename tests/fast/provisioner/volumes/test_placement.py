@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.kubelet.pressure.thresholds import DEFAULT_HARD
+from k8sfromscratch.components.kubelet.decisions.thresholds import DEFAULT_HARD
 from k8sfromscratch.core.volumes.provisioning import build_node_affinity
 from k8sfromscratch.provisioning.model.decisions.local_volumes import SPARE_BYTES, LocalVolume, Space, Storage
 from k8sfromscratch.provisioning.preflight.decisions.placement import place_volumes

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from k8sfromscratch.cli.main import main
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.embedded.python_api.operations import AsyncCluster
 from k8sfromscratch.tools.inspection.connection import Connection

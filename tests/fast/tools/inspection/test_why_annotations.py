@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.cli.main import main
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from k8sfromscratch.core.pods.config_copies import CONFIG_HISTORY
 from k8sfromscratch.core.pods.needs import NEEDS
 from k8sfromscratch.embedded.python_api import BlockingCluster

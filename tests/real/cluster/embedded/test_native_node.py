@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from k8sfromscratch.component_base.errors import StartError
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import list_possible_groups
+from k8sfromscratch.core.containers.cgroup_tree import list_possible_groups
 from k8sfromscratch.embedded import native_node
 from k8sfromscratch.embedded.native_node import unmount_left_volumes
 from k8sfromscratch.linux import mounts

@@ -11,7 +11,7 @@ OWN_MODULES_MAX = 404
 in the functions that use them.
 """
 OWN_DATACLASSES = ["Env", "Level", "Queue", "RequestHandler", "Ticket", "Watcher", "_Charge"]
-"""The other classes of values are records, because defining a dataclass takes ten times as long (`api.records`)."""
+"""The other classes of values are records, because defining a dataclass takes ten times as long (`common.records`)."""
 
 START = """
 import json, sys, types

@@ -6,7 +6,7 @@ and wait in different ways.
 
 import pytest
 
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from tests.support.programs.kubectl import Kubectl
 
 HELD = '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"held","finalizers":["example.com/hold"]}}'

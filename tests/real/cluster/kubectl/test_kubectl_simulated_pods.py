@@ -5,7 +5,7 @@ Older releases use SPDY, and newer ones WebSocket.
 
 import pytest
 
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from tests.support.programs.kubectl import Kubectl
 
 

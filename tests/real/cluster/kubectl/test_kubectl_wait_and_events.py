@@ -2,7 +2,7 @@
 
 import json
 
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from tests.support.programs.kubectl import Kubectl
 
 

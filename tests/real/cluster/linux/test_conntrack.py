@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from k8sfromscratch.components.proxy.decisions.rules import ProxySettings, build_rules
 from k8sfromscratch.core.network.nft_table import create_transaction
-from k8sfromscratch.core.network.proxy.rules import ProxySettings, build_rules
-from k8sfromscratch.core.network.proxy.services import ServicePort, build_service_ports
+from k8sfromscratch.core.network.service_ports import ServicePort, build_service_ports
 
 NAMESPACE = f"kfs-test-conntrack-{os.getpid()}"
 SERVICE_IP, LIVING, GONE = "10.96.0.50", "192.0.2.1", "192.0.2.9"
@@ -24,7 +24,7 @@ SERVER = (
 CLIENT = "import socket; print(socket.create_connection(('10.96.0.50', 80), timeout=130).recv(9).decode())"
 CLEAN = """
 import asyncio, json, sys
-from k8sfromscratch.core.network.proxy.services import build_service_ports
+from k8sfromscratch.core.network.service_ports import build_service_ports
 from k8sfromscratch.linux.conntrack import remove_stale_flows
 print(len(asyncio.run(remove_stale_flows(build_service_ports(*json.load(sys.stdin), "a")))))
 """

@@ -10,13 +10,13 @@ import pytest
 import yaml
 
 from k8sfromscratch.api.defaults.network import set_network_policy_defaults
+from k8sfromscratch.components.flannel.decisions.policies import rules
+from k8sfromscratch.components.flannel.decisions.policies.assignments import locate_pods
+from k8sfromscratch.components.flannel.decisions.policies.objects import read_pod, read_policy
+from k8sfromscratch.components.flannel.decisions.policies.tables import PolicyTables
+from k8sfromscratch.components.proxy.decisions.rules import ProxySettings, build_rules
 from k8sfromscratch.core.network.nft_table import create_transaction
-from k8sfromscratch.core.network.policies import rules
-from k8sfromscratch.core.network.policies.assignments import locate_pods
-from k8sfromscratch.core.network.policies.objects import read_pod, read_policy
-from k8sfromscratch.core.network.policies.tables import PolicyTables
-from k8sfromscratch.core.network.proxy.rules import ProxySettings, build_rules
-from k8sfromscratch.core.network.proxy.services import build_service_ports
+from k8sfromscratch.core.network.service_ports import build_service_ports
 from tests.fast.cluster.core.network.policies.reference import World, may_connect
 from tests.support.runtimes.pod_networks import (
     Attempt,

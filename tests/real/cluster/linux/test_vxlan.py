@@ -15,7 +15,7 @@ NAMESPACE = f"kfs-test-vxlan-{os.getpid()}"
 
 SCRIPT = """
 import asyncio, json, sys
-from k8sfromscratch.core.network.overlay.entries import Peer, build_entries, compute_changes
+from k8sfromscratch.core.network.overlay_entries import Peer, build_entries, compute_changes
 from k8sfromscratch.linux.host_routes import HostRoutes
 from k8sfromscratch.linux.vxlan import VxlanDevice
 

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.components.cri_native.images import Images
-from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.native_runtime import registry as client
 from k8sfromscratch.native_runtime.images import ARCHITECTURE, ImageError, ImageStore, Layer
 from k8sfromscratch.native_runtime.pull_process import MEMORY_BYTES_MAX

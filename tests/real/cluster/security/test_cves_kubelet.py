@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from tests.fast.cluster.security import test_cves_kubelet as fast_tests

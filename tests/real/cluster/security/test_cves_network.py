@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.proxy.decisions.rules import ProxySettings, build_rules
 from k8sfromscratch.core.network.nft_table import create_transaction
-from k8sfromscratch.core.network.overlay.entries import build_cni_config
-from k8sfromscratch.core.network.proxy.rules import ProxySettings, build_rules
+from k8sfromscratch.core.network.overlay_entries import build_cni_config
 
 NODE, NEIGHBOR = f"kfs-test-node-{os.getpid()}", f"kfs-test-neighbor-{os.getpid()}"
 ADDRESS = "192.0.2.1"

@@ -6,7 +6,7 @@ import signal
 import sys
 from pathlib import Path
 
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp
+from k8sfromscratch.core.protocols.etcd.types import RangeOp
 from k8sfromscratch.storage.interface import (
     Unavailable,
 )

@@ -27,9 +27,9 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.apiserver.store import keys
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.etcd.mvcc.types import DeleteOp
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import UserInfo
+from k8sfromscratch.core.protocols.etcd.types import DeleteOp
 from tests.support.faults.virtual import run_virtual
 from tests.support.recorded import generated
 from tests.support.recorded.deviations import Deviations

@@ -5,8 +5,8 @@ from collections.abc import Callable
 
 import pytest
 
-from k8sfromscratch.api.backup_status import BackupStatus
 from k8sfromscratch.components.backup.status import update
+from k8sfromscratch.core.backup_status import BackupStatus
 
 
 @pytest.mark.parametrize("zone", ["UTC", "JST-9"])

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.provisioning.model.decisions.membership import plan_members
 from k8sfromscratch.provisioning.model.decisions.topology import Action, Refused, Role
 from tests.fast.provisioner.machine_tool.test_members import NETWORK, Processes

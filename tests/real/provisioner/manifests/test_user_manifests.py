@@ -10,7 +10,7 @@ import yaml
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.machine_tool.api import Api, Object, read_manifests
 from k8sfromscratch.machine_tool.errors import ApiFailure

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.network.overlay.entries import build_cni_config
+from k8sfromscratch.core.network.overlay_entries import build_cni_config
 from k8sfromscratch.roles.runtime import render_plugin_script
 
 NETWORK = build_cni_config({}, 1450)

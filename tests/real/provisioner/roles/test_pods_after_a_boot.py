@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from k8sfromscratch.core.network.policies.tables import PolicyTables
+from k8sfromscratch.components.flannel.decisions.policies.tables import PolicyTables
 from tests.support.deploys.units import render_unit
 
 NAMESPACE = f"kfs-test-boot-{os.getpid()}"

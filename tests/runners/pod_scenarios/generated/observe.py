@@ -10,7 +10,7 @@ from pathlib import Path
 
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
+from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status
 from tests.runners.pod_scenarios.generated.handlers import ANSWERS, OK
 from tests.runners.pod_scenarios.generated.pods import FILES, PROBES, Case
 from tests.runners.pod_scenarios.node import Node, until

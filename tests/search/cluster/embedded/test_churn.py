@@ -18,8 +18,8 @@ from k8sfromscratch.component_base.virtual_time.network import NetworkedLoop
 from k8sfromscratch.components.apiserver import embedded
 from k8sfromscratch.components.apiserver.server import ApiServerOptions
 from k8sfromscratch.components.apiserver.store import cache, feed
+from k8sfromscratch.components.controller_manager.decisions.volumes import attach_detach
 from k8sfromscratch.components.controller_manager.runner import Runner
-from k8sfromscratch.core.controllers.volumes import attach_detach
 from tests.support.faults.virtual import run_virtual
 from tests.support.growth.churn import run_churn
 from tests.support.growth.reachable import count_entries_of_process

@@ -9,7 +9,7 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 
 SUFFIXES = (b"", b"a", b"a\0", b"ab", b"b", b"_", b"\xff", b"\0\xfe")
 VALUES = (b"", b"1", b"2", b"\0\xff")

@@ -21,7 +21,7 @@ import grpc
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_process import EtcdProcess
 
 spec = importlib.util.spec_from_file_location("differential_histories", Path(__file__).with_name("histories.py"))

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.etcd_checker.client import Client, Refused, Unknown
 from tests.support.etcd_checker.history import History, Outcome
 from tests.support.etcd_checker.replay import Fault

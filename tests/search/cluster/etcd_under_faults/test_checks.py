@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.etcd_checker import checks
 from tests.support.etcd_checker.history import (
     Batch,

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.support.faults.virtual import VirtualLoop, virtual_env
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"

@@ -21,9 +21,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from k8sfromscratch.components.kubelet import log_files
+from k8sfromscratch.components.kubelet.decisions.volumes import File
 from k8sfromscratch.components.kubelet.volumes.atomic_writer import write_files
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.kubelet.volumes import File
+from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from tests.support.fakes.pod_machine import make_pod

@@ -37,12 +37,12 @@ BALANCERS = list_events("Service LoadBalancer", "Endpoints")
 MIGRATION = "create StorageVersionMigration"
 EXEMPT = {
     # The scheduler compares all nodes, with a column for each of their taints and resources.
-    "core/scheduler/ranking.py:find_ranking": NEW_PODS,
-    "core/scheduler/filters.py:untolerated": NEW_PODS,
-    "core/scheduler/scores.py:_count_disliked_taints": NEW_PODS,
-    "core/scheduler/volume_filters.py:_volume_limits": NEW_PODS,
-    "core/scheduler/cluster.py:ClusterState._set_taints": list_events("Node"),
-    "core/scheduler/cluster.py:ClusterState.remove_unused_resources": ("delete Node",),
+    "components/scheduler/decisions/ranking.py:find_ranking": NEW_PODS,
+    "components/scheduler/decisions/filters.py:untolerated": NEW_PODS,
+    "components/scheduler/decisions/scores.py:_count_disliked_taints": NEW_PODS,
+    "components/scheduler/decisions/volume_filters.py:_volume_limits": NEW_PODS,
+    "components/scheduler/decisions/cluster.py:ClusterState._set_taints": list_events("Node"),
+    "components/scheduler/decisions/cluster.py:ClusterState.remove_unused_resources": ("delete Node",),
     # A new pool of devices is compared with each DeviceTaintRule.
     "core/dra/pools.py:build_pool": ("create Pod",),
     # Discovery lists all kinds.

@@ -20,11 +20,11 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.controller_manager.app import run_controllers
 from k8sfromscratch.components.controller_manager.options import Options
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.components.scheduler.app import run_scheduler
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.controllers.plan import Plan
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
+from k8sfromscratch.core.plan import Plan
 from tests.fast.cluster.components.controller_manager.conftest import CONTROLLER_MANAGER, controller, workload
 from tests.fast.cluster.components.controller_manager.test_runner import build_runner
 from tests.support.faults.faulty_transport import Fault, FaultyTransport

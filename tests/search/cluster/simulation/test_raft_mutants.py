@@ -22,7 +22,7 @@ SEEDS = 200
 def _chosen() -> list[Path]:
     if os.environ.get("KFS_MUTANTS") == "all":
         return PATCHES
-    text = b"".join(path.read_bytes() for path in sorted((ROOT / "k8sfromscratch/core/etcd/raft").glob("*.py")))
+    text = b"".join(path.read_bytes() for path in sorted((ROOT / "k8sfromscratch/components/etcd/raft").glob("*.py")))
     first = zlib.crc32(text) % len(PATCHES)
     return [PATCHES[first], PATCHES[(first + 1) % len(PATCHES)]]
 

@@ -15,10 +15,10 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.controller_manager.app import run_controllers
 from k8sfromscratch.components.controller_manager.options import Options
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.components.scheduler.app import run_scheduler
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.support.faults.virtual import run_virtual
 
 SIGNING_KEY = pki.make_key()

@@ -2,7 +2,7 @@
 
 import time
 
-from k8sfromscratch.core.controllers.sla.decision import REQUESTS_MIN
+from k8sfromscratch.components.controller_manager.decisions.sla.decision import REQUESTS_MIN
 from tests.real.provisioner.lab.conftest import Namespace
 from tests.real.provisioner.lab.workloads import PORT, web
 

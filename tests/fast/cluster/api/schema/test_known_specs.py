@@ -8,10 +8,10 @@ import pytest
 from k8sfromscratch.api.defaults import set_defaults
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.api.result_cache import BYTES_MAX
 from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.schema import known_specs as module
 from k8sfromscratch.api.schema.known_specs import KnownSpecs, encode_spec
+from k8sfromscratch.common.result_cache import BYTES_MAX
 
 Object = dict[str, Any]
 

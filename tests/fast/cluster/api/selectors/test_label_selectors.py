@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.api.selectors.labels import EVERYTHING, matches, parse, parse_object
-from k8sfromscratch.core.apiserver.verbs.scale import build_scale
+from k8sfromscratch.components.apiserver.decisions.scale import build_scale
 
 LABELS = {"app": "web", "tier": "front", "version": "7"}
 

@@ -9,9 +9,9 @@ from k8sfromscratch.api import registry as r
 from k8sfromscratch.api.defaults import set_defaults
 from k8sfromscratch.api.errors import Invalid
 from k8sfromscratch.api.validation import validate_create, validate_update
-from k8sfromscratch.core.apiserver.admission.plugins.device_selectors import DeviceSelectors
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.device_selectors import DeviceSelectors
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.fakes.views import MemoryView
 
 HINT = "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"

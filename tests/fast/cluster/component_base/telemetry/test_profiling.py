@@ -8,7 +8,7 @@ import pytest
 from k8sfromscratch.api.errors import ApiError, BadRequest, MethodNotAllowed
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.telemetry.profiling import Profiling
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.identity.access import LOOPBACK
 
 
 async def ask(profiling: Profiling, path: str, *, method: str = "GET", **query: str) -> str:

@@ -23,7 +23,7 @@ from k8sfromscratch.components.apiserver.aggregation.proxy import Aggregation, i
 from k8sfromscratch.components.apiserver.aggregation.service_resolver import ServiceResolver
 from k8sfromscratch.components.apiserver.requests import open_requests
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
 from tests.support.fakes.extension_server import MetricsServer, api_service
 from tests.support.fakes.tls_server import TlsServer, tls_server

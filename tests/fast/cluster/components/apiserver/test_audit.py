@@ -20,11 +20,11 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.http.shared import Shared
 from k8sfromscratch.components.apiserver.audit import record
 from k8sfromscratch.components.apiserver.audit.auditor import Auditor, auditor_from_flags
+from k8sfromscratch.components.apiserver.audit.decisions.event import list_source_ips
 from k8sfromscratch.components.apiserver.audit.log_file import MB, LogFile, surplus
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.requests import responses
-from k8sfromscratch.core.apiserver.audit.event import list_source_ips
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
 from tests.support.faults.virtual import run_virtual
 

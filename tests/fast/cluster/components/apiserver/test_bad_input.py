@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from k8sfromscratch.component_base.http.messages import Request
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
 from tests.support.characters import CHARACTERS
 from tests.support.effort import choose

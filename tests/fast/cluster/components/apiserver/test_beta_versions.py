@@ -13,8 +13,8 @@ from k8sfromscratch.components.apiserver import app
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.identity.security_flags import from_flags
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.fast.cluster.components.apiserver.conftest import Api
 from tests.support.faults.virtual import run_virtual
 

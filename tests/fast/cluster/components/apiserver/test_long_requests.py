@@ -20,6 +20,7 @@ from k8sfromscratch.component_base import long_work
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.component_base.long_work import INLINE_BYTES_MAX, SLICE_STEPS
+from k8sfromscratch.components.apiserver.admission.decisions.pod_security.plugin import PodSecurity
 from k8sfromscratch.components.apiserver.requests import info, responses, selection, transforms
 from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.negotiation import Output
@@ -27,8 +28,7 @@ from k8sfromscratch.components.apiserver.requests.work_size import estimate_work
 from k8sfromscratch.components.apiserver.store import cache, entries
 from k8sfromscratch.components.apiserver.store.scope import Scope
 from k8sfromscratch.components.apiserver.verbs import object_decoder, ownership
-from k8sfromscratch.core.apiserver.admission.pod_security.plugin import PodSecurity
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.fast.cluster.components.apiserver.conftest import Api, Events, RunWithApi, serving
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"

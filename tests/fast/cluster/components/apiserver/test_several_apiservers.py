@@ -14,9 +14,9 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.server import ApiServer
 from k8sfromscratch.components.apiserver.services.allocation import Ranges
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.core.etcd.mvcc.types import PutOp
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
+from k8sfromscratch.core.protocols.etcd.types import PutOp
 from tests.support.faults.virtual import run_virtual
 
 _KEY = pki.make_key()

@@ -3,10 +3,10 @@
 import pytest
 
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.apiserver.admission.chain import PLUGINS, build_chain
-from k8sfromscratch.core.apiserver.admission.plugins.workload_annotations import StartOrderGate
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.components.apiserver.admission.decisions.chain import PLUGINS, build_chain
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.workload_annotations import StartOrderGate
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import LOOPBACK
 from k8sfromscratch.core.pods.needs import NEEDS, is_waiting
 
 

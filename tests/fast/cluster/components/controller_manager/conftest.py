@@ -26,11 +26,11 @@ from k8sfromscratch.components.controller_manager.app import run_controllers
 from k8sfromscratch.components.controller_manager.identities import account_of
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.table import enabled_controllers
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.components.kubelet.simulated.usage import SimulatedUsage
 from k8sfromscratch.components.scheduler.app import run_scheduler
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
 from tests.support.bare_apiserver import omit_default_objects
 from tests.support.faults.cache_guard import guard_cached_objects
 from tests.support.faults.virtual import run_virtual

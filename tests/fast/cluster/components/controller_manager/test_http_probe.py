@@ -6,8 +6,8 @@ from contextlib import suppress
 import pytest
 
 from k8sfromscratch.components.controller_manager.http_probe import probe_pod
-from k8sfromscratch.core.controllers.sla.service import Target
-from k8sfromscratch.core.controllers.sla.terms import Probe
+from k8sfromscratch.core.sla.service import Target
+from k8sfromscratch.core.sla.terms import Probe
 
 POD = {"metadata": {"name": "web", "labels": {"pod-template-hash": "abc"}}, "status": {"podIP": "127.0.0.1"}}
 

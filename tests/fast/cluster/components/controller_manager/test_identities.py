@@ -28,10 +28,10 @@ from k8sfromscratch.components.controller_manager.app import run
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
 from k8sfromscratch.components.controller_manager.identities import NAMESPACE, OWN, AccountTransport, account_of
 from k8sfromscratch.components.controller_manager.table import CONTROLLERS
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
 from tests.support.faults.faulty_transport import FaultyTransport
 from tests.support.faults.virtual import run_virtual
 

@@ -18,11 +18,11 @@ from k8sfromscratch.client import Client, DirectTransport, Informer, Informers
 from k8sfromscratch.components.csi_sidecar.attacher import Attacher
 from k8sfromscratch.components.ingress.reporter import IngressReporter
 from k8sfromscratch.components.kubelet.pods import pod_worker
+from k8sfromscratch.components.kubelet.pods.decisions.plan import Plan
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.components.scheduler.app import run_scheduler
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.kubelet.lifecycle.plan import Plan
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Health, PodRuntime, Sandbox
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, Health, PodRuntime, Sandbox
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.fast.cluster.components.controller_manager.conftest import Cluster, select_controllers, workload
 from tests.support.faults.late_watches import LateWatches
 

@@ -10,7 +10,7 @@ from k8sfromscratch.api.registry import DEVICE_TAINT_RULES
 from k8sfromscratch.client import Client, DirectTransport, Informer
 from k8sfromscratch.client.informer import MISSING_RECHECK_S
 from k8sfromscratch.component_base.http.messages import Response, json_response
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.support.faults.virtual import run_virtual
 
 GROUP = f"/apis/{DEVICE_TAINT_RULES.api_version}"

@@ -9,7 +9,7 @@ from k8sfromscratch.components.controller_manager.app import run_controllers
 from k8sfromscratch.components.controller_manager.controller import Controller, Trigger, own_key
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.table import CONTROLLERS
-from k8sfromscratch.core.controllers.plan import Plan
+from k8sfromscratch.core.plan import Plan
 from tests.support.faults.virtual import run_virtual
 
 

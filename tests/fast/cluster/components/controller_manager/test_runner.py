@@ -15,8 +15,8 @@ from k8sfromscratch.components.controller_manager.controller import Controller, 
 from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
 from k8sfromscratch.components.controller_manager.runner import Runner
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.controllers.plan import Emit, Plan, Together, Update
+from k8sfromscratch.core.identity.access import LOOPBACK
+from k8sfromscratch.core.plan import Emit, Plan, Together, Update
 from tests.support.faults.virtual import run_virtual
 from tests.support.growth.cycles import find_cycles
 

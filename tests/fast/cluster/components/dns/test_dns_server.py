@@ -23,8 +23,8 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.dns.app import run_with_client
 from k8sfromscratch.components.dns.config import DnsFlags
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.support.programs.ports import free_port
 
 KUBERNETES = """

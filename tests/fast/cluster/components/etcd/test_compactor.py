@@ -7,9 +7,9 @@ import pytest
 
 from k8sfromscratch.components.etcd.compactor import run_compactions
 from k8sfromscratch.components.etcd.config import EtcdFlags
-from k8sfromscratch.core.etcd.mvcc.store import MvccStore
-from k8sfromscratch.core.etcd.mvcc.types import PutOp, TxnOp
-from k8sfromscratch.storage.engine.engine import Overloaded
+from k8sfromscratch.components.etcd.engine.engine import Overloaded
+from k8sfromscratch.components.etcd.mvcc.store import MvccStore
+from k8sfromscratch.core.protocols.etcd.types import PutOp, TxnOp
 from tests.support.faults.virtual import run_virtual
 
 

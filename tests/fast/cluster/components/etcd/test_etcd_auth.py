@@ -7,11 +7,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.etcd.decisions.auth import READ, WRITE, AuthStore, Caller, Permission
+from k8sfromscratch.components.etcd.mvcc.auth_errors import InvalidAuthToken, OldRevision, PermissionDenied
+from k8sfromscratch.components.etcd.mvcc.intervals import Interval, covers, merge_intervals
 from k8sfromscratch.components.etcd.tokens import TOKENS_MAX, Tokens
-from k8sfromscratch.core.etcd.auth import READ, WRITE, AuthStore, Caller, Permission
-from k8sfromscratch.core.etcd.mvcc.auth_errors import InvalidAuthToken, OldRevision, PermissionDenied
-from k8sfromscratch.core.etcd.mvcc.intervals import Interval, covers, merge_intervals
-from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp, TxnOp
+from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp, TxnOp
 from tests.support.faults.virtual import run_virtual
 
 

@@ -11,12 +11,12 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd.corruption import find_differing_members
+from k8sfromscratch.components.etcd.disk.lmdb_backend import LmdbBackend
+from k8sfromscratch.components.etcd.engine.database import Database
+from k8sfromscratch.components.etcd.engine.engine import Engine
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
 from k8sfromscratch.components.etcd.member import Member
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend
-from k8sfromscratch.storage.engine.database import Database
-from k8sfromscratch.storage.engine.engine import Engine
-from k8sfromscratch.storage.engine.state_machine import Kind
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.faults.engine_group import put
 
 

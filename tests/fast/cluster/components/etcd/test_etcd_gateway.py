@@ -5,7 +5,7 @@ import json
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.etcd.rpc.json_gateway import ROUTES, InvalidJson, decode_requests
+from k8sfromscratch.components.etcd.decisions.json_gateway import ROUTES, InvalidJson, decode_requests
 from tests.support.characters import CHARACTERS
 
 FIELDS = ("key", "lease", "compare", "success", "request_txn", "request_put", "target", "create_request", "filters")

@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.components.etcd import peer_messages as wire
-from k8sfromscratch.core.etcd.raft import raftpb
-from k8sfromscratch.core.etcd.raft.node import RawNode, first_start
-from k8sfromscratch.core.etcd.raft.state import Config
-from k8sfromscratch.core.etcd.raft.types import (
+from k8sfromscratch.components.etcd.raft import raftpb
+from k8sfromscratch.components.etcd.raft.node import RawNode, first_start
+from k8sfromscratch.components.etcd.raft.state import Config
+from k8sfromscratch.components.etcd.raft.types import (
     ConfState,
     Entry,
     EntryType,

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.components.etcd.__main__ import main
-from k8sfromscratch.core.etcd.raft.types import Entry, EntryType, HardState
-from k8sfromscratch.storage.disk.wal import Wal
+from k8sfromscratch.components.etcd.disk.wal import Wal
+from k8sfromscratch.components.etcd.raft.types import Entry, EntryType, HardState
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ import pytest
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
-from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
+from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp
 from k8sfromscratch.storage.interface import Unavailable
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.support.programs.etcd_process import WITHIN_S

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.components.etcd import watch as watch_module
+from k8sfromscratch.components.etcd.decisions.auth import AuthStore
+from k8sfromscratch.components.etcd.mvcc.store import MvccStore
 from k8sfromscratch.components.etcd.watch import WatchHub, WatchStream
-from k8sfromscratch.core.etcd.auth import AuthStore
-from k8sfromscratch.core.etcd.mvcc.store import MvccStore
-from k8sfromscratch.core.etcd.mvcc.types import PutOp, TxnOp
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.types import PutOp, TxnOp
 
 
 class Reader:

@@ -1,6 +1,6 @@
 """The overlay's backend for WireGuard updates its tunnels."""
 
-from k8sfromscratch.core.network.overlay.wireguard import Tunnel, build_commands, parse_dump
+from k8sfromscratch.components.flannel.decisions.overlay.wireguard import Tunnel, build_commands, parse_dump
 
 
 def test_tunnels_of_wireguard_are_updated() -> None:

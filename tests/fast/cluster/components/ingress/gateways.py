@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.components.ingress.decisions.gateways.listeners import Sources
+from k8sfromscratch.components.ingress.decisions.gateways.nginx_servers import build_extension
+from k8sfromscratch.components.ingress.decisions.gateways.routing import GatewayRouting, build_gateway_routing
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import ObjectLookup
+from k8sfromscratch.components.ingress.decisions.ingresses.nginx_config import NginxSettings
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import build_routing
 from k8sfromscratch.components.ingress.nginx import Nginx
-from k8sfromscratch.core.network.gateway.listeners import Sources
-from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
-from k8sfromscratch.core.network.gateway.routing import GatewayRouting, build_gateway_routing
-from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
-from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
-from k8sfromscratch.core.network.ingress.routes import build_routing
 from tests.support.programs.ports import free_port
 
 Table = dict[str, Any]

@@ -3,7 +3,7 @@
 from k8sfromscratch.api.registry import find_kind
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.components.apiserver.server import ApiServer
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
 from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.provisioning.files import render
 

@@ -5,10 +5,10 @@ from typing import Any
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.ingress.external_names import ExternalNames
-from k8sfromscratch.core.dns.forwarding import Upstream
-from k8sfromscratch.core.dns.message import NXDOMAIN, SERVFAIL, Answer, build_answer, parse_query
-from k8sfromscratch.core.dns.names import format_name
-from k8sfromscratch.core.dns.records import CNAME, A, ResourceRecord
+from k8sfromscratch.core.protocols.dns.forwarding import Upstream
+from k8sfromscratch.core.protocols.dns.message import NXDOMAIN, SERVFAIL, Answer, build_answer, parse_query
+from k8sfromscratch.core.protocols.dns.names import format_name
+from k8sfromscratch.core.protocols.dns.records import CNAME, A, ResourceRecord
 
 
 class DnsServer(asyncio.DatagramProtocol):

@@ -2,8 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.core.network.ingress.cluster import ObjectLookup, find_endpoints
-from k8sfromscratch.core.network.ingress.routes import build_routing
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import ObjectLookup, find_endpoints
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import build_routing
 
 NGINX = "nginx.ingress.kubernetes.io/"
 

@@ -3,8 +3,8 @@
 from unittest.mock import Mock, patch
 
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import Problem
 from k8sfromscratch.components.ingress.reporter import IngressReporter
-from k8sfromscratch.core.network.ingress.routes import Problem
 
 
 def test_a_known_problem_is_compared_once_and_not_reported_again() -> None:

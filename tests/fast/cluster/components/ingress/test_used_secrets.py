@@ -12,12 +12,12 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.ingress import secrets
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
-from k8sfromscratch.core.network.gateway.references import GATEWAYS, GRANTS, GROUP
-from k8sfromscratch.core.network.gateway.secret_names import AUTH_SECRET, list_ingress_secrets
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
+from k8sfromscratch.core.identity.access import LOOPBACK
+from k8sfromscratch.core.network.ingress.references import GATEWAYS, GRANTS, GROUP
+from k8sfromscratch.core.network.ingress.secret_names import AUTH_SECRET, list_ingress_secrets
 from tests.fast.cluster.components.ingress.permissions import connect_controller
 from tests.support.faults.virtual import run_virtual
 

@@ -4,8 +4,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.components.kubelet import log_files
+from k8sfromscratch.components.kubelet.decisions.logs import LogOptions
 from k8sfromscratch.components.kubelet.log_files import list_pod_logs, read_log, rotate
-from k8sfromscratch.core.kubelet.logs import LogOptions
 from tests.support.faults.virtual import EPOCH, run_virtual
 
 

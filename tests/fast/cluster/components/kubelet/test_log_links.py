@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from k8sfromscratch.components.kubelet.log_links import LogLinks, remove_lost_links
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState
 from tests.support.fakes.pod_machine import make_pod
 
 

@@ -15,11 +15,11 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.components.kubelet.simulated.decisions.addresses import find_pod_network, list_pod_ranges
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.kubelet.simulation.addresses import find_pod_network, list_pod_ranges
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.support.effort import choose
 from tests.support.faults.cache_guard import guard_cached_objects
 from tests.support.faults.virtual import run_virtual

@@ -4,7 +4,7 @@ import asyncio
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.sources.objects import Sources
-from k8sfromscratch.core.kubelet.containers.environment import Reference
+from k8sfromscratch.core.containers.environment import Reference
 
 
 class SlowApiserver:

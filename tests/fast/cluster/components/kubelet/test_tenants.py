@@ -25,9 +25,9 @@ from k8sfromscratch.components.kubelet.sources import objects
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes import pod_volumes, volume_files
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference
-from k8sfromscratch.core.kubelet.containers.runtime_config import Resources
-from k8sfromscratch.core.kubelet.images.names import parse_image_name
+from k8sfromscratch.core.containers.environment import ConfigError, Reference
+from k8sfromscratch.core.containers.runtime_config import Resources
+from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.node_interfaces.cri.cri_messages import messages

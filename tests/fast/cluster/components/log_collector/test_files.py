@@ -11,11 +11,11 @@ import pytest
 from k8sfromscratch.client.store import Store
 from k8sfromscratch.component_base.clock import SystemClock
 from k8sfromscratch.components.log_collector import tail
+from k8sfromscratch.components.log_collector.decisions.formats import build_loki, build_otlp
+from k8sfromscratch.components.log_collector.decisions.records import LogEntry, Origin, parse_journal_entry
 from k8sfromscratch.components.log_collector.files import Found, LogFiles, PlainLines, find_host_paths, find_pod_files
 from k8sfromscratch.components.log_collector.pod_metadata import PodMetadata
 from k8sfromscratch.components.log_collector.positions import Positions
-from k8sfromscratch.core.telemetry.log_delivery.formats import build_loki, build_otlp
-from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, Origin, parse_journal_entry
 from k8sfromscratch.linux.beneath import Directory
 
 ORIGIN = Origin("pods", "n1", "default", "web-0", "uid-1", "nginx", "stdout", "web")

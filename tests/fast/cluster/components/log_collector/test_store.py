@@ -12,8 +12,8 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.log_collector import store
+from k8sfromscratch.components.log_collector.decisions.records import LogEntry, Origin
 from k8sfromscratch.components.log_collector.store import Store
-from k8sfromscratch.core.telemetry.log_delivery.records import LogEntry, Origin
 from tests.support.faults.virtual import run_virtual
 
 

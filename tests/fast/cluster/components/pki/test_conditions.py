@@ -10,6 +10,7 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.pki.conditions import (
     PAGE_SIZE,
     find_old_bundles,
@@ -18,8 +19,7 @@ from k8sfromscratch.components.pki.conditions import (
     rewrite_secrets,
 )
 from k8sfromscratch.components.pki.config import Expectation
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.fast.cluster.components.apiserver.conftest import ServeApi
 from tests.fast.cluster.components.apiserver.store.test_encryption_at_rest import keys, secret, write
 from tests.support.faults.virtual import run_virtual

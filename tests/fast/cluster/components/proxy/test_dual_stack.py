@@ -4,7 +4,7 @@ from ipaddress import ip_address
 from typing import Any
 
 from k8sfromscratch.core.network.families import get_version
-from k8sfromscratch.core.network.proxy.services import build_service_ports
+from k8sfromscratch.core.network.service_ports import build_service_ports
 from tests.support.runtimes.pod_networks import (
     Place,
 )

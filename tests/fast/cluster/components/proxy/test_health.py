@@ -12,7 +12,7 @@ from k8sfromscratch.client import DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Handler
 from k8sfromscratch.components.proxy.health import REMOVAL_TAINT, ProxyHealth
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.identity.access import LOOPBACK
 
 NODE = {"metadata": {"name": "a"}}
 UPDATED = "2026-01-02T03:04:05.000000Z"

@@ -11,8 +11,8 @@ from k8sfromscratch.client.store import Store
 from k8sfromscratch.components.proxy import packet_rules
 from k8sfromscratch.components.proxy.config import ProxyFlags
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
-from k8sfromscratch.core.network.proxy.conntrack import Flow, find_stale_flows
-from k8sfromscratch.core.network.proxy.services import build_service_ports
+from k8sfromscratch.core.network.conntrack import Flow, find_stale_flows
+from k8sfromscratch.core.network.service_ports import build_service_ports
 from k8sfromscratch.linux.command import CommandError
 
 FLAGS = ProxyFlags(kubeconfig="unused", hostname_override="a")

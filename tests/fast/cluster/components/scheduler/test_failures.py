@@ -9,8 +9,8 @@ from k8sfromscratch.api.registry import DEVICE_CLASSES, PODS, RESOURCE_CLAIMS, R
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.scheduler import loop
-from k8sfromscratch.core.scheduler import nominations
-from k8sfromscratch.core.scheduler.algorithm import schedule
+from k8sfromscratch.components.scheduler.decisions import nominations
+from k8sfromscratch.components.scheduler.decisions.algorithm import schedule
 from tests.fast.cluster.components.scheduler.test_preemption import a_pod, full_cluster, running
 from tests.support.faults.virtual import run_virtual
 

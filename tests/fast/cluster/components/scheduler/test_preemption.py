@@ -11,10 +11,10 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.components.scheduler.app import run_scheduler
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.support.effort import choose
 from tests.support.faults.virtual import run_virtual
 

@@ -2,7 +2,15 @@
 
 import pytest
 
-from k8sfromscratch.core.apiserver.write_shares import ACCOUNTS_MAX, Account, Accounts, Charge, Room, Target, Writer
+from k8sfromscratch.components.apiserver.decisions.write_shares import (
+    ACCOUNTS_MAX,
+    Account,
+    Accounts,
+    Charge,
+    Room,
+    Target,
+    Writer,
+)
 
 QUOTA_BYTES = 50_000_000
 

@@ -5,10 +5,16 @@ import pytest
 from hypothesis import given, settings
 
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.controllers import garbage_collector
-from k8sfromscratch.core.controllers.garbage_collector import OwnerState
-from k8sfromscratch.core.controllers.garbage_graph import FOREGROUND, ORPHAN, Graph, Node, identity_of
-from k8sfromscratch.core.controllers.plan import Delete, Patch, Together
+from k8sfromscratch.components.controller_manager.decisions import garbage_collector
+from k8sfromscratch.components.controller_manager.decisions.garbage_collector import OwnerState
+from k8sfromscratch.components.controller_manager.decisions.garbage_graph import (
+    FOREGROUND,
+    ORPHAN,
+    Graph,
+    Node,
+    identity_of,
+)
+from k8sfromscratch.core.plan import Delete, Patch, Together
 from tests.support.effort import choose
 
 

@@ -1,11 +1,12 @@
 """Namespaces: deletion of their contents, and the objects that each new namespace gets."""
 
 from k8sfromscratch.api.registry import CONFIG_MAPS, DEPLOYMENTS, PODS
-from k8sfromscratch.core.controllers import namespace
-from k8sfromscratch.core.controllers.identity import clusterrole_aggregation, serviceaccount
-from k8sfromscratch.core.controllers.jobs import ttl_after_finished
-from k8sfromscratch.core.controllers.namespace import Content
-from k8sfromscratch.core.controllers.plan import Create, Delete, DeleteCollection, Update
+from k8sfromscratch.components.controller_manager.decisions import namespace
+from k8sfromscratch.components.controller_manager.decisions.identity import clusterrole_aggregation
+from k8sfromscratch.components.controller_manager.decisions.jobs import ttl_after_finished
+from k8sfromscratch.components.controller_manager.decisions.namespace import Content
+from k8sfromscratch.core.identity import serviceaccount
+from k8sfromscratch.core.plan import Create, Delete, DeleteCollection, Update
 
 
 def space(make, *, deleted_s=10.0, finalizers=("kubernetes",), **meta):

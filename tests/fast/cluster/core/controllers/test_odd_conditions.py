@@ -1,11 +1,11 @@
 """Controllers and the kubelet work even if a stored condition has no type or no status."""
 
+from k8sfromscratch.components.controller_manager.decisions.jobs import job
+from k8sfromscratch.components.controller_manager.decisions.jobs.job_backoff import Streak
+from k8sfromscratch.components.controller_manager.decisions.nodes import node_lifecycle, taints
+from k8sfromscratch.components.controller_manager.decisions.nodes.node_lifecycle import Health, Monitoring
+from k8sfromscratch.components.kubelet.pods.decisions.status_patch import build_status_patch
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.jobs import job
-from k8sfromscratch.core.controllers.jobs.job_backoff import Streak
-from k8sfromscratch.core.controllers.nodes import node_lifecycle, taints
-from k8sfromscratch.core.controllers.nodes.node_lifecycle import Health, Monitoring
-from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
 from tests.support.fakes.pod_machine import PodMachine, make_pod
 
 ODD = [{}, {"status": "True"}, {"type": "Ready"}]

@@ -17,10 +17,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.api.selectors.labels import parse as parse_selector
-from k8sfromscratch.core.dns import message as ours
-from k8sfromscratch.core.dns.names import parse_zones
-from k8sfromscratch.core.dns.records import A, FormatError, ResourceRecord
-from k8sfromscratch.core.dns.zone import SRV_RECORDS_MAX, ClusterObjects, Zone, ZoneSettings
+from k8sfromscratch.components.dns.decisions.zone import SRV_RECORDS_MAX, ClusterObjects, Zone, ZoneSettings
+from k8sfromscratch.core.protocols.dns import message as ours
+from k8sfromscratch.core.protocols.dns.names import parse_zones
+from k8sfromscratch.core.protocols.dns.records import A, FormatError, ResourceRecord
 
 SERVICES = {
     ("default", "web"): {

@@ -2,10 +2,10 @@
 
 import pytest
 
-from k8sfromscratch.core.dns.corefile import CorefileError
-from k8sfromscratch.core.dns.default import build_corefile
-from k8sfromscratch.core.dns.forwarding import Upstream, order_upstreams, parse_upstream
-from k8sfromscratch.core.dns.settings import Address, Configuration, read_configuration
+from k8sfromscratch.components.dns.decisions.default import build_corefile
+from k8sfromscratch.components.dns.decisions.settings import Address, Configuration, read_configuration
+from k8sfromscratch.core.protocols.dns.corefile import CorefileError
+from k8sfromscratch.core.protocols.dns.forwarding import Upstream, order_upstreams, parse_upstream
 
 FILES = {
     "/etc/coredns/custom/b.server": "b.example {\n forward . 192.0.2.2\n}",

@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.dns.cache import CacheSettings, ResponseCache
-from k8sfromscratch.core.dns.hosts import answer_from_hosts, build_table
-from k8sfromscratch.core.dns.message import NXDOMAIN, SERVFAIL, Answer, Query
-from k8sfromscratch.core.dns.names import format_name, parse_name
-from k8sfromscratch.core.dns.records import CNAME, IN, PTR, SOA, A, ResourceRecord
-from k8sfromscratch.core.dns.rewrite import rewrite_answer, rewrite_query
-from k8sfromscratch.core.dns.settings import Server, read_configuration
-from k8sfromscratch.core.dns.template import answer_from_templates
+from k8sfromscratch.components.dns.decisions.cache import CacheSettings, ResponseCache
+from k8sfromscratch.components.dns.decisions.hosts import answer_from_hosts, build_table
+from k8sfromscratch.components.dns.decisions.rewrite import rewrite_answer, rewrite_query
+from k8sfromscratch.components.dns.decisions.settings import Server, read_configuration
+from k8sfromscratch.components.dns.decisions.template import answer_from_templates
+from k8sfromscratch.core.protocols.dns.message import NXDOMAIN, SERVFAIL, Answer, Query
+from k8sfromscratch.core.protocols.dns.names import format_name, parse_name
+from k8sfromscratch.core.protocols.dns.records import CNAME, IN, PTR, SOA, A, ResourceRecord
 
 
 def server(text: str) -> Server:

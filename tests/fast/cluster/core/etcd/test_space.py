@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.etcd.space import MemberSize, StoreSize, Usage, can_clear_alarm, select_fragmented
+from k8sfromscratch.core.protocols.etcd.space import MemberSize, StoreSize, Usage, can_clear_alarm, select_fragmented
 
 MB = 10**6
 

@@ -5,12 +5,12 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.kubelet.admission import NodePolicy, find_rejection
+from k8sfromscratch.components.kubelet.decisions.admission import NodePolicy, find_rejection
+from k8sfromscratch.components.scheduler.decisions import filters
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.volume_filters import is_reached
 from k8sfromscratch.core.pods.node_selection import is_selected_by_volume
-from k8sfromscratch.core.scheduler import filters
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.pod import read_pod
-from k8sfromscratch.core.scheduler.volume_filters import is_reached
+from k8sfromscratch.core.scheduling.pod import read_pod
 from tests.support.effort import choose
 from tests.support.fakes.pod_machine import make_pod
 

@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.core.kubelet.node_logs import build_journal_command, parse_query
+from k8sfromscratch.components.kubelet.decisions.node_logs import build_journal_command, parse_query
 
 
 @pytest.mark.parametrize(

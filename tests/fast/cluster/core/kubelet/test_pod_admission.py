@@ -2,11 +2,11 @@
 
 import pytest
 
-from k8sfromscratch.core.kubelet.admission import NodePolicy, find_rejection
-from k8sfromscratch.core.kubelet.containers.sysctls import check_pattern, to_dotted
-from k8sfromscratch.core.kubelet.lifecycle.report import Report
-from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
-from k8sfromscratch.core.kubelet.runtime_state import Ending
+from k8sfromscratch.components.kubelet.decisions.admission import NodePolicy, find_rejection
+from k8sfromscratch.components.kubelet.pods.decisions.report import Report
+from k8sfromscratch.components.kubelet.pods.decisions.status import build_pod_status
+from k8sfromscratch.core.containers.runtime_state import Ending
+from k8sfromscratch.core.containers.sysctls import check_pattern, to_dotted
 from tests.support.fakes.pod_machine import START, make_pod
 
 ALLOCATABLE = {"cpu": "2", "memory": "1Gi", "ephemeral-storage": "1Gi", "pods": "2", "example.com/gpu": "1"}

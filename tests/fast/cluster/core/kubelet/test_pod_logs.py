@@ -4,7 +4,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.kubelet.logs import LogFilter, MalformedLog, parse_line, parse_timestamp, tail_offset
+from k8sfromscratch.components.kubelet.decisions.logs import (
+    LogFilter,
+    MalformedLog,
+    parse_line,
+    parse_timestamp,
+    tail_offset,
+)
 
 LOG = (
     b"2026-01-02T03:04:05.000000001Z stdout F one\n"

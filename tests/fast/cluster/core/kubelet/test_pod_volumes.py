@@ -2,8 +2,7 @@ import base64
 
 import pytest
 
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError, Reference
-from k8sfromscratch.core.kubelet.volumes import (
+from k8sfromscratch.components.kubelet.decisions.volumes import (
     File,
     TokenRequest,
     VolumeSources,
@@ -12,6 +11,7 @@ from k8sfromscratch.core.kubelet.volumes import (
     volume_references,
     volume_type,
 )
+from k8sfromscratch.core.containers.environment import ConfigError, Reference
 from tests.support.fakes.pod_machine import make_pod
 
 CONFIG = {"data": {"a": "1", "b": "2"}, "binaryData": {"c": base64.b64encode(b"\x00").decode()}}

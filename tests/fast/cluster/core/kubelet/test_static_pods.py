@@ -2,7 +2,7 @@ import pytest
 import yaml
 
 from k8sfromscratch.api.pods.static_pods import is_mirror_of, is_mirror_pod, is_static_pod
-from k8sfromscratch.core.kubelet.static_pods import InvalidManifest, build_mirror_pod, build_static_pod
+from k8sfromscratch.components.kubelet.decisions.static_pods import InvalidManifest, build_mirror_pod, build_static_pod
 
 NODE = {"metadata": {"name": "n1", "uid": "u1"}}
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.kubelet.volume_plugins import find_plugin
+from k8sfromscratch.components.kubelet.decisions.volume_plugins import find_plugin
 
 
 @pytest.mark.parametrize(

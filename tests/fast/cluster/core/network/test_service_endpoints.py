@@ -2,8 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.core.network.ingress.cluster import find_endpoints
-from k8sfromscratch.core.network.proxy.services import build_service_ports
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import find_endpoints
+from k8sfromscratch.core.network.service_ports import build_service_ports
 
 SERVICE = {
     "metadata": {"namespace": "default", "name": "web"},

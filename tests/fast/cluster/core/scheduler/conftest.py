@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
 
 
 class Objects:

@@ -5,13 +5,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from k8sfromscratch.components.scheduler.decisions.algorithm import Placed, Unschedulable, feasible_rows, schedule
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.preemption import preempt
+from k8sfromscratch.components.scheduler.decisions.topology_spread import default_constraints
 from k8sfromscratch.core.pods.requests import pod_requests
 from k8sfromscratch.core.pods.tolerations import tolerates
-from k8sfromscratch.core.scheduler.algorithm import Placed, Unschedulable, feasible_rows, schedule
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.pod import read_pod
-from k8sfromscratch.core.scheduler.preemption import preempt
-from k8sfromscratch.core.scheduler.topology_spread import default_constraints
+from k8sfromscratch.core.scheduling.pod import read_pod
 
 
 def node(

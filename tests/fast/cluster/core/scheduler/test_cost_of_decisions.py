@@ -4,11 +4,11 @@ from functools import partial
 
 import pytest
 
-from k8sfromscratch.core.scheduler.algorithm import Placed
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.nominations import Nominations, Refused
-from k8sfromscratch.core.scheduler.queue import Queue
-from k8sfromscratch.core.scheduler.topology_spread import default_constraints
+from k8sfromscratch.components.scheduler.decisions.algorithm import Placed
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.nominations import Nominations, Refused
+from k8sfromscratch.components.scheduler.decisions.queue import Queue
+from k8sfromscratch.components.scheduler.decisions.topology_spread import default_constraints
 from tests.fast.cluster.core.scheduler.conftest import Objects
 from tests.support.checks.instructions import count_instructions
 from tests.support.effort import choose

@@ -1,8 +1,8 @@
 """Which running pods count for topology spread and affinity, and which nodes a pod's affinity names."""
 
 from k8sfromscratch.api.pods.label_keys import apply_label_keys, read_selector
-from k8sfromscratch.core.scheduler import topology_spread
-from k8sfromscratch.core.scheduler.algorithm import diagnose, feasible_rows
+from k8sfromscratch.components.scheduler.decisions import topology_spread
+from k8sfromscratch.components.scheduler.decisions.algorithm import diagnose, feasible_rows
 from tests.fast.cluster.core.scheduler.conftest import Objects
 
 

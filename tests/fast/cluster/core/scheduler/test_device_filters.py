@@ -4,10 +4,14 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.scheduler.algorithm import Placed, Unschedulable, schedule
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.device_filters import find_idle_claim, is_waiting_for_controller, reserve_devices
-from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
+from k8sfromscratch.components.scheduler.decisions.algorithm import Placed, Unschedulable, schedule
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.device_filters import (
+    find_idle_claim,
+    is_waiting_for_controller,
+    reserve_devices,
+)
+from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
 
 DRIVER = "gpu.example.com"
 

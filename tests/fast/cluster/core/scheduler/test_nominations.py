@@ -1,7 +1,7 @@
 """Nominations: resources that preemption frees are reserved for the pod that requested them."""
 
-from k8sfromscratch.core.scheduler.algorithm import Placed
-from k8sfromscratch.core.scheduler.nominations import Nominations, Refused
+from k8sfromscratch.components.scheduler.decisions.algorithm import Placed
+from k8sfromscratch.components.scheduler.decisions.nominations import Nominations, Refused
 from tests.fast.cluster.core.scheduler.conftest import Objects
 
 

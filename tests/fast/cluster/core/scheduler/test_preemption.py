@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 
-from k8sfromscratch.core.scheduler.algorithm import Unschedulable, schedule
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.disruption_budgets import read_budget
-from k8sfromscratch.core.scheduler.pod import PodInfo
-from k8sfromscratch.core.scheduler.preemption import NOT_STARTED, Eviction, preempt
+from k8sfromscratch.components.scheduler.decisions.algorithm import Unschedulable, schedule
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.disruption_budgets import read_budget
+from k8sfromscratch.components.scheduler.decisions.preemption import NOT_STARTED, Eviction, preempt
+from k8sfromscratch.core.scheduling.pod import PodInfo
 from tests.fast.cluster.core.scheduler.conftest import Objects
 
 

@@ -5,15 +5,15 @@ from typing import Any
 import pytest
 import yaml
 
+from k8sfromscratch.components.scheduler.decisions.algorithm import Placed, schedule
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.configuration import KubeSchedulerConfiguration
+from k8sfromscratch.components.scheduler.decisions.preemption import preempt
+from k8sfromscratch.components.scheduler.decisions.scores import balanced_allocation, fit_score
+from k8sfromscratch.components.scheduler.decisions.topology_spread import find_default_constraints
 from k8sfromscratch.core.configuration import ConfigurationError
-from k8sfromscratch.core.scheduler.algorithm import Placed, schedule
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.configuration import KubeSchedulerConfiguration
-from k8sfromscratch.core.scheduler.pod import PodInfo, read_pod
-from k8sfromscratch.core.scheduler.preemption import preempt
-from k8sfromscratch.core.scheduler.profile import DEFAULT_PROFILE, Profile
-from k8sfromscratch.core.scheduler.scores import balanced_allocation, fit_score
-from k8sfromscratch.core.scheduler.topology_spread import find_default_constraints
+from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
+from k8sfromscratch.core.scheduling.profile import DEFAULT_PROFILE, Profile
 
 HEAD = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
 BOTH = slice(0, 2)

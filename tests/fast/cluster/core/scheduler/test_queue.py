@@ -1,5 +1,5 @@
-from k8sfromscratch.core.scheduler.pod import read_pod
-from k8sfromscratch.core.scheduler.queue import MAX_UNSCHEDULABLE_S, Queue
+from k8sfromscratch.components.scheduler.decisions.queue import MAX_UNSCHEDULABLE_S, Queue
+from k8sfromscratch.core.scheduling.pod import read_pod
 
 FIT = frozenset({"NodeResourcesFit"})
 TAINT = frozenset({"TaintToleration"})

@@ -7,10 +7,10 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from k8sfromscratch.core.scheduler import ranking, scores
-from k8sfromscratch.core.scheduler.algorithm import Placed, compare_all_nodes, node_rows, schedule
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.topology_spread import default_constraints
+from k8sfromscratch.components.scheduler.decisions import ranking, scores
+from k8sfromscratch.components.scheduler.decisions.algorithm import Placed, compare_all_nodes, node_rows, schedule
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.topology_spread import default_constraints
 from tests.fast.cluster.core.scheduler.conftest import Objects
 from tests.support.effort import choose
 

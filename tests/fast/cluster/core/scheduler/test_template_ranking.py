@@ -7,9 +7,9 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from k8sfromscratch.core.scheduler.algorithm import Placed, Unschedulable, schedule
-from k8sfromscratch.core.scheduler.cluster import ClusterState
-from k8sfromscratch.core.scheduler.topology_spread import default_constraints
+from k8sfromscratch.components.scheduler.decisions.algorithm import Placed, Unschedulable, schedule
+from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
+from k8sfromscratch.components.scheduler.decisions.topology_spread import default_constraints
 from tests.fast.cluster.core.scheduler.conftest import Objects
 from tests.support.effort import choose
 
@@ -111,7 +111,7 @@ def test_decisions_equal_those_of_a_new_cluster(objects: Objects, history):
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_second_pod_of_a_template_recomputes_only_one_node(objects: Objects, kind, monkeypatch: pytest.MonkeyPatch):
-    from k8sfromscratch.core.scheduler import scores
+    from k8sfromscratch.components.scheduler.decisions import scores
 
     cluster = objects.cluster(*(objects.node(f"n{number}", zone=f"z{number % 3}") for number in range(20)))
     computed: list[int] = []

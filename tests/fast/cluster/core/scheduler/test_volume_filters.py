@@ -6,11 +6,11 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
-from k8sfromscratch.core.scheduler import storage_scores
-from k8sfromscratch.core.scheduler.algorithm import Placed, schedule
-from k8sfromscratch.core.scheduler.preemption import preempt
-from k8sfromscratch.core.scheduler.profile import Profile
-from k8sfromscratch.core.scheduler.volume_filters import reserve_volumes
+from k8sfromscratch.components.scheduler.decisions import storage_scores
+from k8sfromscratch.components.scheduler.decisions.algorithm import Placed, schedule
+from k8sfromscratch.components.scheduler.decisions.preemption import preempt
+from k8sfromscratch.components.scheduler.decisions.volume_filters import reserve_volumes
+from k8sfromscratch.core.scheduling.profile import Profile
 from tests.fast.cluster.core.scheduler.conftest import Objects
 from tests.support.effort import choose
 

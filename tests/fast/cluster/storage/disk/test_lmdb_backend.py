@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.etcd.mvcc.types import KeyValue
-from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend, Meta
+from k8sfromscratch.components.etcd.disk.lmdb_backend import LmdbBackend, Meta
+from k8sfromscratch.core.protocols.etcd.types import KeyValue
 
 
 def value(main: int, *, lease: int = 0) -> KeyValue:

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.etcd.raft.types import Entry, HardState
-from k8sfromscratch.storage.disk import frames, wal
-from k8sfromscratch.storage.disk.wal import Found, Wal, WalError
+from k8sfromscratch.components.etcd.disk import frames, wal
+from k8sfromscratch.components.etcd.disk.wal import Found, Wal, WalError
+from k8sfromscratch.components.etcd.raft.types import Entry, HardState
 
 STATE = HardState(1, 7, 0)
 

@@ -12,10 +12,10 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd import restore
-from k8sfromscratch.storage.disk.frames import WalError
-from k8sfromscratch.storage.engine.data_directory import identity
-from k8sfromscratch.storage.engine.engine import Engine
-from k8sfromscratch.storage.engine.group import ALONE, ForeignData, Group
+from k8sfromscratch.components.etcd.disk.frames import WalError
+from k8sfromscratch.components.etcd.engine.data_directory import identity
+from k8sfromscratch.components.etcd.engine.engine import Engine
+from k8sfromscratch.components.etcd.engine.group import ALONE, ForeignData, Group
 from tests.support.faults.engine_group import EngineGroup, get, info, put
 
 

@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, PutOp, RangeOp
-from k8sfromscratch.core.etcd.raft.types import Entry, HardState
-from k8sfromscratch.storage.disk import wal
-from k8sfromscratch.storage.disk.lmdb_backend import COPY, CopyFailed, LmdbBackend, Meta
-from k8sfromscratch.storage.disk.wal import Wal, WalError
-from k8sfromscratch.storage.durable import DurableStorage
-from k8sfromscratch.storage.engine import database, pipeline, proposals, replica
-from k8sfromscratch.storage.engine.engine import QUOTA_BYTES, Engine
+from k8sfromscratch.components.etcd.disk import wal
+from k8sfromscratch.components.etcd.disk.lmdb_backend import COPY, CopyFailed, LmdbBackend, Meta
+from k8sfromscratch.components.etcd.disk.wal import Wal, WalError
+from k8sfromscratch.components.etcd.engine import database, pipeline, proposals, replica
+from k8sfromscratch.components.etcd.engine.engine import QUOTA_BYTES, Engine
+from k8sfromscratch.components.etcd.in_process.durable import DurableStorage
+from k8sfromscratch.components.etcd.raft.types import Entry, HardState
+from k8sfromscratch.core.protocols.etcd.types import Compare, DeleteOp, PutOp, RangeOp
 from k8sfromscratch.storage.interface import NoSpace, Unavailable
 
 FIRST_INDEX = 2

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.raft.types import ConfChangeType
-from k8sfromscratch.storage.disk.wal import Wal
-from k8sfromscratch.storage.engine import database
-from k8sfromscratch.storage.engine.engine import Engine
-from k8sfromscratch.storage.engine.force_new_cluster import NoMemberData
-from k8sfromscratch.storage.engine.group import Group
+from k8sfromscratch.components.etcd.disk.wal import Wal
+from k8sfromscratch.components.etcd.engine import database
+from k8sfromscratch.components.etcd.engine.engine import Engine
+from k8sfromscratch.components.etcd.engine.force_new_cluster import NoMemberData
+from k8sfromscratch.components.etcd.engine.group import Group
+from k8sfromscratch.components.etcd.raft.types import ConfChangeType
 from tests.support.faults.engine_group import EngineGroup, eventually, get, info, one_change, put
 
 

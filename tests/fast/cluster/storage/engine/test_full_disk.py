@@ -14,13 +14,13 @@ import lmdb
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.disk import wal
-from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend
-from k8sfromscratch.storage.engine.data_directory import DatabaseFailed, identity
-from k8sfromscratch.storage.engine.engine import Engine
-from k8sfromscratch.storage.engine.group import Group
-from k8sfromscratch.storage.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.disk import wal
+from k8sfromscratch.components.etcd.disk.lmdb_backend import LmdbBackend
+from k8sfromscratch.components.etcd.engine.data_directory import DatabaseFailed, identity
+from k8sfromscratch.components.etcd.engine.engine import Engine
+from k8sfromscratch.components.etcd.engine.group import Group
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.storage.interface import StorageError
 from tests.support.faults.engine_group import get, info, put
 

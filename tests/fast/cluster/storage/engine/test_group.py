@@ -9,13 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.etcd.mvcc.errors import LeaseNotFound
-from k8sfromscratch.core.etcd.raft.types import ConfChangeType, ConfChangeV2, Message, MessageType
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.disk.lmdb_backend import CopyFailed
-from k8sfromscratch.storage.engine import lessor
-from k8sfromscratch.storage.engine.engine import Engine
-from k8sfromscratch.storage.engine.group import (
+from k8sfromscratch.components.etcd.disk.lmdb_backend import CopyFailed
+from k8sfromscratch.components.etcd.engine import lessor
+from k8sfromscratch.components.etcd.engine.engine import Engine
+from k8sfromscratch.components.etcd.engine.group import (
     BadTransferee,
     LastVoter,
     LeaderChanged,
@@ -26,7 +23,10 @@ from k8sfromscratch.storage.engine.group import (
     NotLearner,
     PeerUrlExists,
 )
-from k8sfromscratch.storage.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.mvcc.errors import LeaseNotFound
+from k8sfromscratch.components.etcd.raft.types import ConfChangeType, ConfChangeV2, Message, MessageType
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.storage.interface import Unavailable
 from tests.support.faults.engine_group import EngineGroup, eventually, get, info, one_change, put
 

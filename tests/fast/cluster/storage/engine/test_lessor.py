@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.etcd.mvcc.lease import LeaseTime
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.engine import lessor
-from k8sfromscratch.storage.engine.engine import Engine
-from k8sfromscratch.storage.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.engine import lessor
+from k8sfromscratch.components.etcd.engine.engine import Engine
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.mvcc.lease import LeaseTime
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.faults.engine_group import EngineGroup, eventually
 
 TTL_S, LEFT_S = 3600, 100

@@ -2,10 +2,10 @@
 
 import pytest
 
-from k8sfromscratch.core.etcd.raft.log import RaftLog
-from k8sfromscratch.core.etcd.raft.types import ConfState, Entry, Snapshot
-from k8sfromscratch.storage.engine import log_retention
-from k8sfromscratch.storage.engine.log_retention import WHILE_SENDING, LogRetention
+from k8sfromscratch.components.etcd.engine import log_retention
+from k8sfromscratch.components.etcd.engine.log_retention import WHILE_SENDING, LogRetention
+from k8sfromscratch.components.etcd.raft.log import RaftLog
+from k8sfromscratch.components.etcd.raft.types import ConfState, Entry, Snapshot
 
 
 def log_of(count: int, size: int = 1) -> RaftLog:

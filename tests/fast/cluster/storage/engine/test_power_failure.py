@@ -19,13 +19,13 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.disk import wal
-from k8sfromscratch.storage.disk.lmdb_backend import LmdbBackend
-from k8sfromscratch.storage.engine import database
-from k8sfromscratch.storage.engine.engine import Engine
-from k8sfromscratch.storage.engine.group import ALONE, Group
-from k8sfromscratch.storage.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.disk import wal
+from k8sfromscratch.components.etcd.disk.lmdb_backend import LmdbBackend
+from k8sfromscratch.components.etcd.engine import database
+from k8sfromscratch.components.etcd.engine.engine import Engine
+from k8sfromscratch.components.etcd.engine.group import ALONE, Group
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.faults.engine_group import EngineGroup, eventually, get, info, put
 
 Tree = dict[str, bytes]

@@ -2,15 +2,15 @@
 
 import random
 
-from k8sfromscratch.core.etcd.raft.node import RawNode, first_start
-from k8sfromscratch.core.etcd.raft.state import Config
-from k8sfromscratch.core.etcd.raft.types import Message, MessageType, ReadState
-from k8sfromscratch.storage.engine import proposals as proposals_module
-from k8sfromscratch.storage.engine.entries import HEAD_BYTES, read_head
-from k8sfromscratch.storage.engine.group import LeaderChanged, RequestTimedOut
-from k8sfromscratch.storage.engine.proposals import Overloaded, Proposals
-from k8sfromscratch.storage.engine.reads import Reads
-from k8sfromscratch.storage.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.engine import proposals as proposals_module
+from k8sfromscratch.components.etcd.engine.entries import HEAD_BYTES, read_head
+from k8sfromscratch.components.etcd.engine.group import LeaderChanged, RequestTimedOut
+from k8sfromscratch.components.etcd.engine.proposals import Overloaded, Proposals
+from k8sfromscratch.components.etcd.engine.reads import Reads
+from k8sfromscratch.components.etcd.engine.state_machine import Kind
+from k8sfromscratch.components.etcd.raft.node import RawNode, first_start
+from k8sfromscratch.components.etcd.raft.state import Config
+from k8sfromscratch.components.etcd.raft.types import Message, MessageType, ReadState
 
 
 def member(voters: int) -> RawNode:

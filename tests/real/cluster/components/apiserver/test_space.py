@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.types import DeleteOp, PutOp
 from k8sfromscratch.storage.interface import NoSpace, Storage
 from k8sfromscratch.storage.remote import RemoteStorage
 from tests.fast.cluster.components.apiserver.conftest import Api, serving

@@ -18,8 +18,8 @@ from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.controller_manager.app import run
 from k8sfromscratch.components.controller_manager.config import ControllerManagerFlags
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.support.programs.ports import free_port
 
 

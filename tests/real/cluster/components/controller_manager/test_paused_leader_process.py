@@ -27,8 +27,8 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response, Upgrade
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.support.checks.pod_counter import PodCounter
 
 log = logging.getLogger(__name__)

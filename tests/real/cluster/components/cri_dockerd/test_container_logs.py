@@ -8,7 +8,7 @@ import pytest
 
 from k8sfromscratch.components.cri_dockerd import container_logs
 from k8sfromscratch.components.cri_dockerd.container_logs import copy_log, open_target
-from k8sfromscratch.core.kubelet.logs import LogFilter
+from k8sfromscratch.components.kubelet.decisions.logs import LogFilter
 
 
 def write(path: Path, *texts: str) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_process import WITHIN_S, EtcdProcess
 
 ROOT = "--user=root:rpw"

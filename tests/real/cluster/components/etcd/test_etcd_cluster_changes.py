@@ -11,7 +11,7 @@ import pytest
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_cluster import ClusterMember, EtcdCluster, PeerTls, until
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_process import EtcdProcess
 from tests.support.programs.ports import free_port
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from etcd3gw.client import Etcd3Client
 
-from k8sfromscratch.core.etcd.rpc.json_gateway import ROUTES
+from k8sfromscratch.components.etcd.decisions.json_gateway import ROUTES
 from tests.support.programs.etcd_cluster import until
 from tests.support.programs.etcd_process import WITHIN_S, EtcdProcess
 

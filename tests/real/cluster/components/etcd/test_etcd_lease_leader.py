@@ -7,7 +7,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_cluster import EtcdCluster, until
 
 PATIENT = ("--heartbeat-interval=100", "--election-timeout=3000")

@@ -13,8 +13,13 @@ from pathlib import Path
 import grpc
 import pytest
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
-from k8sfromscratch.storage.engine.state_machine import ALARM_ACTIVATE, ALARM_CORRUPT, ALARM_DEACTIVATE, ALARM_GET
+from k8sfromscratch.components.etcd.engine.state_machine import (
+    ALARM_ACTIVATE,
+    ALARM_CORRUPT,
+    ALARM_DEACTIVATE,
+    ALARM_GET,
+)
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_process import EtcdProcess
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_process import WITHIN_S
 from tests.support.programs.etcd_process import EtcdProcess as Etcd
 

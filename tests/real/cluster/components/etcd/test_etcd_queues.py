@@ -10,7 +10,7 @@ from typing import Any
 import grpc
 import pytest
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from tests.support.programs.etcd_process import ETCDCTL, WITHIN_S, EtcdProcess
 
 

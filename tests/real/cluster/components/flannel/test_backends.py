@@ -14,7 +14,7 @@ PROGRAM = """
 import asyncio, json, subprocess, sys
 from k8sfromscratch.components.flannel.backends import Place, build_backend
 from k8sfromscratch.components.flannel.config import FlannelFlags
-from k8sfromscratch.core.network.overlay.entries import Peer, family_of
+from k8sfromscratch.core.network.overlay_entries import Peer, family_of
 from k8sfromscratch.linux.host_routes import HostRoutes
 from k8sfromscratch.linux.vxlan import VxlanDevice
 

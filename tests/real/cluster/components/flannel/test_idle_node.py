@@ -16,13 +16,13 @@ from k8sfromscratch.client import Client, DirectTransport, Informers
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.flannel.app import Flannel
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.flannel.policies import PolicyEnforcer, PolicyMetrics
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.network.overlay.entries import IPV4, build_annotations
+from k8sfromscratch.core.identity.access import LOOPBACK
+from k8sfromscratch.core.network.overlay_entries import IPV4, build_annotations
 from k8sfromscratch.linux import network_namespaces
-from k8sfromscratch.storage.local import LocalStorage
 
 NAMESPACE = f"kfs-test-idle-{os.getpid()}"
 CHECK_S = 0.02

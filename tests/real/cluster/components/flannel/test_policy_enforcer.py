@@ -27,10 +27,10 @@ from k8sfromscratch.client import Client, DirectTransport, Informers
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.flannel.policies import PolicyEnforcer, PolicyMetrics
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
 from k8sfromscratch.provisioning.files import render
-from k8sfromscratch.storage.local import LocalStorage
 from tests.support.runtimes.pod_networks import Attempt, Place, Servers, built, entered, find_wrong_results, run_in
 
 CLIENT, SERVER = Place("client", 1, 10), Place("server", 1, 11)

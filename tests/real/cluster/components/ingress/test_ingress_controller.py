@@ -30,16 +30,16 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.ingress.config import IngressFlags
 from k8sfromscratch.components.ingress.controller import IngressController
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
+from k8sfromscratch.components.ingress.decisions.gateways.services import name_service, read_ports
+from k8sfromscratch.components.ingress.decisions.ingresses.nginx_config import NginxSettings
 from k8sfromscratch.components.ingress.gateway_api import HTTP_ROUTES, GatewayApi
 from k8sfromscratch.components.ingress.nginx import Nginx
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
-from k8sfromscratch.core.network.gateway.references import GATEWAY_CLASSES, GATEWAYS
-from k8sfromscratch.core.network.gateway.services import name_service, read_ports
-from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK
+from k8sfromscratch.core.network.ingress.references import GATEWAY_CLASSES, GATEWAYS
 from tests.fast.cluster.components.ingress.permissions import connect_controller
 from tests.support.programs.ports import free_port
 

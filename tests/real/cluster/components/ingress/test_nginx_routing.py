@@ -15,11 +15,11 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import ObjectLookup
+from k8sfromscratch.components.ingress.decisions.ingresses.nginx_config import NginxSettings
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import build_routing
 from k8sfromscratch.components.ingress.nginx import Nginx
 from k8sfromscratch.components.ingress.secrets import decode_secret
-from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
-from k8sfromscratch.core.network.ingress.nginx_config import NginxSettings
-from k8sfromscratch.core.network.ingress.routes import build_routing
 from tests.fast.cluster.components.ingress.test_nginx_routing import ingress
 from tests.support.programs.ports import free_port
 

@@ -8,10 +8,10 @@ from typing import Any
 import grpc
 import grpc.aio
 
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import ObjectLookup
+from k8sfromscratch.components.ingress.decisions.ingresses.nginx_config import CERTIFICATE, NginxSettings
+from k8sfromscratch.components.ingress.decisions.ingresses.routes import Routing, build_routing
 from k8sfromscratch.components.ingress.nginx import Nginx
-from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
-from k8sfromscratch.core.network.ingress.nginx_config import CERTIFICATE, NginxSettings
-from k8sfromscratch.core.network.ingress.routes import Routing, build_routing
 from tests.support.programs.ports import free_port
 
 HOST = "app.example"

@@ -17,15 +17,15 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.kubelet.agent import run_kubelet
 from k8sfromscratch.components.kubelet.node.node_object import NodeSettings
 from k8sfromscratch.components.kubelet.options import KubeletOptions
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.core.kubelet.containers.names import ClusterDns
+from k8sfromscratch.core.containers.names import ClusterDns
+from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
-from k8sfromscratch.storage.local import LocalStorage
 from tests.support.faults.faulty_transport import FaultyTransport
 from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainerd
 from tests.support.runtimes.private_runtimes import make_runtime

@@ -7,10 +7,10 @@ import pytest
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.components.kubelet.node_resources.cpu_manager import CPU_STATE
+from k8sfromscratch.components.kubelet.node_resources.decisions.cpu_checkpoint import encode_cpu_state
 from k8sfromscratch.components.kubelet.node_resources.settings import ManagerSettings
 from k8sfromscratch.components.kubelet.pods import node_workers
-from k8sfromscratch.core.kubelet.node_resources.cpu_checkpoint import encode_cpu_state
-from k8sfromscratch.core.kubelet.node_resources.cpu_lists import format_cpu_list
+from k8sfromscratch.core.node_resources.cpu_lists import format_cpu_list
 from k8sfromscratch.linux.cpu_topology import read_usable_cpus
 from tests.real.cluster.components.kubelet.devices.test_device_plugins_on_containerd import call_pod_resources
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from k8sfromscratch.api.registry import SECRETS
-from k8sfromscratch.core.kubelet.images.credential_providers import Provider
+from k8sfromscratch.components.kubelet.images.decisions.credential_providers import Provider
 from tests.support.runtimes.image_registry import serve_image
 
 UNAUTHORIZED = ("no basic auth credentials", "401 Unauthorized")

@@ -6,7 +6,7 @@ import pytest
 
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.components.kubelet import shutdown
-from k8sfromscratch.core.kubelet.pressure.shutdown import ShutdownPeriods
+from k8sfromscratch.components.kubelet.pressure.decisions.shutdown import ShutdownPeriods
 
 SLOW_END = "trap 'sleep 0.5; exit 0' TERM; sleep 1000 & wait"
 

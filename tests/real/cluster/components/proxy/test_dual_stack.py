@@ -7,11 +7,11 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from k8sfromscratch.components.proxy.decisions.rules import RULES_MAX, ProxySettings, build_rules
 from k8sfromscratch.core.network.families import get_version
 from k8sfromscratch.core.network.nft_table import create_transaction
-from k8sfromscratch.core.network.overlay.entries import build_masquerade_rules
-from k8sfromscratch.core.network.proxy.rules import RULES_MAX, ProxySettings, build_rules
-from k8sfromscratch.core.network.proxy.services import build_service_ports
+from k8sfromscratch.core.network.overlay_entries import build_masquerade_rules
+from k8sfromscratch.core.network.service_ports import build_service_ports
 from tests.fast.cluster.components.proxy.test_dual_stack import (
     BALANCER_IPS,
     CLIENT,

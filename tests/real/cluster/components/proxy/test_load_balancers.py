@@ -20,12 +20,12 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.proxy.app import Proxy
 from k8sfromscratch.components.proxy.config import ProxyFlags
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
 from k8sfromscratch.core.network.load_balancers.addresses import ASSIGNED
 from k8sfromscratch.linux import conntrack
-from k8sfromscratch.storage.local import LocalStorage
 from tests.support.runtimes.pod_networks import (
     Attempt,
     Place,

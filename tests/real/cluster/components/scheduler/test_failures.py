@@ -6,9 +6,9 @@ import pytest
 
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.scheduler import nominations
-from k8sfromscratch.core.scheduler.algorithm import schedule
-from k8sfromscratch.core.scheduler.queue import MAX_UNSCHEDULABLE_S
+from k8sfromscratch.components.scheduler.decisions import nominations
+from k8sfromscratch.components.scheduler.decisions.algorithm import schedule
+from k8sfromscratch.components.scheduler.decisions.queue import MAX_UNSCHEDULABLE_S
 from tests.fast.cluster.components.scheduler.test_preemption import a_pod, full_cluster
 from tests.support.faults.virtual import run_virtual
 

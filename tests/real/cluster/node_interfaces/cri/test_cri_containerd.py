@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.flannel.decisions.policies.assignments import read_result
 from k8sfromscratch.components.flannel.policies import RESULTS
-from k8sfromscratch.core.kubelet.containers.runtime_config import (
+from k8sfromscratch.core.containers.runtime_config import (
     AppArmorProfile,
     ContainerConfig,
     Dns,
@@ -20,9 +21,8 @@ from k8sfromscratch.core.kubelet.containers.runtime_config import (
     SeccompProfile,
     Security,
 )
-from k8sfromscratch.core.kubelet.node_resources.cpu_lists import format_cpu_list
-from k8sfromscratch.core.kubelet.runtime_state import ContainerState
-from k8sfromscratch.core.network.policies.assignments import read_result
+from k8sfromscratch.core.containers.runtime_state import ContainerState
+from k8sfromscratch.core.node_resources.cpu_lists import format_cpu_list
 from k8sfromscratch.linux.cpu_topology import read_usable_cpus
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.node_interfaces.cri.interface import (

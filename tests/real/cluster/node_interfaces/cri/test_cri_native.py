@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.kubelet.containers.runtime_config import Device, Mount, Namespaces, Security
-from k8sfromscratch.core.kubelet.runtime_state import ContainerState
+from k8sfromscratch.core.containers.runtime_config import Device, Mount, Namespaces, Security
+from k8sfromscratch.core.containers.runtime_state import ContainerState
 from k8sfromscratch.native_runtime.tasks import read_running
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure

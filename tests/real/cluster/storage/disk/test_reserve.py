@@ -10,9 +10,9 @@ import pytest
 WRITE = """
 import contextlib, sys
 from pathlib import Path
-from k8sfromscratch.core.etcd.raft.types import Entry, HardState
-from k8sfromscratch.storage.disk import wal
-from k8sfromscratch.storage.disk.reserve import Reserve
+from k8sfromscratch.components.etcd.raft.types import Entry, HardState
+from k8sfromscratch.components.etcd.disk import wal
+from k8sfromscratch.components.etcd.disk.reserve import Reserve
 
 wal.SEGMENT_BYTES, folder = 100_000, Path(sys.argv[1])
 log = wal.Wal(folder / "wal")
@@ -31,9 +31,9 @@ print(len(wal.Wal(folder / "wal").read(0, 0, 0).entries))
 RESTART = """
 import contextlib, os, sys
 from pathlib import Path
-from k8sfromscratch.core.etcd.raft.types import Entry, HardState
-from k8sfromscratch.storage.disk import wal
-from k8sfromscratch.storage.disk.reserve import Reserve
+from k8sfromscratch.components.etcd.raft.types import Entry, HardState
+from k8sfromscratch.components.etcd.disk import wal
+from k8sfromscratch.components.etcd.disk.reserve import Reserve
 
 folder, reserve_bytes = Path(sys.argv[1]), int(sys.argv[2])
 for index in (1, 2):

@@ -4,16 +4,14 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.storage.engine.group import (
-    RequestTimedOut,
-)
+from k8sfromscratch.components.etcd.engine.group import RequestTimedOut
 from k8sfromscratch.storage.interface import Unavailable
 from tests.fast.cluster.storage.engine.test_group import put_somehow, run
 from tests.support.faults.engine_group import EngineGroup, put
 
 
 def test_proposals_and_reads_time_out_without_a_majority(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("k8sfromscratch.storage.engine.group.REQUEST_TIMEOUT_S", 0.1)
+    monkeypatch.setattr("k8sfromscratch.components.etcd.engine.group.REQUEST_TIMEOUT_S", 0.1)
 
     async def scenario() -> None:
         async with EngineGroup(tmp_path, 3) as group:

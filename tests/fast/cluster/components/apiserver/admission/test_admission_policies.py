@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from k8sfromscratch.core.apiserver.admission.chain import build_chain
+from k8sfromscratch.components.apiserver.admission.decisions.chain import build_chain
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"

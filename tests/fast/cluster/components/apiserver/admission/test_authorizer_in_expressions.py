@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 
 ANN = UserInfo("ann", ("system:authenticated",))

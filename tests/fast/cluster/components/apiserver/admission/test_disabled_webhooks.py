@@ -9,7 +9,7 @@ from k8sfromscratch.components.apiserver.app import build_options
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.identity.security_flags import from_flags
 from k8sfromscratch.components.apiserver.server import ApiServer
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from tests.support.faults.virtual import run_virtual
 
 UNREACHABLE = {

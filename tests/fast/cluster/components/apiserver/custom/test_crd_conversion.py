@@ -15,8 +15,8 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env, SystemClock
 from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.protocols.etcd.types import RangeOp
 from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
 from tests.support.fakes.tls_server import TlsServer, tls_server
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp, prefix_end
+from k8sfromscratch.core.protocols.etcd.types import RangeOp, prefix_end
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

@@ -8,8 +8,8 @@ from typing import Any
 import orjson
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.protocols.etcd.types import RangeOp
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
 from tests.support.faults.virtual import run_virtual
 

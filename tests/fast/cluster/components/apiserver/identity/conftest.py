@@ -18,14 +18,14 @@ from k8sfromscratch.client.direct import DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.tls.pki import make_key
+from k8sfromscratch.components.apiserver.admission.decisions.chain import Chain
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.noderestriction import NodeRestriction
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.serviceaccount import ServiceAccount
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.identity.security import Security, embedded
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
-from k8sfromscratch.core.apiserver.admission.chain import Chain
-from k8sfromscratch.core.apiserver.admission.plugins.noderestriction import NodeRestriction
-from k8sfromscratch.core.apiserver.admission.plugins.serviceaccount import ServiceAccount
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import UserInfo
 
 SIGNING_KEY = make_key("ec")
 TOKENS = {

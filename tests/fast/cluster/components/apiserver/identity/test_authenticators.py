@@ -17,7 +17,7 @@ from k8sfromscratch.components.apiserver.identity.authentication import Authenti
 from k8sfromscratch.components.apiserver.identity.client_certificates import ClientCertificates
 from k8sfromscratch.components.apiserver.identity.shared_secrets import TokenFileError, read_token_file
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.fakes.views import MemoryView
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

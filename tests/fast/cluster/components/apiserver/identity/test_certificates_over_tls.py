@@ -19,9 +19,9 @@ from k8sfromscratch.components.apiserver import app
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.identity.security_flags import from_flags
 from k8sfromscratch.components.apiserver.server import ApiServer
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from k8sfromscratch.storage.local import LocalStorage
 
 SPEC = {
     "authorities": [

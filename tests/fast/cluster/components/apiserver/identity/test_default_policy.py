@@ -20,10 +20,10 @@ from k8sfromscratch.components.apiserver.bootstrap.policy import (
 )
 from k8sfromscratch.components.apiserver.bootstrap.policy_cluster import PEOPLE
 from k8sfromscratch.components.apiserver.bootstrap.rbac import POLICY, ensure, reconcile
-from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
-from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
-from k8sfromscratch.core.controllers.identity.clusterrole_aggregation import plan
-from k8sfromscratch.core.controllers.plan import Patch
+from k8sfromscratch.components.apiserver.decisions.authz.chain import AuthorizerChain
+from k8sfromscratch.components.controller_manager.decisions.identity.clusterrole_aggregation import plan
+from k8sfromscratch.core.identity.access import Attributes, UserInfo
+from k8sfromscratch.core.plan import Patch
 from tests.support.fakes.views import MemoryView
 
 Running = Callable[[], AbstractAsyncContextManager[Any]]

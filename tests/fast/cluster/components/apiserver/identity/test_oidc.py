@@ -24,8 +24,8 @@ from k8sfromscratch.components.apiserver.identity import oidc, security, securit
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.token_keys import SigningKey, jwks
 from k8sfromscratch.components.apiserver.server import ApiServer
-from k8sfromscratch.core.apiserver.authz.types import ANONYMOUS, LOOPBACK, UserInfo
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import ANONYMOUS, LOOPBACK, UserInfo
 from tests.support.fakes.tls_server import tls_server
 from tests.support.fakes.views import MemoryView
 

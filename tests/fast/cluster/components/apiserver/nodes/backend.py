@@ -18,9 +18,9 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.apiserver.embedded import embedded
 from k8sfromscratch.components.apiserver.nodes.kubelet import Kubelets
 from k8sfromscratch.components.apiserver.store import keys
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
-from k8sfromscratch.core.etcd.mvcc.types import PutOp
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
+from k8sfromscratch.core.protocols.etcd.types import PutOp
 from tests.support.bare_apiserver import omit_default_objects
 
 ANN = UserInfo("ann", ("system:authenticated",))

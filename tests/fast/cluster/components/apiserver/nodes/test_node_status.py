@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import ServeApi
 from tests.support.faults.virtual import run_virtual
 

@@ -20,7 +20,7 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.http.shared import Shared
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint
 from k8sfromscratch.components.apiserver.nodes.proxy import forward
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.fast.cluster.component_base.http.test_http_connection import Wire
 from tests.fast.cluster.components.apiserver.conftest import ServeApi
 from tests.support.faults.virtual import run_virtual

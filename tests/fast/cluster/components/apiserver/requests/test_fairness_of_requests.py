@@ -6,7 +6,7 @@ import re
 import pytest
 
 from k8sfromscratch.components.apiserver.requests import flow_control, inflight
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
 
 pytestmark = pytest.mark.default_objects

@@ -13,7 +13,7 @@ from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.audit.auditor import auditor_from_flags
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.nodes.tunnel import report_errors
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
 from tests.support.effort import choose

@@ -17,15 +17,15 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.component_base.http.shared import Shared
 from k8sfromscratch.component_base.tls import pki
+from k8sfromscratch.components.apiserver.aggregation.decisions.api_services import OWN_SERVICE
+from k8sfromscratch.components.apiserver.decisions.authn.configuration import JwtAuthenticator
 from k8sfromscratch.components.apiserver.identity import oidc
 from k8sfromscratch.components.apiserver.identity.authentication import Authenticator
 from k8sfromscratch.components.apiserver.identity.client_certificates import ClientCertificates
 from k8sfromscratch.components.apiserver.identity.token_keys import SigningKey, jwks
 from k8sfromscratch.components.apiserver.requests import info as request_info
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
-from k8sfromscratch.core.apiserver.aggregation.api_services import OWN_SERVICE
-from k8sfromscratch.core.apiserver.authn.configuration import JwtAuthenticator
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.fast.cluster.component_base.http.http2_peer import Answer, Http2Peer
 from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
 from tests.fast.cluster.components.apiserver.identity.test_authenticators import CA, PROXY_CA, bootstrap_secret

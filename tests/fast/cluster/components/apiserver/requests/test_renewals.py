@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK, UserInfo
+from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
 from tests.fast.cluster.components.apiserver.conftest import ServeApi
 from tests.support.faults.virtual import run_virtual
 

@@ -28,8 +28,8 @@ from k8sfromscratch.components.apiserver.requests import pieces
 from k8sfromscratch.components.apiserver.requests.negotiation import JSON, PROTOBUF, YAML
 from k8sfromscratch.components.apiserver.store import entries, snapshot
 from k8sfromscratch.components.apiserver.verbs.deletes import Deletes
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.etcd.mvcc.types import RangeOp, RangeResult
+from k8sfromscratch.core.identity.access import UserInfo
+from k8sfromscratch.core.protocols.etcd.types import RangeOp, RangeResult
 from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
 from tests.fast.cluster.components.apiserver.requests.test_bytes_in_flight import Peer
 from tests.support.faults.virtual import run_virtual

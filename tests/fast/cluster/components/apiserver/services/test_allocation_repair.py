@@ -7,14 +7,14 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.services.allocation_loop import AllocationLoop
-from k8sfromscratch.core.apiserver.services.allocation_repair import (
+from k8sfromscratch.components.apiserver.services.decisions.allocation_repair import (
     Release,
     Take,
     address_labels,
     find_address_problems,
     find_port_problems,
 )
-from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp
+from k8sfromscratch.core.protocols.etcd.types import DeleteOp, PutOp
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
 from tests.support.faults.virtual import run_virtual
 

@@ -7,9 +7,9 @@ import pytest
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store import compaction
 from k8sfromscratch.components.apiserver.store.compaction import Mark, select_revision
-from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp
 from k8sfromscratch.storage.interface import Compacted
-from k8sfromscratch.storage.local import LocalStorage
 from tests.support.effort import choose
 from tests.support.faults.virtual import run_virtual
 

@@ -12,9 +12,9 @@ import yaml
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.encryption.kms import KmsProvider
 from k8sfromscratch.components.apiserver.encryption.service import EncryptionService
-from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp
 from k8sfromscratch.storage.interface import KeyUnavailable
-from k8sfromscratch.storage.local import LocalStorage
 from tests.fast.cluster.components.apiserver.conftest import ServeApi
 from tests.support.fakes.kms_plugin import KmsPluginForTests, serving_kms
 from tests.support.faults.virtual import run_virtual

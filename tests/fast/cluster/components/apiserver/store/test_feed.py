@@ -11,9 +11,9 @@ from k8sfromscratch.api.errors import ServiceUnavailable
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store import feed as feed_module
 from k8sfromscratch.components.apiserver.store.feed import Feed
-from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp, RangeResult
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp, RangeResult
 from k8sfromscratch.storage.interface import Compacted, Unavailable
-from k8sfromscratch.storage.local import LocalStorage
 from tests.fast.cluster.components.apiserver.conftest import ServeApi
 from tests.support.faults.virtual import run_virtual
 

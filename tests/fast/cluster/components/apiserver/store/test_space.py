@@ -12,11 +12,11 @@ import pytest
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.store import heavy_writers
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp, RangeOp
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.identity.access import UserInfo
+from k8sfromscratch.core.protocols.etcd.types import DeleteOp, PutOp, RangeOp
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
 from k8sfromscratch.provisioning.commands.check.api_reader import read_api
-from k8sfromscratch.storage.local import LocalStorage
 from tests.fast.cluster.components.apiserver.conftest import Api, serving
 from tests.support.faults.virtual import run_virtual
 

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, PutOp
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.protocols.etcd.types import DeleteOp, PutOp
 from k8sfromscratch.storage.interface import Unavailable
-from k8sfromscratch.storage.local import LocalStorage
 from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
 from tests.support.faults.virtual import run_virtual
 

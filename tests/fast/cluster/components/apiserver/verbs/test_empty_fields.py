@@ -9,8 +9,8 @@ import pytest
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.entries import encode, upgrade_stored
-from k8sfromscratch.core.etcd.mvcc.types import PutOp, RangeOp
-from k8sfromscratch.storage.local import LocalStorage
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp
 from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
 from tests.support.faults.virtual import run_virtual
 

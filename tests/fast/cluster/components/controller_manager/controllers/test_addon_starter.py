@@ -5,7 +5,6 @@ import asyncio
 import pytest
 
 from k8sfromscratch.api.errors import Forbidden, Invalid
-from k8sfromscratch.api.on_demand import WAITING, build_start, build_waiting
 from k8sfromscratch.api.registry import (
     CUSTOM_RESOURCE_DEFINITIONS,
     DAEMON_SETS,
@@ -17,8 +16,9 @@ from k8sfromscratch.api.registry import (
     find_kind,
 )
 from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER, PROVISIONED_BY
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
-from k8sfromscratch.core.network.gateway.references import CONTROLLER, GATEWAY_CLASSES, GATEWAYS
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
+from k8sfromscratch.core.network.ingress.references import CONTROLLER, GATEWAY_CLASSES, GATEWAYS
+from k8sfromscratch.core.on_demand import WAITING, build_start, build_waiting
 from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.roles.addons import build_gateway_class

@@ -17,7 +17,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.controller_manager.metric_reader import read_metrics
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
+from k8sfromscratch.core.identity.access import LOOPBACK
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
 FARMS = Resource("example.com", "v1", "Farm", "farms")

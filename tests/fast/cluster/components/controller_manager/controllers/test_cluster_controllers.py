@@ -20,7 +20,7 @@ from k8sfromscratch.api.registry import (
     SERVICE_ACCOUNTS,
     SERVICES,
 )
-from k8sfromscratch.core.controllers.nodes.node_ipam import Pool
+from k8sfromscratch.components.controller_manager.decisions.nodes.node_ipam import Pool
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 from tests.support.effort import choose
 

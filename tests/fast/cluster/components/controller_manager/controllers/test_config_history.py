@@ -17,8 +17,8 @@ from k8sfromscratch.api.registry import (
     SECRETS,
     STATEFUL_SETS,
 )
-from k8sfromscratch.core.controllers.workloads import config_history
-from k8sfromscratch.core.controllers.workloads.deployment_revisions import normalize_template
+from k8sfromscratch.components.controller_manager.decisions.workloads import config_history
+from k8sfromscratch.core.deployments.deployment_revisions import normalize_template
 from k8sfromscratch.core.pods.config_copies import CONFIG_HISTORY, COPY_FOR
 from k8sfromscratch.core.pods.references import list_config_references
 from tests.fast.cluster.components.controller_manager.conftest import Cluster, select_controllers, workload

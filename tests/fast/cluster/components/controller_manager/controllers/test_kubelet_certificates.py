@@ -20,7 +20,7 @@ from k8sfromscratch.components.kubelet.node.certificates import (
     store_pem,
     with_stored_certificate,
 )
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 
 NODE = UserInfo("system:node:n1", ("system:nodes", "system:authenticated"))
 LIFE = timedelta(hours=1)

@@ -18,8 +18,8 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.components.scheduler.loop import SchedulerOptions
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.scheduler.profile import Profile
+from k8sfromscratch.core.identity.access import UserInfo
+from k8sfromscratch.core.scheduling.profile import Profile
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
 CONTROLLERS = select_controllers("resourceclaim-controller", "device-taint-eviction-controller", "nodelifecycle")

@@ -17,7 +17,7 @@ from k8sfromscratch.api.registry import (
 )
 from k8sfromscratch.components.controller_manager.options import SlaSettings
 from k8sfromscratch.components.kubelet.simulated.http_answers import answer_probe
-from k8sfromscratch.core.controllers.sla.terms import SERVICE_SLAS
+from k8sfromscratch.core.sla.terms import SERVICE_SLAS
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
 MANIFEST = Path(__file__).parents[6] / "templates/manifests/service-sla.yaml"

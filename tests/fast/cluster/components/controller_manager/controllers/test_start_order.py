@@ -16,8 +16,8 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.pods.needs import NEEDS
 from tests.fast.cluster.components.controller_manager.conftest import Cluster, select_controllers, workload
 

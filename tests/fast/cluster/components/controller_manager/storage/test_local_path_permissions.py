@@ -11,10 +11,10 @@ from k8sfromscratch.api.errors import Forbidden, Invalid
 from k8sfromscratch.api.registry import EVENTS, NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, RESOURCES
 from k8sfromscratch.api.registry import STORAGE_CLASSES as CLASSES
 from k8sfromscratch.api.volume_fields import LOCAL_NODE, LOCAL_PROVISIONER, SELECTED_NODE
+from k8sfromscratch.components.apiserver.decisions.authz.impersonation import NODE_NAME_EXTRA
 from k8sfromscratch.components.local_volumes.backend import SimulatedDirectories
 from k8sfromscratch.components.local_volumes.provisioner import Provisioner
-from k8sfromscratch.core.apiserver.authz.impersonation import NODE_NAME_EXTRA
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.volumes.provisioning import build_annotations, build_node_affinity, build_volume, volume_name
 from k8sfromscratch.provisioning.files import render
 from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS

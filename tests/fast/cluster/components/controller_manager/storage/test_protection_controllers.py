@@ -26,7 +26,7 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.signer import Signer
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
 

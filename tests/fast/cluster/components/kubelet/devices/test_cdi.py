@@ -5,8 +5,8 @@ import json
 import pytest
 
 from k8sfromscratch.components.kubelet.devices.cdi import resolve_cdi
-from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerDevices, Device, Mount
-from k8sfromscratch.core.kubelet.devices.allocations import DevicesUnavailable
+from k8sfromscratch.core.containers.device_allocations import DevicesUnavailable
+from k8sfromscratch.core.containers.runtime_config import ContainerDevices, Device, Mount
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeVersion
 
 OLD = RuntimeVersion("containerd", "1.6.20~ds1")

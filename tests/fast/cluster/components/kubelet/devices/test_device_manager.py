@@ -13,12 +13,12 @@ from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.component_base.grpc.client import SocketChannel
 from k8sfromscratch.component_base.grpc.server import serve_socket
+from k8sfromscratch.components.kubelet.decisions.admission import NodePolicy
 from k8sfromscratch.components.kubelet.devices.manager import SOCKET, DeviceManager
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node.admission import Admission
 from k8sfromscratch.components.kubelet.node_resources.managers import NodeResources
-from k8sfromscratch.core.kubelet.admission import NodePolicy
-from k8sfromscratch.core.kubelet.devices.allocations import DeviceCount
+from k8sfromscratch.core.containers.device_allocations import DeviceCount
 from k8sfromscratch.node_interfaces.device_plugins.messages import HEALTHY, VERSION, messages
 from k8sfromscratch.node_interfaces.device_plugins.server import serve_plugin
 from tests.support.fakes.pod_machine import make_pod

@@ -1,4 +1,4 @@
-"""Concurrency of pod admission. `core.kubelet.admission` defines the reasons of rejections."""
+"""Concurrency of pod admission. `components.kubelet.decisions.admission` defines the reasons of rejections."""
 
 import asyncio
 from pathlib import Path
@@ -7,11 +7,11 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.components.kubelet.decisions.admission import NodePolicy
 from k8sfromscratch.components.kubelet.devices.manager import DeviceManager
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node.admission import Admission
 from k8sfromscratch.components.kubelet.node_resources.managers import NodeResources
-from k8sfromscratch.core.kubelet.admission import NodePolicy
 from tests.support.fakes.pod_machine import make_pod
 
 

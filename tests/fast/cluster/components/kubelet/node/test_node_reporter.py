@@ -11,6 +11,8 @@ from k8sfromscratch.client.request_slots import RequestSlots
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.components.kubelet.decisions.thresholds import parse_minimums
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.node.node_object import (
     NodeFindings,
@@ -19,11 +21,9 @@ from k8sfromscratch.components.kubelet.node.node_object import (
     build_status_patch,
 )
 from k8sfromscratch.components.kubelet.node.registration import LEASE_DURATION_S, LEASE_RENEWAL_S, NodeReporter
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import parse_reserved
-from k8sfromscratch.core.kubelet.pressure.thresholds import parse_minimums
+from k8sfromscratch.core.containers.cgroup_tree import parse_reserved
+from k8sfromscratch.core.identity.access import LOOPBACK
 from k8sfromscratch.node_interfaces.cri.interface import Image, RuntimeReadiness, RuntimeUnavailable, RuntimeVersion
-from k8sfromscratch.storage.local import LocalStorage
 from tests.support.faults.faulty_transport import FaultyTransport
 from tests.support.faults.virtual import EPOCH, run_virtual
 

@@ -14,11 +14,11 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.api.schema.decode import decode, field_schema
 from k8sfromscratch.api.validation import validate_create
-from k8sfromscratch.core.kubelet import volumes
-from k8sfromscratch.core.kubelet.containers import container_config, environment, names, resources
-from k8sfromscratch.core.kubelet.containers.runtime_config import Dns
-from k8sfromscratch.core.kubelet.lifecycle.probes import UnsupportedProbe, read_probes
-from k8sfromscratch.core.kubelet.runtime_state import Health
+from k8sfromscratch.components.kubelet.decisions import volumes
+from k8sfromscratch.components.kubelet.probes.decisions.probes import UnsupportedProbe, read_probes
+from k8sfromscratch.core.containers import container_config, environment, names, resources
+from k8sfromscratch.core.containers.runtime_config import Dns
+from k8sfromscratch.core.containers.runtime_state import Health
 from k8sfromscratch.node_interfaces.cri import cri_convert
 from tests.support.fakes.pod_machine import PodMachine
 from tests.support.faults.odd_values import LONG, Change, changes

@@ -13,12 +13,12 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.bootstrap import hooks as bootstrap
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
+from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
-from k8sfromscratch.core.apiserver.authz.types import LOOPBACK
-from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Op, TxnResult
+from k8sfromscratch.core.identity.access import LOOPBACK
+from k8sfromscratch.core.protocols.etcd.types import Compare, DeleteOp, Op, TxnResult
 from k8sfromscratch.storage.interface import Unavailable
-from k8sfromscratch.storage.local import LocalStorage
 from tests.support.faults.faulty_transport import FaultyTransport
 from tests.support.faults.virtual import run_virtual
 

@@ -11,10 +11,10 @@ from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Request
+from k8sfromscratch.components.kubelet.pods.decisions.actions import StartContainer
 from k8sfromscratch.components.kubelet.pods.pod_actions import PodActions
 from k8sfromscratch.components.kubelet.server.http_api import KubeletApi
-from k8sfromscratch.core.kubelet.lifecycle.actions import StartContainer
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, PodRuntime, Sandbox
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, PodRuntime, Sandbox
 from k8sfromscratch.node_interfaces.cri.interface import PodIdentity
 from tests.support.fakes.pod_machine import make_pod
 from tests.support.faults.virtual import run_virtual

@@ -7,8 +7,8 @@ import pytest
 
 from k8sfromscratch.components.kubelet.node import machine
 from k8sfromscratch.components.kubelet.pods.user_ids import reserve_user_ids
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.kubelet.containers.user_namespaces import ALL_IDS, find_allowed_ids
+from k8sfromscratch.core.containers.environment import ConfigError
+from k8sfromscratch.core.containers.user_namespaces import ALL_IDS, find_allowed_ids
 
 
 def test_ids_stay_reserved_until_the_directory_of_the_pod_is_deleted(

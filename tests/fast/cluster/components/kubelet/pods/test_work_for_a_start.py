@@ -9,12 +9,12 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.pods import pod_worker
+from k8sfromscratch.components.kubelet.pods.decisions.plan import Plan
+from k8sfromscratch.components.kubelet.pods.decisions.status_patch import may_wait
 from k8sfromscratch.components.kubelet.pods.node_workers import Pods
 from k8sfromscratch.components.kubelet.pods.pod_reporter import PodReporter
 from k8sfromscratch.components.kubelet.pods.pod_worker import PodWorker
-from k8sfromscratch.core.kubelet.lifecycle.plan import Plan
-from k8sfromscratch.core.kubelet.lifecycle.status_patch import may_wait
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, PodRuntime, Sandbox
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, PodRuntime, Sandbox
 from k8sfromscratch.node_interfaces.cri.interface import PodIdentity
 from tests.support.fakes.pod_machine import make_pod
 from tests.support.faults.virtual import run_virtual

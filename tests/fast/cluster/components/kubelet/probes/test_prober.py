@@ -6,7 +6,7 @@ from typing import Any, cast
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.probes.handlers import HandlerResult, Handlers, Target
 from k8sfromscratch.components.kubelet.probes.prober import Prober
-from k8sfromscratch.core.kubelet.runtime_state import Container, ContainerState, Health
+from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, Health
 from tests.support.faults.virtual import run_virtual
 
 CONTAINER: dict[str, Any] = {

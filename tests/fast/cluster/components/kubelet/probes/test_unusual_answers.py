@@ -5,8 +5,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from k8sfromscratch.components.kubelet.probes.decisions.probe_request import (
+    add_credentials,
+    remove_credentials,
+    resolve_location,
+)
 from k8sfromscratch.components.kubelet.probes.handlers import HandlerResult, Handlers, Target
-from k8sfromscratch.core.kubelet.lifecycle.probe_request import add_credentials, remove_credentials, resolve_location
 from k8sfromscratch.node_interfaces.cri.interface import ExecResult
 from tests.runners.pod_scenarios.generated.handlers import ANSWERS, OK
 

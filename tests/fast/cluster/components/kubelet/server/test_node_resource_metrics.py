@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 from prometheus_client import CollectorRegistry
 
+from k8sfromscratch.components.kubelet.decisions.cpu_options import CpuOptions
 from k8sfromscratch.components.kubelet.devices.manager import DeviceManager
 from k8sfromscratch.components.kubelet.measurements import Measurements
 from k8sfromscratch.components.kubelet.node_resources.cpu_manager import CpuManager
+from k8sfromscratch.components.kubelet.node_resources.decisions.cpu_policy import StaticCpuPolicy
 from k8sfromscratch.components.kubelet.node_resources.managers import Alignment, NodeResources
-from k8sfromscratch.core.kubelet.node_resources.cpu_options import CpuOptions
-from k8sfromscratch.core.kubelet.node_resources.cpu_policy import StaticCpuPolicy
-from k8sfromscratch.core.kubelet.node_resources.cpu_topology import Cpu, CpuTopology
-from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed
+from k8sfromscratch.core.node_resources.cpu_topology import Cpu, CpuTopology
+from k8sfromscratch.core.node_resources.errors import AllocationFailed
 from tests.support.fakes.pod_machine import make_pod
 
 MACHINE = CpuTopology({cpu: Cpu(cpu // 2 * 2, cpu // 8, cpu // 8, cpu // 4 * 4) for cpu in range(16)})

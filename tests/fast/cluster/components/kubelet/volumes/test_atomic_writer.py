@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from k8sfromscratch.components.kubelet.decisions.volumes import File
 from k8sfromscratch.components.kubelet.volumes import atomic_writer
-from k8sfromscratch.core.kubelet.volumes import File
 from k8sfromscratch.linux.beneath import Directory
 
 

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
+from k8sfromscratch.core.containers.environment import ConfigError
 
 
 def test_an_nfs_server_cannot_be_an_option_of_mount(tmp_path):

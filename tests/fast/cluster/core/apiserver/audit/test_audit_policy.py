@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.apiserver.audit.policy import CachedPolicy, Outcome, Policy
-from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
+from k8sfromscratch.components.apiserver.audit.decisions.policy import CachedPolicy, Outcome, Policy
 from k8sfromscratch.core.configuration import ConfigurationError
+from k8sfromscratch.core.identity.access import Attributes, UserInfo
 
 ANN = UserInfo("ann", ("devs", "system:authenticated"))
 

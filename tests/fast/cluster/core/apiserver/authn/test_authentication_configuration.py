@@ -4,8 +4,11 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.apiserver.authn.claims import Rejected, user_of
-from k8sfromscratch.core.apiserver.authn.configuration import AuthenticationConfiguration, JwtAuthenticator
+from k8sfromscratch.components.apiserver.decisions.authn.claims import Rejected, user_of
+from k8sfromscratch.components.apiserver.decisions.authn.configuration import (
+    AuthenticationConfiguration,
+    JwtAuthenticator,
+)
 from k8sfromscratch.core.configuration import ConfigurationError
 
 ISSUER = {"url": "https://login.example.com", "audiences": ["kubernetes"]}

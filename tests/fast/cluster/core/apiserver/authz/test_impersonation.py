@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import pytest
 
-from k8sfromscratch.core.apiserver.authz.impersonation import Denial, Impersonation, impersonate
-from k8sfromscratch.core.apiserver.authz.types import Attributes, Decision, UserInfo
+from k8sfromscratch.components.apiserver.decisions.authz.impersonation import Denial, Impersonation, impersonate
+from k8sfromscratch.core.identity.access import Attributes, Decision, UserInfo
 
 ANN = UserInfo("ann", ("system:authenticated",))
 BOT = UserInfo("system:serviceaccount:a:bot", extra={"authentication.kubernetes.io/node-name": ("n1",)})

@@ -3,8 +3,8 @@
 import pytest
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.apiserver.authz.node import NodeAuthorizer
-from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
+from k8sfromscratch.components.apiserver.decisions.authz.node import NodeAuthorizer
+from k8sfromscratch.core.identity.access import Attributes, UserInfo
 from tests.support.fakes.views import MemoryView
 
 NODE = UserInfo("system:node:n1", ("system:nodes", "system:authenticated"))

@@ -5,11 +5,11 @@ import pytest
 from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES
-from k8sfromscratch.core.apiserver.admission.plugins.escalation import EscalationCheck
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.chain import AuthorizerChain
-from k8sfromscratch.core.apiserver.authz.rbac import RbacAuthorizer
-from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.escalation import EscalationCheck
+from k8sfromscratch.components.apiserver.decisions.authz.chain import AuthorizerChain
+from k8sfromscratch.components.apiserver.decisions.authz.rbac import RbacAuthorizer
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import Attributes, UserInfo
 from tests.support.fakes.views import MemoryView
 
 RBAC = "rbac.authorization.k8s.io/v1"

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.apiserver.authz.rules import Rule, covers, find_uncovered
-from k8sfromscratch.core.apiserver.authz.types import Attributes, UserInfo
+from k8sfromscratch.components.apiserver.decisions.authz.rules import Rule, covers, find_uncovered
+from k8sfromscratch.core.identity.access import Attributes, UserInfo
 
 ANN = UserInfo("ann")
 

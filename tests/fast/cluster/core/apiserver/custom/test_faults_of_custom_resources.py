@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.registry import CONFIG_MAPS
-from k8sfromscratch.core.apiserver.custom.rules import Rules
-from k8sfromscratch.core.apiserver.custom.version import CustomVersion
+from k8sfromscratch.components.apiserver.decisions.custom_version import CustomVersion
+from k8sfromscratch.components.apiserver.decisions.rules import Rules
 
 PROPERTIES = {
     "count": {"type": "integer", "maximum": 10},

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.apiserver.custom.rule_costs import find_cost_faults
+from k8sfromscratch.components.apiserver.custom.decisions.rule_costs import find_cost_faults
 
 REMEDY = (
     " (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are"

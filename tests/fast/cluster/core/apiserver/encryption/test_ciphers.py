@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from k8sfromscratch.core.apiserver.encryption.ciphers import (
+from k8sfromscratch.components.apiserver.encryption.decisions.ciphers import (
     AesCbc,
     AesGcm,
     Cipher,

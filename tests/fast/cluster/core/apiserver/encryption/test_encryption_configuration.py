@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.apiserver.encryption.configuration import EncryptionConfiguration, find
+from k8sfromscratch.components.apiserver.encryption.decisions.configuration import EncryptionConfiguration, find
 from k8sfromscratch.core.configuration import ConfigurationError
 
 SECRET = base64.b64encode(bytes(32)).decode()

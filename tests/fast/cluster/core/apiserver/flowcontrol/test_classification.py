@@ -2,9 +2,9 @@
 
 import pytest
 
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.apiserver.flowcontrol.classification import Subject, flow_schemas
-from k8sfromscratch.core.apiserver.flowcontrol.defaults import MANDATORY_SCHEMAS, SUGGESTED_SCHEMAS
+from k8sfromscratch.components.apiserver.requests.decisions.classification import Subject, flow_schemas
+from k8sfromscratch.components.apiserver.requests.decisions.defaults import MANDATORY_SCHEMAS, SUGGESTED_SCHEMAS
+from k8sfromscratch.core.identity.access import UserInfo
 
 SCHEMAS = flow_schemas(
     {"metadata": {"name": name, "uid": f"uid-of-{name}"}, "spec": spec}

@@ -5,8 +5,8 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.apiserver.flowcontrol.levels import Levels
-from k8sfromscratch.core.apiserver.flowcontrol.queues import Ticket, hand
+from k8sfromscratch.components.apiserver.requests.decisions.levels import Levels
+from k8sfromscratch.components.apiserver.requests.decisions.queues import Ticket, hand
 
 QUEUES = {"type": "Queue", "queuing": {"queues": 8, "handSize": 2, "queueLengthLimit": 3}}
 

@@ -6,7 +6,7 @@ from ipaddress import ip_address, ip_network
 
 import pytest
 
-from k8sfromscratch.core.apiserver.services.address_range import propose_addresses
+from k8sfromscratch.components.apiserver.services.decisions.address_range import propose_addresses
 from k8sfromscratch.core.service_cidrs import has_address
 
 

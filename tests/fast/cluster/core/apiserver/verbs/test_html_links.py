@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.apiserver.verbs.html_links import proxied_url, rewrite_links
+from k8sfromscratch.components.apiserver.decisions.html_links import proxied_url, rewrite_links
 
 PREFIX = "/api/v1/namespaces/default/services/web/proxy"
 HOSTS = frozenset({"10.0.0.1:80"})

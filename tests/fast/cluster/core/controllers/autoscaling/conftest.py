@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.registry import DEPLOYMENTS
-from k8sfromscratch.core.controllers.autoscaling.horizontal import Target
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.horizontal import Target
 
 CPU = {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}
 

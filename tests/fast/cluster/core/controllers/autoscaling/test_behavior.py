@@ -4,9 +4,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from k8sfromscratch.core.controllers.autoscaling import behavior
-from k8sfromscratch.core.controllers.autoscaling.behavior import Bounds
-from k8sfromscratch.core.controllers.autoscaling.types import Settings
+from k8sfromscratch.components.controller_manager.decisions.autoscaling import behavior
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.behavior import Bounds
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.types import Settings
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
 SETTINGS = Settings()

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.controllers.autoscaling import horizontal
-from k8sfromscratch.core.controllers.autoscaling.behavior import Event, History
-from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable, Settings
-from k8sfromscratch.core.controllers.plan import Emit, Update
+from k8sfromscratch.components.controller_manager.decisions.autoscaling import horizontal
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.behavior import Event, History
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.types import MetricUnavailable, Settings
+from k8sfromscratch.core.plan import Emit, Update
 
 SETTINGS = Settings()
 QUEUE = {"type": "External", "external": {"metric": {"name": "queue"}, "target": {"averageValue": "1"}}}

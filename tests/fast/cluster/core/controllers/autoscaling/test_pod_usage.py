@@ -2,8 +2,12 @@
 
 import pytest
 
-from k8sfromscratch.core.controllers.autoscaling.proposals import InvalidMetric, Workload, propose
-from k8sfromscratch.core.controllers.autoscaling.types import Settings, Tolerances
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.proposals import (
+    InvalidMetric,
+    Workload,
+    propose,
+)
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.types import Settings, Tolerances
 
 CASES = {
     # name: (replicas, states of the pods, their usage in m, new size, reported percentage)

@@ -3,8 +3,16 @@
 import pytest
 
 from k8sfromscratch.api.selectors.labels import format_go_selector
-from k8sfromscratch.core.controllers.autoscaling.proposals import InvalidMetric, Workload, propose
-from k8sfromscratch.core.controllers.autoscaling.types import MetricUnavailable, Settings, Tolerances
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.proposals import (
+    InvalidMetric,
+    Workload,
+    propose,
+)
+from k8sfromscratch.components.controller_manager.decisions.autoscaling.types import (
+    MetricUnavailable,
+    Settings,
+    Tolerances,
+)
 
 QUEUE = {"name": "queue_length", "selector": {"matchLabels": {"queue": "work"}}}
 INGRESS = {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "name": "web"}

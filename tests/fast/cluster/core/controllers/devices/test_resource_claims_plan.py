@@ -2,8 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.core.controllers.devices import resource_claims
-from k8sfromscratch.core.controllers.plan import Create, Delete, Emit, Patch, Update
+from k8sfromscratch.components.controller_manager.decisions.devices import resource_claims
+from k8sfromscratch.core.plan import Create, Delete, Emit, Patch, Update
 
 TEMPLATE = {
     "metadata": {"name": "one-gpu", "namespace": "default"},

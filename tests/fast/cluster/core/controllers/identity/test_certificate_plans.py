@@ -9,8 +9,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.core.controllers.identity import certificates
-from k8sfromscratch.core.controllers.plan import Delete
+from k8sfromscratch.core.identity import certificates
+from k8sfromscratch.core.plan import Delete
 
 KEY = pki.make_key()
 CLIENT_USAGES = ["digital signature", "key encipherment", "client auth"]

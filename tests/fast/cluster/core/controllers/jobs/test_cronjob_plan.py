@@ -4,8 +4,8 @@ from datetime import UTC, timedelta, timezone
 
 import pytest
 
-from k8sfromscratch.core.controllers.jobs import cronjob
-from k8sfromscratch.core.controllers.plan import Create, Delete, Emit
+from k8sfromscratch.components.controller_manager.decisions.jobs import cronjob
+from k8sfromscratch.core.plan import Create, Delete, Emit
 
 
 def cron_job(make, schedule="*/10 * * * *", *, age_s=1000.0, status=None, **spec):

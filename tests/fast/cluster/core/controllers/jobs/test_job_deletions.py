@@ -2,10 +2,10 @@
 
 import pytest
 
+from k8sfromscratch.components.controller_manager.decisions.jobs import job, job_pods
+from k8sfromscratch.components.controller_manager.decisions.jobs.job_backoff import find_end
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.jobs import job, job_pods
-from k8sfromscratch.core.controllers.jobs.job_backoff import find_end
-from k8sfromscratch.core.controllers.plan import Patch
+from k8sfromscratch.core.plan import Patch
 from tests.fast.cluster.core.controllers.jobs.test_job_plan import World, a_job
 
 

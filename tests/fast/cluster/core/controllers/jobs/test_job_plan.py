@@ -10,11 +10,11 @@ from hypothesis import given, settings
 from k8sfromscratch.api.objects import is_deleting
 from k8sfromscratch.api.registry import JOBS
 from k8sfromscratch.api.validation import validate_update
+from k8sfromscratch.components.controller_manager.decisions.jobs import job, job_pods
+from k8sfromscratch.components.controller_manager.decisions.jobs.job_backoff import Streak, update_streak
+from k8sfromscratch.components.controller_manager.decisions.jobs.job_indexes import Indexes
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.jobs import job, job_pods
-from k8sfromscratch.core.controllers.jobs.job_backoff import Streak, update_streak
-from k8sfromscratch.core.controllers.jobs.job_indexes import Indexes
-from k8sfromscratch.core.controllers.plan import Confirm, Create, Delete, Emit, Patch, Together, Update
+from k8sfromscratch.core.plan import Confirm, Create, Delete, Emit, Patch, Together, Update
 from tests.support.effort import choose
 
 

@@ -5,9 +5,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from k8sfromscratch.api.objects import annotations_of
+from k8sfromscratch.components.controller_manager.decisions.jobs import job_pods, job_policies
+from k8sfromscratch.components.controller_manager.decisions.jobs.job_indexes import Indexes
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.jobs import job_pods, job_policies
-from k8sfromscratch.core.controllers.jobs.job_indexes import Indexes
 from tests.fast.cluster.core.controllers.jobs.test_job_plan import World, a_job
 from tests.support.checks.instructions import count_instructions
 

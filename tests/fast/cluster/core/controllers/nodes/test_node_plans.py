@@ -7,9 +7,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.controllers.nodes import node_ipam, node_lifecycle, pod_gc, taint_eviction, taints
-from k8sfromscratch.core.controllers.nodes.node_lifecycle import Monitoring, Zones, ZoneState
-from k8sfromscratch.core.controllers.plan import Delete, Emit, Patch, Together, Update
+from k8sfromscratch.components.controller_manager.decisions.nodes import (
+    node_ipam,
+    node_lifecycle,
+    pod_gc,
+    taint_eviction,
+    taints,
+)
+from k8sfromscratch.components.controller_manager.decisions.nodes.node_lifecycle import Monitoring, Zones, ZoneState
+from k8sfromscratch.core.plan import Delete, Emit, Patch, Together, Update
 from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 OPTIONS = Monitoring()

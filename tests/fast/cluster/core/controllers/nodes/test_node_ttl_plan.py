@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.controllers.nodes import node_ttl
+from k8sfromscratch.components.controller_manager.decisions.nodes import node_ttl
 
 
 def annotated(make, seconds):

@@ -4,9 +4,9 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
+from k8sfromscratch.components.controller_manager.decisions.services import endpoints, endpointslice
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Create, Delete, Update
-from k8sfromscratch.core.controllers.services import endpoints, endpointslice
+from k8sfromscratch.core.plan import Create, Delete, Update
 from tests.support.effort import choose
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from k8sfromscratch.core.apiserver.services.allocation_repair import address_labels
-from k8sfromscratch.core.controllers.plan import NOTHING
-from k8sfromscratch.core.controllers.services.service_cidr import FINALIZER, is_in_use, plan
+from k8sfromscratch.components.apiserver.services.decisions.allocation_repair import address_labels
+from k8sfromscratch.components.controller_manager.decisions.services.service_cidr import FINALIZER, is_in_use, plan
+from k8sfromscratch.core.plan import NOTHING
 
 
 def cidr(make, name, *cidrs, ready=None, **meta):

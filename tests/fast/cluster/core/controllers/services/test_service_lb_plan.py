@@ -4,10 +4,10 @@ from datetime import UTC, datetime
 
 import pytest
 
-from k8sfromscratch.core.controllers.plan import Emit, Patch
-from k8sfromscratch.core.controllers.services import service_lb
+from k8sfromscratch.components.controller_manager.decisions.services import service_lb
 from k8sfromscratch.core.network.load_balancers.address_pools import AddressPools
 from k8sfromscratch.core.network.load_balancers.addresses import ASSIGNED, addresses_of
+from k8sfromscratch.core.plan import Emit, Patch
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 CONDITION = {

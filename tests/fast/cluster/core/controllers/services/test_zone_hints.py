@@ -7,7 +7,7 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given
 
-from k8sfromscratch.core.controllers.services.zone_hints import ZONE, NoHints, assign_zones
+from k8sfromscratch.components.controller_manager.decisions.services.zone_hints import ZONE, NoHints, assign_zones
 
 
 def node(zone: str, cpu: str = "4", *, ready: str = "True", label: str = "other") -> dict:

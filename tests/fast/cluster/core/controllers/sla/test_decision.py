@@ -6,9 +6,17 @@ from decimal import Decimal
 
 import pytest
 
-from k8sfromscratch.core.controllers.sla.decision import Nothing, Release, RollBack, Scale, Situation, Workload, decide
-from k8sfromscratch.core.controllers.sla.measurements import Count
-from k8sfromscratch.core.controllers.sla.terms import Probe, Terms
+from k8sfromscratch.components.controller_manager.decisions.sla.decision import (
+    Nothing,
+    Release,
+    RollBack,
+    Scale,
+    Situation,
+    Workload,
+    decide,
+)
+from k8sfromscratch.core.sla.measurements import Count
+from k8sfromscratch.core.sla.terms import Probe, Terms
 
 NOW = datetime(2026, 3, 1, 12, tzinfo=UTC)
 OLD, NEW = Release("old", 1), Release("new", 2)

@@ -5,14 +5,7 @@ from datetime import UTC, datetime, timedelta
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.controllers.sla.measurements import (
-    Count,
-    Result,
-    add_results,
-    format_counts,
-    read_counts,
-    sum_counts,
-)
+from k8sfromscratch.core.sla.measurements import Count, Result, add_results, format_counts, read_counts, sum_counts
 
 NOW = datetime(2026, 3, 1, 12, tzinfo=UTC)
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.controllers.sla.report import format_window
+from k8sfromscratch.components.controller_manager.decisions.sla.report import format_window
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from decimal import Decimal
 
 import pytest
 
-from k8sfromscratch.core.controllers.sla.service import (
+from k8sfromscratch.core.sla.service import (
     PortUnknown,
     Service,
     explain_missing_targets,
@@ -13,7 +13,7 @@ from k8sfromscratch.core.controllers.sla.service import (
     price_pod,
     read_action,
 )
-from k8sfromscratch.core.controllers.sla.terms import Prices, read_terms
+from k8sfromscratch.core.sla.terms import Prices, read_terms
 
 SPEC = {
     "selector": {"matchLabels": {"app": "web"}},

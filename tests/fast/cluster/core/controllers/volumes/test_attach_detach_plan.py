@@ -4,9 +4,13 @@ from datetime import timedelta
 
 import pytest
 
-from k8sfromscratch.core.controllers.plan import Create, Delete, Emit, Patch
-from k8sfromscratch.core.controllers.volumes import attach_detach
-from k8sfromscratch.core.controllers.volumes.attach_detach import NodeVolumes, WantedVolume, attachment_of
+from k8sfromscratch.components.controller_manager.decisions.volumes import attach_detach
+from k8sfromscratch.components.controller_manager.decisions.volumes.attach_detach import (
+    NodeVolumes,
+    WantedVolume,
+    attachment_of,
+)
+from k8sfromscratch.core.plan import Create, Delete, Emit, Patch
 from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT
 
 UNIQUE = "kubernetes.io/csi/d.example.com^v1"

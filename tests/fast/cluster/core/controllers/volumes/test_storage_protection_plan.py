@@ -1,7 +1,12 @@
 """Storage protection: claims, volumes and attributes classes are kept while they are in use."""
 
-from k8sfromscratch.core.controllers.plan import NOTHING
-from k8sfromscratch.core.controllers.volumes.storage_protection import plan_claim, plan_class, plan_usage, plan_volume
+from k8sfromscratch.components.controller_manager.decisions.volumes.storage_protection import (
+    plan_claim,
+    plan_class,
+    plan_usage,
+    plan_volume,
+)
+from k8sfromscratch.core.plan import NOTHING
 
 PVC, PV = "kubernetes.io/pvc-protection", "kubernetes.io/pv-protection"
 

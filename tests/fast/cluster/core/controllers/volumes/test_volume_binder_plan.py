@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given, settings
 
 from k8sfromscratch.api import volume_fields
-from k8sfromscratch.core.controllers.plan import Emit, Update
-from k8sfromscratch.core.controllers.volumes import claim_binder, volume_binder
-from k8sfromscratch.core.controllers.volumes.claim_binder import Surroundings
+from k8sfromscratch.components.controller_manager.decisions.volumes import claim_binder, volume_binder
+from k8sfromscratch.components.controller_manager.decisions.volumes.claim_binder import Surroundings
+from k8sfromscratch.core.plan import Emit, Update
 from tests.support.effort import choose
 
 NOW = "2026-03-01T12:00:00Z"

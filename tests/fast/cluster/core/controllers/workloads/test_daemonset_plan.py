@@ -3,10 +3,14 @@
 import pytest
 
 from k8sfromscratch.api.registry import DAEMON_SETS
-from k8sfromscratch.core.controllers.plan import Create, Delete, Patch, Together, Update
-from k8sfromscratch.core.controllers.workloads import daemonset, history
-from k8sfromscratch.core.controllers.workloads.daemon_backoff import update_failures
-from k8sfromscratch.core.controllers.workloads.daemon_nodes import build_daemon_pod, node_name_of, should_run
+from k8sfromscratch.components.controller_manager.decisions.workloads import daemonset, history
+from k8sfromscratch.components.controller_manager.decisions.workloads.daemon_backoff import update_failures
+from k8sfromscratch.components.controller_manager.decisions.workloads.daemon_nodes import (
+    build_daemon_pod,
+    node_name_of,
+    should_run,
+)
+from k8sfromscratch.core.plan import Create, Delete, Patch, Together, Update
 
 
 def daemon_set(make, *, image="i:1", update=None, template_spec=None, **spec):

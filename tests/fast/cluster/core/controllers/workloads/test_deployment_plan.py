@@ -5,8 +5,9 @@ import copy
 import pytest
 
 from k8sfromscratch.api.objects import annotations_of
-from k8sfromscratch.core.controllers.plan import Create, Delete, Plan, Together, Update
-from k8sfromscratch.core.controllers.workloads import deployment, deployment_revisions, deployment_sizes
+from k8sfromscratch.components.controller_manager.decisions.workloads import deployment
+from k8sfromscratch.core.deployments import deployment_revisions, deployment_sizes
+from k8sfromscratch.core.plan import Create, Delete, Plan, Together, Update
 
 SURGE_1 = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
 

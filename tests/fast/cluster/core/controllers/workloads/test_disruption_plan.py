@@ -2,9 +2,9 @@
 
 import pytest
 
-from k8sfromscratch.core.controllers.plan import Emit, Update
-from k8sfromscratch.core.controllers.workloads import disruption
-from k8sfromscratch.core.controllers.workloads.disruption import Scales
+from k8sfromscratch.components.controller_manager.decisions.workloads import disruption
+from k8sfromscratch.components.controller_manager.decisions.workloads.disruption import Scales
+from k8sfromscratch.core.plan import Emit, Update
 
 
 def budget(make, status=None, **spec):

@@ -3,9 +3,9 @@
 import pytest
 
 from k8sfromscratch.api.registry import STATEFUL_SETS
+from k8sfromscratch.components.controller_manager.decisions.workloads import history
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Confirm, Create, Patch
-from k8sfromscratch.core.controllers.workloads import history
+from k8sfromscratch.core.plan import Confirm, Create, Patch
 
 
 def stateful_set(make, image="i:1", collisions=0):

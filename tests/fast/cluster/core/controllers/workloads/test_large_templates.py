@@ -7,10 +7,10 @@ import tracemalloc
 
 import pytest
 
-from k8sfromscratch.core.controllers.jobs import job
-from k8sfromscratch.core.controllers.jobs.job_backoff import Streak
-from k8sfromscratch.core.controllers.plan import Create, Together
-from k8sfromscratch.core.controllers.workloads import daemonset, replicaset, statefulset
+from k8sfromscratch.components.controller_manager.decisions.jobs import job
+from k8sfromscratch.components.controller_manager.decisions.jobs.job_backoff import Streak
+from k8sfromscratch.components.controller_manager.decisions.workloads import daemonset, replicaset, statefulset
+from k8sfromscratch.core.plan import Create, Together
 from tests.support.effort import choose
 
 REPLICAS = choose(50, search=200)

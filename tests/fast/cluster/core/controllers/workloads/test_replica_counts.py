@@ -7,8 +7,8 @@ from hypothesis import given, settings
 
 from k8sfromscratch.api.objects import controller_of
 from k8sfromscratch.client.store import Store
+from k8sfromscratch.components.controller_manager.decisions.workloads import replica_counts, replicaset
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.workloads import replica_counts, replicaset
 from tests.support.checks.instructions import count_instructions
 from tests.support.effort import choose
 

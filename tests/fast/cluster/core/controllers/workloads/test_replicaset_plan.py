@@ -5,9 +5,9 @@ import copy
 import pytest
 
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.controllers.plan import Confirm, Create, Delete, Patch, Plan, Together, Update
-from k8sfromscratch.core.controllers.workloads import replicaset
-from k8sfromscratch.core.controllers.workloads.pod_ranking import select_pods_to_delete
+from k8sfromscratch.components.controller_manager.decisions.workloads import replicaset
+from k8sfromscratch.components.controller_manager.decisions.workloads.pod_ranking import select_pods_to_delete
+from k8sfromscratch.core.plan import Confirm, Create, Delete, Patch, Plan, Together, Update
 
 
 def writes(plan: Plan) -> list:

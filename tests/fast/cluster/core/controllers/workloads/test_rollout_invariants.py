@@ -12,9 +12,10 @@ import hypothesis.strategies as st
 from hypothesis import given, settings
 
 from k8sfromscratch.api.objects import spec_of
+from k8sfromscratch.components.controller_manager.decisions.workloads import deployment, replicaset
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Create, Delete, Plan, Together, Update
-from k8sfromscratch.core.controllers.workloads import deployment, deployment_sizes, replicaset
+from k8sfromscratch.core.deployments import deployment_sizes
+from k8sfromscratch.core.plan import Create, Delete, Plan, Together, Update
 from tests.support.effort import choose
 
 

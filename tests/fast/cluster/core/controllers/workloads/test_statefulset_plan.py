@@ -6,9 +6,9 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given, settings
 
+from k8sfromscratch.components.controller_manager.decisions.workloads import statefulset
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.controllers.plan import Create, Delete, Emit, Patch, Together, Update
-from k8sfromscratch.core.controllers.workloads import statefulset
+from k8sfromscratch.core.plan import Create, Delete, Emit, Patch, Together, Update
 from tests.support.effort import choose
 
 

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.etcd.mvcc.intervals import Interval, IntervalMap
+from k8sfromscratch.components.etcd.mvcc.intervals import Interval, IntervalMap
 
 KEYS = st.binary(max_size=2)
 INTERVALS = st.builds(Interval, KEYS, st.none() | KEYS)

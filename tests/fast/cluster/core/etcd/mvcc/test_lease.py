@@ -2,8 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.core.etcd.mvcc.errors import LeaseNotFound
-from k8sfromscratch.core.etcd.mvcc.lease import Leases, LeaseTime
+from k8sfromscratch.components.etcd.mvcc.errors import LeaseNotFound
+from k8sfromscratch.components.etcd.mvcc.lease import Leases, LeaseTime
 
 
 @pytest.fixture

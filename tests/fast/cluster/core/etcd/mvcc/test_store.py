@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.etcd.mvcc import store as store_module
-from k8sfromscratch.core.etcd.mvcc.errors import (
+from k8sfromscratch.components.etcd.mvcc import store as store_module
+from k8sfromscratch.components.etcd.mvcc.errors import (
     Compacted,
     DuplicateKey,
     FutureRevision,
@@ -15,9 +15,18 @@ from k8sfromscratch.core.etcd.mvcc.errors import (
     LeaseExists,
     LeaseNotFound,
 )
-from k8sfromscratch.core.etcd.mvcc.key_index import KeyHistory, Revision
-from k8sfromscratch.core.etcd.mvcc.store import MvccStore
-from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, Event, KeyValue, PutOp, RangeOp, TxnOp, prefix_end
+from k8sfromscratch.components.etcd.mvcc.key_index import KeyHistory, Revision
+from k8sfromscratch.components.etcd.mvcc.store import MvccStore
+from k8sfromscratch.core.protocols.etcd.types import (
+    Compare,
+    DeleteOp,
+    Event,
+    KeyValue,
+    PutOp,
+    RangeOp,
+    TxnOp,
+    prefix_end,
+)
 from tests.support.effort import choose
 
 

@@ -4,11 +4,11 @@ import random
 
 import pytest
 
-from k8sfromscratch.core.etcd.raft import raftpb
-from k8sfromscratch.core.etcd.raft.log import RaftLog
-from k8sfromscratch.core.etcd.raft.node import RawNode, Start, first_start, joining
-from k8sfromscratch.core.etcd.raft.state import Config
-from k8sfromscratch.core.etcd.raft.types import (
+from k8sfromscratch.components.etcd.raft import raftpb
+from k8sfromscratch.components.etcd.raft.log import RaftLog
+from k8sfromscratch.components.etcd.raft.node import RawNode, Start, first_start, joining
+from k8sfromscratch.components.etcd.raft.state import Config
+from k8sfromscratch.components.etcd.raft.types import (
     ConfChangeRefused,
     ConfChangeSingle,
     ConfChangeTransition,

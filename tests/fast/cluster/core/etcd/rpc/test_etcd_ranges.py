@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.etcd.mvcc.errors import Compacted, FutureRevision
-from k8sfromscratch.core.etcd.mvcc.key_index import Revision
-from k8sfromscratch.core.etcd.mvcc.store import MemoryBackend, MvccStore
-from k8sfromscratch.core.etcd.mvcc.types import DeleteOp, KeyValue, PutOp, RangeOp, TxnOp
-from k8sfromscratch.core.etcd.rpc.ranges import CACHE_BYTES, RangeEncoder
-from k8sfromscratch.core.etcd.rpc.responses import range_response
+from k8sfromscratch.components.etcd.decisions.ranges import CACHE_BYTES, RangeEncoder
+from k8sfromscratch.components.etcd.decisions.responses import range_response
+from k8sfromscratch.components.etcd.mvcc.errors import Compacted, FutureRevision
+from k8sfromscratch.components.etcd.mvcc.key_index import Revision
+from k8sfromscratch.components.etcd.mvcc.store import MemoryBackend, MvccStore
+from k8sfromscratch.core.protocols.etcd.types import DeleteOp, KeyValue, PutOp, RangeOp, TxnOp
 from tests.support.checks.instructions import count_instructions
 
 HEADER = b"\x08\x01"

@@ -3,10 +3,10 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.etcd.mvcc.types import Compare, DeleteOp, PutOp, RangeOp, TxnOp
-from k8sfromscratch.core.etcd.rpc import convert as etcd_convert
-from k8sfromscratch.core.etcd.rpc import requests as etcd_requests
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.core.protocols.etcd import convert as etcd_convert
+from k8sfromscratch.core.protocols.etcd import requests as etcd_requests
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.types import Compare, DeleteOp, PutOp, RangeOp, TxnOp
 
 OPS_MAX = 100
 keys, ends = st.binary(min_size=1, max_size=200), st.binary(max_size=20)

@@ -6,9 +6,10 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.etcd.mvcc.types import DeleteResult, Event, KeyValue, PutResult, RangeResult, TxnResult
-from k8sfromscratch.core.etcd.rpc import convert, responses
-from k8sfromscratch.core.etcd.rpc.messages import messages as m
+from k8sfromscratch.components.etcd.decisions import responses
+from k8sfromscratch.core.protocols.etcd import convert
+from k8sfromscratch.core.protocols.etcd.messages import messages as m
+from k8sfromscratch.core.protocols.etcd.types import DeleteResult, Event, KeyValue, PutResult, RangeResult, TxnResult
 from k8sfromscratch.core.protocols.rpc.wire import varint
 
 NUMBERS = st.integers(1, 2**62)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.kubelet.containers.cgroup_tree import (
+from k8sfromscratch.core.containers.cgroup_tree import (
     find_class_shares,
     is_slice,
     list_container_groups,

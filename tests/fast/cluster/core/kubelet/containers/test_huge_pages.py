@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.kubelet.containers.huge_pages import find_limits, find_page_bytes, name_resource
+from k8sfromscratch.core.containers.environment import ConfigError
+from k8sfromscratch.core.containers.huge_pages import find_limits, find_page_bytes, name_resource
 from k8sfromscratch.linux.huge_pages import read_huge_pages
 from tests.support.fakes.pod_machine import make_pod
 

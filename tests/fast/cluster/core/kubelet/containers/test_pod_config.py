@@ -4,17 +4,18 @@ import pytest
 
 from k8sfromscratch.api.pods.resources import compute_qos_class
 from k8sfromscratch.api.pods.spec import port_number
-from k8sfromscratch.core.kubelet.containers.container_config import (
+from k8sfromscratch.components.kubelet.probes.decisions.probes import HealthTally, UnsupportedProbe
+from k8sfromscratch.core.containers.container_config import (
     ImageUser,
     NodeFacts,
     build_container_config,
     build_sandbox_config,
     place_resources,
 )
-from k8sfromscratch.core.kubelet.containers.environment import ConfigError
-from k8sfromscratch.core.kubelet.containers.names import ClusterDns
-from k8sfromscratch.core.kubelet.containers.resources import container_resources, pod_limits
-from k8sfromscratch.core.kubelet.containers.runtime_config import (
+from k8sfromscratch.core.containers.environment import ConfigError
+from k8sfromscratch.core.containers.names import ClusterDns
+from k8sfromscratch.core.containers.resources import container_resources, pod_limits
+from k8sfromscratch.core.containers.runtime_config import (
     AppArmorProfile,
     Dns,
     Namespaces,
@@ -22,8 +23,7 @@ from k8sfromscratch.core.kubelet.containers.runtime_config import (
     PortMapping,
     SeccompProfile,
 )
-from k8sfromscratch.core.kubelet.lifecycle.probes import HealthTally, UnsupportedProbe
-from k8sfromscratch.core.kubelet.runtime_state import Health
+from k8sfromscratch.core.containers.runtime_state import Health
 from tests.support.fakes.pod_machine import make_pod
 
 GI = 1 << 30

@@ -2,8 +2,8 @@ import base64
 
 import pytest
 
-from k8sfromscratch.core.kubelet.containers.env_file import find_variable
-from k8sfromscratch.core.kubelet.containers.environment import (
+from k8sfromscratch.core.containers.env_file import find_variable
+from k8sfromscratch.core.containers.environment import (
     ConfigError,
     Reference,
     Sources,

@@ -1,6 +1,6 @@
 import pytest
 
-from k8sfromscratch.core.kubelet.containers.names import (
+from k8sfromscratch.core.containers.names import (
     ClusterDns,
     build_hosts_file,
     build_pod_dns,
@@ -8,8 +8,8 @@ from k8sfromscratch.core.kubelet.containers.names import (
     host_name,
     parse_resolv_conf,
 )
-from k8sfromscratch.core.kubelet.containers.runtime_config import Dns
-from k8sfromscratch.core.kubelet.images.names import parse_image_name, pull_policy
+from k8sfromscratch.core.containers.runtime_config import Dns
+from k8sfromscratch.core.images.names import parse_image_name, pull_policy
 from tests.support.fakes.pod_machine import make_pod
 
 DIGEST = "sha256:" + "a" * 64

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.kubelet.containers.runtime_config import ContainerDevices, Device, Mount
-from k8sfromscratch.core.kubelet.devices.allocations import DevicesUnavailable
-from k8sfromscratch.core.kubelet.devices.cdi import apply_cdi_devices, list_cdi_names
+from k8sfromscratch.core.containers.cdi import apply_cdi_devices, list_cdi_names
+from k8sfromscratch.core.containers.device_allocations import DevicesUnavailable
+from k8sfromscratch.core.containers.runtime_config import ContainerDevices, Device, Mount
 
 
 def describe(*devices: tuple[str, Any], **edits: Any) -> Any:

@@ -4,8 +4,18 @@ import json
 
 import pytest
 
-from k8sfromscratch.core.kubelet.devices.allocations import Device, DeviceCount, DevicesUnavailable, DeviceTable, Owner
-from k8sfromscratch.core.kubelet.devices.checkpoint import InvalidCheckpoint, decode_checkpoint, encode_checkpoint
+from k8sfromscratch.components.kubelet.devices.decisions.checkpoint import (
+    InvalidCheckpoint,
+    decode_checkpoint,
+    encode_checkpoint,
+)
+from k8sfromscratch.core.containers.device_allocations import (
+    Device,
+    DeviceCount,
+    DevicesUnavailable,
+    DeviceTable,
+    Owner,
+)
 
 GPU = "example.com/gpu"
 APP = Owner("uid-1", "app", GPU)

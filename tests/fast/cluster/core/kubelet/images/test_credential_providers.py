@@ -2,14 +2,14 @@ import json
 
 import pytest
 
-from k8sfromscratch.core.kubelet.images.credential_providers import (
+from k8sfromscratch.components.kubelet.images.decisions.credential_providers import (
     InvalidProviderConfig,
     build_request,
     list_cache_keys,
     parse_answer,
     parse_providers,
 )
-from k8sfromscratch.core.kubelet.images.registry_credentials import RegistryCredentials, select_credentials
+from k8sfromscratch.core.images.registry_credentials import RegistryCredentials, select_credentials
 
 V1 = "credentialprovider.kubelet.k8s.io/v1"
 

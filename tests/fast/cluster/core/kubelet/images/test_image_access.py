@@ -1,5 +1,5 @@
-from k8sfromscratch.core.kubelet.images.access import ImageAccess
-from k8sfromscratch.core.kubelet.images.registry_credentials import RegistryCredentials
+from k8sfromscratch.components.kubelet.images.decisions.access import ImageAccess
+from k8sfromscratch.core.images.registry_credentials import RegistryCredentials
 
 ANN, BOB = RegistryCredentials("ann", "1"), RegistryCredentials("bob", "2")
 

@@ -5,11 +5,7 @@ from base64 import b64encode
 
 import pytest
 
-from k8sfromscratch.core.kubelet.images.registry_credentials import (
-    InvalidPullSecret,
-    RegistryCredentials,
-    find_credentials,
-)
+from k8sfromscratch.core.images.registry_credentials import InvalidPullSecret, RegistryCredentials, find_credentials
 
 
 def encoded(text: str) -> str:

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from k8sfromscratch.api.conditions import conditions_by_type
-from k8sfromscratch.core.kubelet.lifecycle.container_status import find_container_status
-from k8sfromscratch.core.kubelet.runtime_state import Health
+from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status
+from k8sfromscratch.core.containers.runtime_state import Health
 from tests.support.fakes.pod_machine import PodMachine, make_pod
 
 SIDECAR = {"name": "side", "restartPolicy": "Always"}

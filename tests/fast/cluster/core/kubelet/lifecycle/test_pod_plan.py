@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.kubelet.lifecycle.actions import StopContainer
-from k8sfromscratch.core.kubelet.runtime_state import Health
+from k8sfromscratch.components.kubelet.pods.decisions.actions import StopContainer
+from k8sfromscratch.core.containers.runtime_state import Health
 from tests.support.effort import choose
 from tests.support.fakes.pod_machine import START, PodMachine, make_pod
 

@@ -4,17 +4,17 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.kubelet.lifecycle.report import Report
-from k8sfromscratch.core.kubelet.lifecycle.resize import (
+from k8sfromscratch.components.kubelet.decisions.resize import (
     PendingResize,
     allocate,
     allocated_resources,
     desired_resources,
     with_resources,
 )
-from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
-from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
-from k8sfromscratch.core.kubelet.runtime_state import Health
+from k8sfromscratch.components.kubelet.pods.decisions.report import Report
+from k8sfromscratch.components.kubelet.pods.decisions.status import build_pod_status
+from k8sfromscratch.components.kubelet.pods.decisions.status_patch import build_status_patch
+from k8sfromscratch.core.containers.runtime_state import Health
 from tests.support.fakes.pod_machine import PodMachine, make_pod
 
 NODE = {"metadata": {"name": "n1"}, "status": {"allocatable": {"cpu": "4", "memory": "8Gi"}}}

@@ -1,9 +1,9 @@
 from dataclasses import replace
 
-from k8sfromscratch.core.kubelet.lifecycle.report import Report
-from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
-from k8sfromscratch.core.kubelet.lifecycle.status_patch import build_status_patch
-from k8sfromscratch.core.kubelet.runtime_state import Ending, Health, Waiting
+from k8sfromscratch.components.kubelet.pods.decisions.report import Report
+from k8sfromscratch.components.kubelet.pods.decisions.status import build_pod_status
+from k8sfromscratch.components.kubelet.pods.decisions.status_patch import build_status_patch
+from k8sfromscratch.core.containers.runtime_state import Ending, Health, Waiting
 from tests.support.fakes.pod_machine import START, PodMachine, make_pod
 
 

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.kubelet.node_resources.cpu_checkpoint import decode_cpu_state, encode_cpu_state
-from k8sfromscratch.core.kubelet.node_resources.cpu_lists import format_cpu_list, parse_cpu_list
-from k8sfromscratch.core.kubelet.node_resources.cpu_options import CpuOptions, choose_reserved_cpus, parse_cpu_options
-from k8sfromscratch.core.kubelet.node_resources.cpu_policy import StaticCpuPolicy, count_exclusive_cpus
-from k8sfromscratch.core.kubelet.node_resources.cpu_topology import Cpu, CpuTopology
-from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed, InvalidState
+from k8sfromscratch.components.kubelet.decisions.cpu_options import CpuOptions, choose_reserved_cpus, parse_cpu_options
+from k8sfromscratch.components.kubelet.node_resources.decisions.cpu_checkpoint import decode_cpu_state, encode_cpu_state
+from k8sfromscratch.components.kubelet.node_resources.decisions.cpu_policy import StaticCpuPolicy, count_exclusive_cpus
+from k8sfromscratch.core.node_resources.cpu_lists import format_cpu_list, parse_cpu_list
+from k8sfromscratch.core.node_resources.cpu_topology import Cpu, CpuTopology
+from k8sfromscratch.core.node_resources.errors import AllocationFailed, InvalidState
 from tests.support.fakes.pod_machine import make_pod
 
 MACHINE = CpuTopology({cpu: Cpu(cpu % 4, 0, 0) for cpu in range(8)})

@@ -2,11 +2,11 @@
 
 import pytest
 
-from k8sfromscratch.core.kubelet.node_resources.cpu_distribution import distribute_cpus
-from k8sfromscratch.core.kubelet.node_resources.cpu_lists import format_cpu_list, parse_cpu_list
-from k8sfromscratch.core.kubelet.node_resources.cpu_selection import select_cpus
-from k8sfromscratch.core.kubelet.node_resources.cpu_topology import Cpu, CpuTopology
-from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed
+from k8sfromscratch.components.kubelet.decisions.cpu_distribution import distribute_cpus
+from k8sfromscratch.components.kubelet.decisions.cpu_selection import select_cpus
+from k8sfromscratch.core.node_resources.cpu_lists import format_cpu_list, parse_cpu_list
+from k8sfromscratch.core.node_resources.cpu_topology import Cpu, CpuTopology
+from k8sfromscratch.core.node_resources.errors import AllocationFailed
 
 ONE_SOCKET = CpuTopology({cpu: Cpu(cpu % 4, 0, 0) for cpu in range(8)})
 """Four cores with two threads: 0+4, 1+5, 2+6, 3+7."""

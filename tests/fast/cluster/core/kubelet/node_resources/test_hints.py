@@ -2,13 +2,13 @@
 
 import pytest
 
-from k8sfromscratch.core.kubelet.devices.allocations import Device, DeviceTable, Owner
-from k8sfromscratch.core.kubelet.node_resources.cpu_policy import StaticCpuPolicy
-from k8sfromscratch.core.kubelet.node_resources.cpu_topology import Cpu, CpuTopology
-from k8sfromscratch.core.kubelet.node_resources.device_hints import list_device_hints
-from k8sfromscratch.core.kubelet.node_resources.errors import TopologyAffinityError
-from k8sfromscratch.core.kubelet.node_resources.hints import Hint, build_hints, merge_hints, sum_requests
-from k8sfromscratch.core.kubelet.node_resources.topology_options import TopologyOptions, parse_topology_options
+from k8sfromscratch.components.kubelet.decisions.topology_options import TopologyOptions, parse_topology_options
+from k8sfromscratch.components.kubelet.node_resources.decisions.cpu_policy import StaticCpuPolicy
+from k8sfromscratch.components.kubelet.node_resources.decisions.device_hints import list_device_hints
+from k8sfromscratch.core.containers.device_allocations import Device, DeviceTable, Owner
+from k8sfromscratch.core.node_resources.cpu_topology import Cpu, CpuTopology
+from k8sfromscratch.core.node_resources.errors import TopologyAffinityError
+from k8sfromscratch.core.node_resources.hints import Hint, build_hints, merge_hints, sum_requests
 from tests.support.fakes.pod_machine import make_pod
 
 BOTH = frozenset({0, 1})

@@ -5,10 +5,13 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.kubelet.node_resources.errors import AllocationFailed, InvalidState
-from k8sfromscratch.core.kubelet.node_resources.hints import Hint
-from k8sfromscratch.core.kubelet.node_resources.memory_checkpoint import decode_memory_state, encode_memory_state
-from k8sfromscratch.core.kubelet.node_resources.memory_policy import (
+from k8sfromscratch.components.kubelet.node_resources.decisions.memory_checkpoint import (
+    decode_memory_state,
+    encode_memory_state,
+)
+from k8sfromscratch.core.node_resources.errors import AllocationFailed, InvalidState
+from k8sfromscratch.core.node_resources.hints import Hint
+from k8sfromscratch.core.node_resources.memory_policy import (
     Block,
     MemorySize,
     StaticMemoryPolicy,

@@ -4,19 +4,23 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from k8sfromscratch.core.kubelet.admission import NodePolicy, find_rejection
-from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits, ImageGarbage, describe_failure
-from k8sfromscratch.core.kubelet.pressure.eviction import PodUsage, build_eviction, rank_pods
-from k8sfromscratch.core.kubelet.pressure.signals import Observation, Pressure, list_unresolved
-from k8sfromscratch.core.kubelet.pressure.storage_limits import PodStorage, find_excess, has_storage_limits
-from k8sfromscratch.core.kubelet.pressure.thresholds import (
+from k8sfromscratch.components.kubelet.decisions.admission import NodePolicy, find_rejection
+from k8sfromscratch.components.kubelet.decisions.eviction import PodUsage, build_eviction, rank_pods
+from k8sfromscratch.components.kubelet.decisions.signals import Observation, Pressure, list_unresolved
+from k8sfromscratch.components.kubelet.decisions.thresholds import (
     DEFAULT_HARD,
     Amount,
     Threshold,
     build_thresholds,
     parse_minimums,
 )
-from k8sfromscratch.core.kubelet.runtime_state import Ending
+from k8sfromscratch.components.kubelet.images.decisions.garbage import GarbageLimits, ImageGarbage, describe_failure
+from k8sfromscratch.components.kubelet.pressure.decisions.storage_limits import (
+    PodStorage,
+    find_excess,
+    has_storage_limits,
+)
+from k8sfromscratch.core.containers.runtime_state import Ending
 from tests.support.fakes.pod_machine import PodMachine, make_pod
 
 START = datetime(2026, 1, 1, tzinfo=UTC)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.kubelet.pressure.shutdown import ShutdownPeriods, find_phases
+from k8sfromscratch.components.kubelet.pressure.decisions.shutdown import ShutdownPeriods, find_phases
 
 
 def test_critical_pods_end_last():

@@ -2,7 +2,7 @@ from random import Random
 
 import pytest
 
-from k8sfromscratch.core.kubelet.simulation.faults import Faults, choose_request_faults
+from k8sfromscratch.components.kubelet.simulated.decisions.faults import Faults, choose_request_faults
 
 NONE = Faults(
     conflicts=0, rejected_requests=0, lost_answers=0, delay_max_s=0, broken_watches=0, expired_watches=0

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.errors import BadRequest
-from k8sfromscratch.core.kubelet.simulation.load import LOAD_CPU, share_load_m
+from k8sfromscratch.components.kubelet.simulated.decisions.load import LOAD_CPU, share_load_m
 
 
 def build(uid: str, owner: str = "", *, load: str = "", is_ready: bool = True) -> dict[str, Any]:

@@ -6,9 +6,15 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.kubelet.lifecycle.status import build_pod_status
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX, SETTINGS, ExecAnswer, InvalidBehavior, behavior_of
-from k8sfromscratch.core.kubelet.simulation.pod import SimulatedPod
+from k8sfromscratch.components.kubelet.pods.decisions.status import build_pod_status
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import (
+    PREFIX,
+    SETTINGS,
+    ExecAnswer,
+    InvalidBehavior,
+    behavior_of,
+)
+from k8sfromscratch.components.kubelet.simulated.decisions.pod import SimulatedPod
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 

@@ -5,14 +5,18 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.network.gateway.definitions import build_definitions
-from k8sfromscratch.core.network.gateway.listeners import Sources
-from k8sfromscratch.core.network.gateway.nginx_servers import build_extension
-from k8sfromscratch.core.network.gateway.references import CONTROLLER
-from k8sfromscratch.core.network.gateway.routing import build_gateway_routing
-from k8sfromscratch.core.network.gateway.services import plan_services
-from k8sfromscratch.core.network.gateway.statuses import build_class_status, build_gateway_status, build_route_status
-from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
+from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
+from k8sfromscratch.components.ingress.decisions.gateways.listeners import Sources
+from k8sfromscratch.components.ingress.decisions.gateways.nginx_servers import build_extension
+from k8sfromscratch.components.ingress.decisions.gateways.routing import build_gateway_routing
+from k8sfromscratch.components.ingress.decisions.gateways.services import plan_services
+from k8sfromscratch.components.ingress.decisions.gateways.statuses import (
+    build_class_status,
+    build_gateway_status,
+    build_route_status,
+)
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import ObjectLookup
+from k8sfromscratch.core.network.ingress.references import CONTROLLER
 from tests.support.effort import choose
 
 Table = dict[str, Any]

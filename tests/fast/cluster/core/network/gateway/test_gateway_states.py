@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.network.gateway import services
-from k8sfromscratch.core.network.gateway.listeners import Sources
-from k8sfromscratch.core.network.gateway.lua_table import encode_lua
-from k8sfromscratch.core.network.gateway.references import CONTROLLER
-from k8sfromscratch.core.network.gateway.routing import GatewayRouting, build_gateway_routing
-from k8sfromscratch.core.network.gateway.services import plan_services, read_ports
-from k8sfromscratch.core.network.gateway.statuses import build_gateway_status, build_route_status
-from k8sfromscratch.core.network.ingress.cluster import ObjectLookup
+from k8sfromscratch.components.ingress.decisions.gateways import services
+from k8sfromscratch.components.ingress.decisions.gateways.listeners import Sources
+from k8sfromscratch.components.ingress.decisions.gateways.lua_table import encode_lua
+from k8sfromscratch.components.ingress.decisions.gateways.routing import GatewayRouting, build_gateway_routing
+from k8sfromscratch.components.ingress.decisions.gateways.services import plan_services, read_ports
+from k8sfromscratch.components.ingress.decisions.gateways.statuses import build_gateway_status, build_route_status
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import ObjectLookup
+from k8sfromscratch.core.network.ingress.references import CONTROLLER
 
 Table = dict[str, Any]
 NOW = "2026-01-01T00:00:00Z"

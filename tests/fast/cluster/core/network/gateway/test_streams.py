@@ -2,8 +2,8 @@
 
 import pytest
 
-from k8sfromscratch.core.network.gateway.streams import list_shares
-from k8sfromscratch.core.network.ingress.cluster import ObjectLookup, find_servers
+from k8sfromscratch.components.ingress.decisions.gateways.streams import list_shares
+from k8sfromscratch.components.ingress.decisions.ingresses.cluster import ObjectLookup, find_servers
 
 SLICE = {"ports": [{"name": "tls", "port": 8443}], "endpoints": [{"addresses": ["10.0.1.2"]}]}
 

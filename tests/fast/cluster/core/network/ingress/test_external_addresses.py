@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.network.ingress.external import is_external, list_networks
+from k8sfromscratch.components.ingress.decisions.ingresses.external import is_external, list_networks
 
 NODE = {
     "spec": {"podCIDRs": ["10.244.1.0/24", "fd00:1::/64"]},

@@ -9,7 +9,7 @@ from k8sfromscratch.core.network.load_balancers.addresses import (
     find_announceable,
     find_health_checks,
 )
-from k8sfromscratch.core.network.proxy.services import build_service_ports
+from k8sfromscratch.core.network.service_ports import build_service_ports
 
 NODE = {"metadata": {"name": "a"}}
 

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.network.overlay import entries as overlay
-from k8sfromscratch.core.network.overlay.chained_plugins import merge_plugins
+from k8sfromscratch.components.flannel.decisions.overlay.chained_plugins import merge_plugins
+from k8sfromscratch.core.network import overlay_entries as overlay
 from tests.support.characters import CHARACTERS
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.network.overlay.subnet import (
+from k8sfromscratch.components.flannel.decisions.overlay.subnet import (
     build_subnet_file,
     gateway,
     has_changed,

@@ -11,14 +11,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from k8sfromscratch.api.defaults.network import set_network_policy_defaults
+from k8sfromscratch.components.flannel.decisions.policies import rules as merging
+from k8sfromscratch.components.flannel.decisions.policies.assignments import locate_pods, read_result
+from k8sfromscratch.components.flannel.decisions.policies.objects import PortName, read_pod, read_policy, reduce_pod
+from k8sfromscratch.components.flannel.decisions.policies.planner import LocatedPod, PolicyPlanner
+from k8sfromscratch.components.flannel.decisions.policies.relevance import PolicyObjects
+from k8sfromscratch.components.flannel.decisions.policies.tables import PolicyTables
+from k8sfromscratch.core.network.address_ranges import merge_ranges, read_block
 from k8sfromscratch.core.network.nft_table import IPV4, IPV6, Table, update_transaction
-from k8sfromscratch.core.network.policies import rules as merging
-from k8sfromscratch.core.network.policies.assignments import locate_pods, read_result
-from k8sfromscratch.core.network.policies.objects import PortName, read_pod, read_policy, reduce_pod
-from k8sfromscratch.core.network.policies.planner import LocatedPod, PolicyPlanner
-from k8sfromscratch.core.network.policies.ranges import merge_ranges, read_block
-from k8sfromscratch.core.network.policies.relevance import PolicyObjects
-from k8sfromscratch.core.network.policies.tables import PolicyTables
 from tests.fast.cluster.core.network.policies.nft_interpreter import Packet, is_accepted
 from tests.fast.cluster.core.network.policies.reference import World, may_connect, pod_addresses
 from tests.support.effort import choose

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.network.proxy.conntrack import Flow, delete_command, find_stale_flows, read_flows
-from k8sfromscratch.core.network.proxy.services import ServicePort, build_service_ports
+from k8sfromscratch.core.network.conntrack import Flow, delete_command, find_stale_flows, read_flows
+from k8sfromscratch.core.network.service_ports import ServicePort, build_service_ports
 
 LISTING = """\
 tcp      6 118 SYN_SENT src=10.244.0.5 dst=10.96.0.50 sport=55342 dport=80 [UNREPLIED] src=10.244.1.9 dst=10.244.0.5 sport=8080 dport=55342 mark=0 use=2

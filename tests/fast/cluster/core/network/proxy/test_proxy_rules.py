@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.components.proxy.decisions.rules import ProxySettings, build_rules
 from k8sfromscratch.core.network.nft_table import Table, update_transaction
-from k8sfromscratch.core.network.proxy.rules import ProxySettings, build_rules
-from k8sfromscratch.core.network.proxy.services import build_service_ports
+from k8sfromscratch.core.network.service_ports import build_service_ports
 
 SETTINGS = ProxySettings("10.244.0.0/16", ("192.0.2.10",))
 SHORT = {"clientIP": {"timeoutSeconds": 5}}

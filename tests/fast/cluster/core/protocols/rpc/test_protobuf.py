@@ -1,7 +1,7 @@
 import pytest
 from google.protobuf import descriptor_pool
 
-from k8sfromscratch.core.etcd.rpc.messages import messages as etcd
+from k8sfromscratch.core.protocols.etcd.messages import messages as etcd
 from k8sfromscratch.core.protocols.rpc.protobuf import load_proto
 
 

@@ -24,7 +24,7 @@ from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.components.apiserver.metrics_server import app
 from k8sfromscratch.components.apiserver.metrics_server.config import MetricsServerFlags
 from k8sfromscratch.components.apiserver.nodes import node_usage
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.embedded.keys import Keys
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.paths import ROOT

@@ -4,7 +4,7 @@ import pytest
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.registry import JOBS
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers
 
 CONTROLLERS = select_controllers("job", "nodelifecycle")

@@ -7,7 +7,7 @@ from k8sfromscratch.api.registry import (
     DEPLOYMENTS,
     EVENTS,
 )
-from k8sfromscratch.core.controllers.sla.terms import SERVICE_SLAS
+from k8sfromscratch.core.sla.terms import SERVICE_SLAS
 from tests.fast.cluster.components.controller_manager.controllers.test_autoscaling import LOAD, serve_metrics
 from tests.fast.cluster.components.controller_manager.controllers.test_service_sla import (
     LATENCY,

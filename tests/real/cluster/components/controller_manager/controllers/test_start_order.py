@@ -11,7 +11,7 @@ from k8sfromscratch.api.registry import (
     PODS,
     STATEFUL_SETS,
 )
-from k8sfromscratch.core.kubelet.simulation.behavior import PREFIX
+from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from tests.fast.cluster.components.controller_manager.conftest import select_controllers, workload
 from tests.fast.cluster.components.controller_manager.controllers.test_start_order import (
     CONTROLLERS,

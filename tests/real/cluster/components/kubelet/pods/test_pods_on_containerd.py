@@ -5,7 +5,7 @@ import contextlib
 
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.components.kubelet.pods import node_workers, pod_actions
-from k8sfromscratch.core.kubelet.runtime_state import ContainerState
+from k8sfromscratch.core.containers.runtime_state import ContainerState
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 
 FOREVER = "trap 'exit 0' TERM; sleep 1000 & wait"

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.registry import EVENTS, NODES
+from k8sfromscratch.components.kubelet.decisions.thresholds import build_thresholds
+from k8sfromscratch.components.kubelet.images.decisions.garbage import GarbageLimits
 from k8sfromscratch.components.kubelet.pressure import eviction
 from k8sfromscratch.components.kubelet.pressure.eviction import EvictionSettings
-from k8sfromscratch.core.kubelet.images.garbage import GarbageLimits
-from k8sfromscratch.core.kubelet.pressure.thresholds import build_thresholds
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from tests.real.cluster.components.kubelet.conftest import FOREVER
 from tests.support.runtimes.image_registry import serve_image

@@ -4,7 +4,7 @@ import pytest
 
 from k8sfromscratch.api.errors import Forbidden, NotFound
 from k8sfromscratch.api.registry import CONFIG_MAPS, NAMESPACES, PODS, PRIORITY_CLASSES, RESOURCES
-from k8sfromscratch.core.apiserver.admission.chain import (
+from k8sfromscratch.components.apiserver.admission.decisions.chain import (
     KINDS,
     OFF_BY_DEFAULT,
     PLUGINS,
@@ -12,11 +12,13 @@ from k8sfromscratch.core.apiserver.admission.chain import (
     UnknownPlugin,
     build_chain,
 )
-from k8sfromscratch.core.apiserver.admission.plugins.default_toleration_seconds import DefaultTolerationSeconds
-from k8sfromscratch.core.apiserver.admission.plugins.namespace_lifecycle import NamespaceLifecycle
-from k8sfromscratch.core.apiserver.admission.plugins.priority import Priority
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.default_toleration_seconds import (
+    DefaultTolerationSeconds,
+)
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.namespace_lifecycle import NamespaceLifecycle
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.priority import Priority
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.fakes.views import MemoryView
 
 USER = UserInfo("someone")

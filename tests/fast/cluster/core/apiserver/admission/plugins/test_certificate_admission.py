@@ -9,14 +9,14 @@ from cryptography.hazmat.primitives import hashes, serialization
 from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.registry import CERTIFICATE_SIGNING_REQUESTS
 from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.core.apiserver.admission.plugins.certificates import (
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.certificates import (
     CertificateApproval,
     CertificateRequester,
     CertificateSigning,
     CertificateSubjectRestriction,
 )
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import Decision, UserInfo
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import Decision, UserInfo
 from tests.support.fakes.views import MemoryView
 
 SIGNER = "example.com/mine"

@@ -4,9 +4,9 @@ import pytest
 
 from k8sfromscratch.api.errors import Invalid
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
-from k8sfromscratch.core.apiserver.admission.plugins.claim_status import ClaimStatusRights
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import Decision, UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.claim_status import ClaimStatusRights
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import Decision, UserInfo
 from tests.support.fakes.views import MemoryView
 
 DRIVER = UserInfo("system:serviceaccount:gpu:driver", extra={"authentication.kubernetes.io/node-name": ("n1",)})

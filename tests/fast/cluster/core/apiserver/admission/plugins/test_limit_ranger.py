@@ -4,9 +4,9 @@ import pytest
 
 from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS
-from k8sfromscratch.core.apiserver.admission.plugins.limit_ranger import ANNOTATION, LimitRanger
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.limit_ranger import ANNOTATION, LimitRanger
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.fakes.views import MemoryView
 
 

@@ -9,10 +9,10 @@ import pytest
 from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PODS
-from k8sfromscratch.core.apiserver.admission.plugins.noderestriction import NodeRestriction
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.network.overlay.entries import IPV4, IPV6, build_annotations
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.noderestriction import NodeRestriction
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import UserInfo
+from k8sfromscratch.core.network.overlay_entries import IPV4, IPV6, build_annotations
 from tests.support.fakes.views import MemoryView
 
 KUBELET = UserInfo("system:node:n1", ("system:nodes",))

@@ -24,9 +24,12 @@ from k8sfromscratch.api.registry import (
     SERVICE_ACCOUNTS,
 )
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.apiserver.admission.plugins.noderestriction import NodeRestriction, is_label_allowed
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.noderestriction import (
+    NodeRestriction,
+    is_label_allowed,
+)
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.fakes.views import MemoryView
 
 KUBELET = UserInfo("system:node:n1", ("system:nodes",))

@@ -7,10 +7,10 @@ import pytest
 from k8sfromscratch.api.errors import Forbidden, TooManyRequests
 from k8sfromscratch.api.registry import EVENTS, PODS, SERVICES
 from k8sfromscratch.api.resource import Resource
-from k8sfromscratch.core.apiserver.admission.chain import OFF_BY_DEFAULT, build_chain
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.chain import OFF_BY_DEFAULT, build_chain
+from k8sfromscratch.core.admission.types import AdmissionRequest
 from k8sfromscratch.core.configuration import ConfigurationError
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.fakes.views import MemoryView
 
 VIEW = MemoryView()

@@ -7,10 +7,10 @@ import pytest
 from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.pods.resources import build_reserved_spec
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.apiserver.admission.plugins.pod_resize import PodResizeValidator
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
-from k8sfromscratch.core.scheduler.pod import read_pod
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.pod_resize import PodResizeValidator
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import UserInfo
+from k8sfromscratch.core.scheduling.pod import read_pod
 from tests.support.fakes.views import MemoryView
 
 

@@ -8,9 +8,9 @@ import pytest
 from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.apiserver.admission.plugins.serviceaccount import MOUNT_PATH, ServiceAccount
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.serviceaccount import MOUNT_PATH, ServiceAccount
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.fakes.views import MemoryView
 
 ACCOUNT: Object = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": "a"}}

@@ -11,15 +11,22 @@ from k8sfromscratch.api.registry import (
     PODS,
     VOLUME_ATTRIBUTES_CLASSES,
 )
-from k8sfromscratch.core.apiserver.admission.plugins.default_ingress_class import DefaultIngressClass
-from k8sfromscratch.core.apiserver.admission.plugins.default_storage_class import DefaultStorageClass
-from k8sfromscratch.core.apiserver.admission.plugins.extended_resource_toleration import ExtendedResourceToleration
-from k8sfromscratch.core.apiserver.admission.plugins.nodes import TaintNodesByCondition
-from k8sfromscratch.core.apiserver.admission.plugins.pvc_resize import PersistentVolumeClaimResize
-from k8sfromscratch.core.apiserver.admission.plugins.runtime_class import RuntimeClass, merge_tolerations
-from k8sfromscratch.core.apiserver.admission.plugins.storage_object_in_use import StorageObjectInUseProtection
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.default_ingress_class import DefaultIngressClass
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.default_storage_class import DefaultStorageClass
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.extended_resource_toleration import (
+    ExtendedResourceToleration,
+)
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.nodes import TaintNodesByCondition
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.pvc_resize import PersistentVolumeClaimResize
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.runtime_class import (
+    RuntimeClass,
+    merge_tolerations,
+)
+from k8sfromscratch.components.apiserver.admission.decisions.plugins.storage_object_in_use import (
+    StorageObjectInUseProtection,
+)
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.fakes.views import MemoryView
 
 

@@ -4,17 +4,17 @@ import pytest
 
 from k8sfromscratch.api.errors import Forbidden, Invalid
 from k8sfromscratch.api.registry import CRON_JOBS, DEPLOYMENTS, NAMESPACES, PODS
-from k8sfromscratch.core.apiserver.admission.pod_security.baseline import Subject
-from k8sfromscratch.core.apiserver.admission.pod_security.plugin import PodSecurity
-from k8sfromscratch.core.apiserver.admission.pod_security.policy import (
+from k8sfromscratch.components.apiserver.admission.decisions.pod_security.baseline import Subject
+from k8sfromscratch.components.apiserver.admission.decisions.pod_security.plugin import PodSecurity
+from k8sfromscratch.components.apiserver.admission.decisions.pod_security.policy import (
     LATEST,
     Standard,
     evaluate,
     format_findings,
     parse_policy,
 )
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.fakes.views import MemoryView
 
 HARDENED = {

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.schema import decode as schema
-from k8sfromscratch.core.apiserver.admission.policies.type_checking import find_warnings, list_matched
+from k8sfromscratch.core.admission.type_checking import find_warnings, list_matched
 from k8sfromscratch.core.cel.openapi import convert_node
 
 DEPLOYMENT, POD, CONFIG_MAP = ("apps/v1", "Deployment"), ("v1", "Pod"), ("v1", "ConfigMap")

@@ -13,9 +13,15 @@ from k8sfromscratch.api.registry import (
     PODS,
     VALIDATING_WEBHOOK_CONFIGURATIONS,
 )
-from k8sfromscratch.core.apiserver.admission.types import AdmissionRequest
-from k8sfromscratch.core.apiserver.admission.webhooks.matching import Reinvocation, Webhook, find_version, is_sent, read
-from k8sfromscratch.core.apiserver.authz.types import UserInfo
+from k8sfromscratch.components.apiserver.admission.decisions.webhooks.matching import (
+    Reinvocation,
+    Webhook,
+    find_version,
+    is_sent,
+    read,
+)
+from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.identity.access import UserInfo
 from tests.support.fakes.views import MemoryView
 
 ANY = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*/*"], "scope": "*"}

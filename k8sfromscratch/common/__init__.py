@@ -1,0 +1,1 @@
+"""Helpers for values and caches. They know nothing about Kubernetes."""

@@ -1,0 +1,1 @@
+"""The pure rules that several packages of the apiserver need."""

@@ -1,0 +1,1 @@
+"""The pure rules of the overlay network and of NetworkPolicies."""

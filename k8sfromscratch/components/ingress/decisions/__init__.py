@@ -1,0 +1,1 @@
+"""The pure rules that turn Ingresses and Gateways into the configuration of nginx."""

@@ -1,0 +1,1 @@
+"""The pure rules of probes: their requests and their verdicts."""

@@ -1,0 +1,1 @@
+"""The revisions and sizes of a Deployment's ReplicaSets."""

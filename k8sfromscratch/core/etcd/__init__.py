@@ -1,1 +1,0 @@
-"""Decisions of etcd: consensus (`raft`), the key-value store (`mvcc`), users (`auth`), and its messages (`rpc`)."""

@@ -1,0 +1,1 @@
+"""Names, credentials and hosts of images, for the kubelet and the runtimes."""

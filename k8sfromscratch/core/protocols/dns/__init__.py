@@ -1,0 +1,1 @@
+"""DNS messages, and the forwarding of queries."""

@@ -1,0 +1,1 @@
+"""The values and messages of etcd's API, for its server and its clients."""
