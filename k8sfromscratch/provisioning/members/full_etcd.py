@@ -7,12 +7,12 @@ The members restart outside of the rollout, so a deployment that goes back keeps
 
 from collections.abc import Iterator, Mapping
 
-from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.check.decisions.store import NEARLY_FULL, advise_on_quota
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.members.etcd_steps import POLL_S, SETTLE_S, start_member
+from k8sfromscratch.provisioning.model.decisions.findings import advise_on_lost
 from k8sfromscratch.provisioning.model.decisions.membership import may_restart
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
 from k8sfromscratch.provisioning.model.decisions.topology import Etcd

@@ -12,12 +12,11 @@ from collections.abc import Iterator, Sequence
 from k8sfromscratch import __version__
 from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
 from k8sfromscratch.provisioning.artifacts.package_changes import describe_downgrades
-from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
-from k8sfromscratch.provisioning.check.decisions.store import describe_lost_quorum
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
 from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.model.decisions.findings import advise_on_lost, describe_lost_quorum
 from k8sfromscratch.provisioning.model.decisions.membership import list_unread_masters
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, check_downgrade, check_version
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster, refuse

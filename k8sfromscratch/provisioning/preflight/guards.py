@@ -14,10 +14,10 @@ worked.
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.installation import Installation
 from k8sfromscratch.provisioning.model.decisions.departures import plan_changes
+from k8sfromscratch.provisioning.model.decisions.findings import advise_on_lost
 from k8sfromscratch.provisioning.model.decisions.topology import Plan, Topology
 from k8sfromscratch.provisioning.model.fingerprints import IDENTITY
 from k8sfromscratch.provisioning.preflight.observed import Observation, build_topology, list_installations

@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
-from k8sfromscratch.provisioning.check.decisions.machines import FREE_MIN_MB, measure_clock_offset_s
 from k8sfromscratch.provisioning.cluster import runtimes
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts
@@ -16,6 +15,7 @@ from k8sfromscratch.provisioning.model.decisions.observations import Review
 from k8sfromscratch.provisioning.model.decisions.reserves import MASTER_MIN_MIB
 from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
 from k8sfromscratch.provisioning.model.decisions.routes import is_default_route
+from k8sfromscratch.provisioning.model.decisions.tolerances import FREE_MIN_MB, measure_clock_offset_s
 from k8sfromscratch.provisioning.model.ip_families import NODE_MASK_SIZES
 from k8sfromscratch.provisioning.preflight import places
 from k8sfromscratch.provisioning.system import FIREWALLD, FLANNEL_CONFIGURATION, MASTER_UNITS, NODE_UNITS

@@ -8,12 +8,12 @@ from collections.abc import Iterator, Sequence
 
 from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.volume_fields import LOCAL_NODE
-from k8sfromscratch.provisioning.check.decisions.machines import advise_on_lost
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.key_copies import record_moved_volume
+from k8sfromscratch.provisioning.model.decisions.findings import advise_on_lost
 from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     DIRECTORY,
     InterruptedMove,

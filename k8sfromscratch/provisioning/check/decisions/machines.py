@@ -14,16 +14,11 @@ from k8sfromscratch.provisioning.check.decisions.objects import judge_backup
 from k8sfromscratch.provisioning.check.decisions.resources import judge_name_servers, judge_requirements
 from k8sfromscratch.provisioning.check.decisions.store import advise_on_damage, judge_store
 from k8sfromscratch.provisioning.model.decisions.containerd_places import BESIDE, USUAL
-from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding, list_broken
+from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding, advise_on_lost, list_broken
 from k8sfromscratch.provisioning.model.decisions.observations import Examination, Observed, list_examined
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
+from k8sfromscratch.provisioning.model.decisions.tolerances import FREE_MIN_MB, measure_clock_offset_s
 
-CLOCK_APART_S = 5
-"""Maximum difference to the control host's clock, because certificates and leases depend on the clocks. Two machines
-differ by at most twice this value.
-"""
-FREE_MIN_MB = 300
-"""A deployment needs this much, because it replaces the parts of the project one after the other."""
 ETCD_PORT = 2379
 PORTS = {ETCD_PORT: "etcd", 2380: "etcd", 6443: "kube-apiserver", 10250: "kubelet"}
 CONTAINERD_DATABASE = "io.containerd.metadata.v1.bolt/meta.db"
@@ -42,19 +37,6 @@ NEEDED_CHECKS = {
     "kube-proxy": (*API, "kubelet"),
 }
 """A health check → those whose failure explains its own. The others need only the API, and `node` needs all."""
-
-
-def advise_on_lost(name: str, *, is_master: bool, is_only_master: bool = False) -> str:
-    if is_only_master:
-        return f"start {name}. If it is lost, list another master in the file and run `kfs cluster restore`"
-    change = "replace it in" if is_master else "remove it from"
-    return f"start {name}. If it is lost, {change} the file and run `kfs cluster apply --prune`"
-
-
-def measure_clock_offset_s(own_s: Sequence[float], asked_s: tuple[float, float]) -> float:
-    """Returns how far a machine's first and last time are outside of the control host's, or 0 if that is harmless."""
-    offset_s = min(own_s[0] - asked_s[0], 0.0) or max(own_s[-1] - asked_s[1], 0.0)
-    return offset_s if abs(offset_s) > CLOCK_APART_S else 0
 
 
 def judge_machines(machines: Sequence[Observed]) -> list[Finding]:

@@ -7,11 +7,10 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.core.heavy_writer import describe_heaviest
-from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding
+from k8sfromscratch.provisioning.model.decisions.findings import APPLY, RESTORE, Finding, describe_lost_quorum
 from k8sfromscratch.provisioning.model.decisions.observations import Observed
 
 NEARLY_FULL = 0.9
-RESTORE = "run `kfs cluster restore` with a backup"
 
 
 def advise_on_quota(used_bytes: int) -> str:
@@ -24,14 +23,6 @@ def advise_on_damage(name: str, machines: Sequence[Observed]) -> str:
     if any(other.found and other.found.etcd for other in others):
         return f"stop etcd.service on {name}, move the contents of its /var/lib/etcd away, and {APPLY}"
     return f"first repair the other masters. If that gives etcd no quorum, {RESTORE}" if others else RESTORE
-
-
-def describe_lost_quorum(down: Collection[str], masters: int) -> Finding:
-    """`down` are the names of the masters that do not respond."""
-    rescue = "`kfs cluster backup create` still saves the data of the others. Then " if len(down) < masters else ""
-    remedy = f"start {', '.join(down)}. If they are lost, {rescue}replace them in the file, and {RESTORE}"
-    cause = f"etcd has no quorum, because {len(down)} of {masters} masters are down"
-    return Finding("etcd", "", cause, remedy, is_blocking=True)
 
 
 def judge_writers(events: Iterable[Object], now_s: float) -> Iterator[Finding]:

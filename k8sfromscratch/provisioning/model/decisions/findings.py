@@ -1,6 +1,6 @@
 """The result of a diagnosis."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Literal, get_args
 
@@ -11,6 +11,7 @@ Topic = Literal[
 ]  # fmt: skip
 TOPICS: tuple[Topic, ...] = get_args(Topic)
 APPLY = "run `kfs cluster apply`"
+RESTORE = "run `kfs cluster restore` with a backup"
 REPAIR_FIRST = "repair the failures first"
 
 
@@ -65,3 +66,18 @@ def split_problem(name: str, problem: str) -> tuple[str, str]:
     """Returns the cause and the remedy in a message of the preflight about the machine `name`."""
     cause, _, remedy = problem.partition(": ")
     return f"{name}: {cause}", f"on {name}, {remedy}"
+
+
+def advise_on_lost(name: str, *, is_master: bool, is_only_master: bool = False) -> str:
+    if is_only_master:
+        return f"start {name}. If it is lost, list another master in the file and run `kfs cluster restore`"
+    change = "replace it in" if is_master else "remove it from"
+    return f"start {name}. If it is lost, {change} the file and run `kfs cluster apply --prune`"
+
+
+def describe_lost_quorum(down: Collection[str], masters: int) -> Finding:
+    """`down` are the names of the masters that do not respond."""
+    rescue = "`kfs cluster backup create` still saves the data of the others. Then " if len(down) < masters else ""
+    remedy = f"start {', '.join(down)}. If they are lost, {rescue}replace them in the file, and {RESTORE}"
+    cause = f"etcd has no quorum, because {len(down)} of {masters} masters are down"
+    return Finding("etcd", "", cause, remedy, is_blocking=True)
