@@ -38,7 +38,7 @@ EXTRAS := node provisioner
 GROUPS := browser check clients docs format release test
 FOR_LABS := $(call parts,provisioner)
 FOR_TESTS := $(call parts,$(EXTRAS) test bytecode)
-INSTALL := $(BIN)/python tools/install_packages.py
+INSTALL := $(BIN)/python scripts/install_packages.py
 INSTALL_LOCKED := $(INSTALL) --constraints development.lock --require-hashes
 HAS_VENV := $(PYTHON) -c 'import ensurepip, venv' 2>/dev/null
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
@@ -50,14 +50,14 @@ help: ## list these commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
 
 venv: $(VENV)/ready ## create the Python environment for development in .venv, and build the web console
-	@$(BIN)/python tools/build_console.py || echo "All commands except kfs console work without it." >&2
+	@$(BIN)/python scripts/build_console.py || echo "All commands except kfs console work without it." >&2
 
 $(VENV)/ready: $(call parts,base $(EXTRAS) $(GROUPS) bytecode)
 	@touch $@
 
 $(call parts,uv): development.lock
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "Python 3.11 or later is needed; set PYTHON=..." >&2; exit 1; }
-	@$(HAS_VENV) || tools/system-packages python3-venv
+	@$(HAS_VENV) || scripts/system-packages python3-venv
 	@echo "Creating the Python environment in $(VENV)"
 	@[ -x $(BIN)/python ] || $(PYTHON) -m venv --without-pip $(VENV)
 	@$(INSTALL) --uv
@@ -91,7 +91,7 @@ lock: $(call parts,uv) ## pin new dependencies of pyproject.toml; UPGRADE=all, i
 		$(if $(filter all,$(UPGRADE)),--upgrade,$(UPGRADE:%=--upgrade-package %))
 	@$(LOCK) --constraints development.lock --output-file k8sfromscratch/nodes.lock
 	$(if $(filter all images,$(UPGRADE)),@$(MAKE) --no-print-directory --silent $(FOR_LABS))
-	$(if $(filter all images,$(UPGRADE)),@$(BIN)/python tools/lock_images.py)
+	$(if $(filter all images,$(UPGRADE)),@$(BIN)/python scripts/lock_images.py)
 
 schemas: $(call parts,uv) ## pack upstream's schemas for KUBERNETES_VERSION and compile proto/, if `make venv` has not done it
 	@$(INSTALL) --upgrade --target .cache/schemas \
@@ -99,21 +99,21 @@ schemas: $(call parts,uv) ## pack upstream's schemas for KUBERNETES_VERSION and 
 	@PYTHONPATH=$(CURDIR)/.cache/schemas $(BIN)/python hatch_build.py
 
 console: $(call parts,uv) ## build the web console; downloads Node.js if it is not installed
-	@$(BIN)/python tools/build_console.py
+	@$(BIN)/python scripts/build_console.py
 
 clients: $(FOR_LABS) # download kubectl and helm for the tests, unless they are installed
 	@$(BIN)/python -m tests.support.programs.clients
 
 libvirt-python: $(FOR_LABS) # install the Python bindings that the libvirt provider needs
-	@tools/libvirt-python $(BIN)/python
+	@scripts/libvirt-python $(BIN)/python
 
 lab-packages:
-	@tools/system-packages $(PACKAGES_$(PROVIDER))
+	@scripts/system-packages $(PACKAGES_$(PROVIDER))
 
 # The two installations run at the same time, unless the Python environment needs a system package itself.
 lab-tools:
 	$(if $(NAMED_PROVIDER),,@$(DETECT_PROVIDER) >/dev/null)
-	$(if $(wildcard $(call parts,uv)),,@$(HAS_VENV) || tools/system-packages python3-venv $(PACKAGES_$(PROVIDER)))
+	$(if $(wildcard $(call parts,uv)),,@$(HAS_VENV) || scripts/system-packages python3-venv $(PACKAGES_$(PROVIDER)))
 	@$(MAKE) --no-print-directory --silent --jobs=2 lab-packages $(FOR_LABS)
 	$(if $(TARGETS_$(NAMED_PROVIDER)),@$(MAKE) --no-print-directory --silent $(TARGETS_$(NAMED_PROVIDER)))
 
@@ -137,13 +137,13 @@ test: $(FOR_TESTS) ## run the tests of all components; needs only Python
 test-lowest: LOWEST := .cache/lowest
 test-lowest: ## run `make test` with the lowest releases that pyproject.toml allows
 	@$(MAKE) --no-print-directory VENV=$(LOWEST) $(FOR_TESTS:$(VENV)/%=$(LOWEST)/%)
-	@$(LOWEST)/bin/python tools/install_packages.py --upgrade --resolution lowest-direct --only-binary :all: \
+	@$(LOWEST)/bin/python scripts/install_packages.py --upgrade --resolution lowest-direct --only-binary :all: \
 		--requirement pyproject.toml --extra node --extra provisioner --extra docker
 	@$(MAKE) --no-print-directory VENV=$(LOWEST) test
 
 e2e-packages: # install the programs that `make e2e` needs
 	@[ -n "$(IS_ROOT)" ] || { echo "These tests need root for containers and machines. Run: sudo make e2e" >&2; exit 1; }
-	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES)
+	@scripts/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES)
 
 # The tests of the documentation run `make venv`, which must not change the environment while other tests run.
 e2e-tools: e2e-packages $(VENV)/ready clients console
@@ -177,11 +177,11 @@ docs: $(call parts,$(EXTRAS) docs) ## build the documentation in build/docs; war
 	$(BIN)/python -m sphinx -W --keep-going --quiet -c docs . build/docs
 
 box: $(FOR_LABS) ## build a box for Vagrant, if none can be downloaded
-	@tools/system-packages $(VM_PACKAGES)
+	@scripts/system-packages $(VM_PACKAGES)
 	@$(BIN)/kfs cluster box
 
 long-test-tools: $(VENV)/ready clients console # install what the gate, `make nightly` and `make soak` need
-	@tools/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf postgresql-client qemu-user-static podman netavark aardvark-dns
+	@scripts/system-packages $(TEST_PACKAGES) $(VM_TEST_PACKAGES) fdisk mtools patchelf postgresql-client qemu-user-static podman netavark aardvark-dns
 	@$(MAKE) --no-print-directory libvirt-python
 
 nightly: long-test-tools ## run the tests on virtual machines, or the group PART=pools; report in .nightly
@@ -201,16 +201,16 @@ conformance: $(FOR_TESTS) ## run upstream's end-to-end tests on the lab, and wri
 # Only the plots need matplotlib, so it stays outside of the environment that is measured.
 bench: $(FOR_TESTS) $(call parts,browser) clients ## measure what this commit has no results for, or ONLY="etcd dns", and write docs/benchmarks.md; needs root
 	@[ -n "$(IS_ROOT)" ] || { echo "The benchmarks need root for their labs. Run: sudo env \"PATH=\$$PATH\" make bench" >&2; exit 1; }
-	@tools/system-packages $(BENCH_PACKAGES)
+	@scripts/system-packages $(BENCH_PACKAGES)
 	@$(INSTALL) --target .cache/plots matplotlib==3.11.2
 	@PYTHONPATH=$(CURDIR):$(CURDIR)/benchmarks $(BIN)/python -m reporting.run $(ONLY); status=$$?; \
 		PYTHONPATH=benchmarks:.cache/plots $(BIN)/python -m reporting.page && exit $$status
 
 version: $(call parts,release) ## commit the next version, or VERSION=0.37.4, with its section of the changelog
-	@$(BIN)/python tools/release.py version $(VERSION)
+	@$(BIN)/python scripts/release.py version $(VERSION)
 
 gate: $(FOR_LABS) $(call parts,release) ## test the last commit in a fresh clone, as a release requires; needs root; report in .gate
 	@$(BIN)/python -m tests.runners.gate
 
 release: $(call parts,release) ## build and tag the commit of `make version` if it has passed the gate; the files are in dist
-	@$(BIN)/python tools/release.py tag
+	@$(BIN)/python scripts/release.py tag

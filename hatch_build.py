@@ -159,7 +159,7 @@ class CustomBuildHook(BuildHookInterface):
             for link in links:
                 _restore_link(self.root / link)
         else:
-            subprocess.run([sys.executable, Path(self.root) / "tools/build_console.py"], check=True)
+            subprocess.run([sys.executable, Path(self.root) / "scripts/build_console.py"], check=True)
             build_data["force_include"] |= {link.name: link.as_posix() for link in links}
 
 

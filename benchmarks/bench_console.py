@@ -44,7 +44,7 @@ def main() -> int:
     runs = parser.parse_args().runs
     program = shutil.which("chromium")
     if program is None:
-        raise SystemExit("the program chromium is missing: tools/system-packages chromium")
+        raise SystemExit("the program chromium is missing: scripts/system-packages chromium")
     with Cluster(nodes=NODES) as cluster:
         cluster.apply(DEPLOYMENT)
         cluster.wait_for("deployment/web", "Available", timeout_s=READY_S)

@@ -11,7 +11,7 @@ from k8sfromscratch import __version__  # noqa: E402
 project = "k8sfromscratch"
 release = __version__
 root_doc = "docs/index"
-include_patterns = ["*.md", "docs/**.md", "examples/**.md", "findings/README.md", "tests/README.md"]
+include_patterns = ["*.md", "docs/**.md", "examples/**.md", "tests/findings/README.md", "tests/README.md"]
 # Sphinx would also walk through these folders, and the lab's contain whole file systems.
 exclude_patterns = [".*", "console", "k8sfromscratch", "tests/*/*", "roles", "templates", "build", "dist"]
 

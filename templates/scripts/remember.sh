@@ -17,7 +17,7 @@ list_own_units() { grep -rls --include='*.service' ^Environment=KFS_INPUTS= $UNI
 
 is_installed() { [ -n "$(list_own_units)" ] || [ -e /etc/sysusers.d/k8sfromscratch.conf ]; }
 
-# Rust's cp fails with -T: findings/uutils_cp_no_target_directory.sh.
+# Rust's cp fails with -T: tests/findings/uutils_cp_no_target_directory.sh.
 save() { mkdir -p "files${1%/*}" && cp -a "$1" "files${1%/*}/"; }
 
 remember() (

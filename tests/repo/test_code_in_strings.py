@@ -12,7 +12,7 @@ IMPORT = re.compile(r"^\s*from (k8sfromscratch[\w.]*) import ([\w, ]+)$", re.M)
 
 def imports_in_strings() -> Iterator[tuple[str, str, str]]:
     """Yields the place, the module and the name of each import in a string constant."""
-    for folder in ("tests", "benchmarks", "tools"):
+    for folder in ("tests", "benchmarks", "scripts"):
         for path in sorted((ROOT / folder).rglob("*.py")):
             for node in ast.walk(ast.parse(path.read_text())):
                 if isinstance(node, ast.Constant) and isinstance(node.value, str):

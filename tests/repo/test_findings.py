@@ -1,9 +1,9 @@
-"""findings/README.md lists each finding."""
+"""tests/findings/README.md lists each finding."""
 
 import re
 from pathlib import Path
 
-FINDINGS = Path(__file__).resolve().parents[2] / "findings"
+FINDINGS = Path(__file__).resolve().parents[1] / "findings"
 
 
 def test_each_script_has_one_line() -> None:

@@ -72,7 +72,7 @@ def test_each_part_fits_its_job_even_if_all_steps_hang(search, driver: str) -> N
 
 
 def test_the_nightly_run_fits_its_service() -> None:
-    service = (ROOT / "tools/nightly/k8sfromscratch-nightly.service").read_text()
+    service = (ROOT / "scripts/nightly/k8sfromscratch-nightly.service").read_text()
     (hours,) = re.findall(r"^TimeoutStartSec=(\d+)h$", service, re.MULTILINE)
     assert add_limits_s(NIGHTLY) <= int(hours) * 3600
 

@@ -91,7 +91,7 @@ def installed(target: str) -> set[str]:
     lines = subprocess.run(
         words, cwd=ROOT, env=environment, capture_output=True, text=True, check=True
     ).stdout.splitlines()
-    return {word for line in lines if line.startswith("tools/system-packages") for word in line.split()[1:]}
+    return {word for line in lines if line.startswith("scripts/system-packages") for word in line.split()[1:]}
 
 
 def test_make_installs_what_the_tests_need() -> None:

@@ -12,8 +12,8 @@ import pytest
 from packaging.requirements import Requirement
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tools import install_packages
-from tools.install_packages import build_variables, parse_settings
+from scripts import install_packages
+from scripts.install_packages import build_variables, parse_settings
 
 FILE = tomllib.loads((ROOT / "pyproject.toml").read_text())
 LARGE = {"kubernetes", "mypy", "playwright", "pyinfra", "pytest", "ruff", "sphinx"}
@@ -117,7 +117,7 @@ def test_a_half_removed_pip_is_installed_again(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path], check=True)
     (packages,) = tmp_path.glob("lib/*/site-packages")
     (packages / "pip").mkdir()
-    program = "from tools.install_packages import read_settings; read_settings()"
+    program = "from scripts.install_packages import read_settings; read_settings()"
     subprocess.run([tmp_path / "bin/python", "-c", program], cwd=ROOT, check=True)
 
 

@@ -10,10 +10,10 @@ from unittest.mock import patch
 import pytest
 
 from k8sfromscratch import KUBERNETES_VERSION, __version__
+from scripts import release
+from scripts.release import ROOT, add_section, choose_version, list_missing_files, read_section
 from tests.runners import gate
 from tests.runners.steps import Group, Step
-from tools import release
-from tools.release import ROOT, add_section, choose_version, list_missing_files, read_section
 
 CHANGELOG = """# Changelog
 

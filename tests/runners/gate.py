@@ -17,6 +17,7 @@ from pathlib import Path
 
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.provisioning.paths import ROOT
+from scripts.release import clone_commit, find_last_release, locate_gate_result, read_clean_commit
 from tests.runners.lab_steps import (
     CI_LAB_TESTS,
     LAB_DOWN,
@@ -26,7 +27,6 @@ from tests.runners.lab_steps import (
     run_pytest,
 )
 from tests.runners.steps import Group, Runner, Step, format_table, has_passed
-from tools.release import clone_commit, find_last_release, locate_gate_result, read_clean_commit
 
 CLONE = Path("/var/tmp/k8sfromscratch-gate")
 """The same in each run, so that a run can remove the machines of a killed one."""

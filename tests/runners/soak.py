@@ -147,7 +147,7 @@ def _plan_runtimes() -> tuple[Group, ...]:
         "tests/real/cluster/kubectl/containers",
     )
     newer = ROOT / ".soak" / "containerd2"
-    download = Step("download", ("tools/containerd-2", str(newer)), 1, "prepare")
+    download = Step("download", ("scripts/containerd-2", str(newer)), 1, "prepare")
     with_newer = {"PATH": f"{newer / 'bin'}{os.pathsep}{os.environ['PATH']}", "KFS_RUNTIME_FEATURES": "all"}
     return (
         Group("docker", (containers,), {"KFS_RUNTIME": "docker"}),

@@ -8,7 +8,7 @@ another form, such a write would change the object.
 
 `json_fields.txt` has a line for each struct. It lists the fields that are written although they have a zero value:
 `name` is always written, `*name` (a pointer) is written if it is set, and `?name` is a pointer that is null otherwise.
-All other fields are omitted if they are zero, `false`, or an empty string, list or map. `tools/json_fields.py` prints
+All other fields are omitted if they are zero, `false`, or an empty string, list or map. `scripts/json_fields.py` prints
 the file.
 
 The results contain no nulls: such a list is empty, and another such field is absent. `null_fields` adds them for clients.

@@ -3,7 +3,7 @@
 A request with a small body is delivered when it is complete. One with a large body is delivered after its head, so that
 the handler can refuse it before the server reads more. `connection` decides when the socket is read.
 
-httptools skips the body of a request that offers an upgrade (findings/httptools_upgrade_body.sh), so a second parser
+httptools skips the body of a request that offers an upgrade (tests/findings/httptools_upgrade_body.sh), so a second parser
 reads that body. No parser reads a further request after such a request.
 """
 

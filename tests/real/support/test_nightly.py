@@ -125,7 +125,7 @@ def test_a_daemon_ends_with_a_killed_run(tmp_path: Path) -> None:
     assert has_ended(daemon)
 
 
-UNITS = ROOT / "tools" / "nightly"
+UNITS = ROOT / "scripts" / "nightly"
 
 
 def test_systemd_accepts_the_units(needs: Callable[..., None], tmp_path: Path) -> None:

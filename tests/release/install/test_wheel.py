@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch import KUBERNETES_VERSION, __version__
-from tools.release import choose_version, locate_gate_result
+from scripts.release import choose_version, locate_gate_result
 
 ROOT = Path(__file__).resolve().parents[3]
 IDENTITY = {f"GIT_{role}_{part}": "test" for role in ("AUTHOR", "COMMITTER") for part in ("NAME", "EMAIL")}
@@ -31,7 +31,7 @@ def copy(tmp_path: Path) -> Path:
 
 def prepare_release(copy: Path) -> None:
     """Commits the next version, and records a result of the gate, which cannot run inside of itself."""
-    run(sys.executable, "tools/release.py", "version", folder=copy, **IDENTITY)
+    run(sys.executable, "scripts/release.py", "version", folder=copy, **IDENTITY)
     result = locate_gate_result(copy, run("git", "rev-parse", "HEAD", folder=copy).strip())
     result.parent.mkdir(parents=True)
     result.write_text("passed\n")
@@ -40,7 +40,7 @@ def prepare_release(copy: Path) -> None:
 def test_a_release_has_a_new_version_and_both_distributions(copy: Path) -> None:
     version = choose_version(None, __version__, KUBERNETES_VERSION)
     prepare_release(copy)
-    assert f"v{version} is ready" in run(sys.executable, "tools/release.py", "tag", folder=copy, **IDENTITY)
+    assert f"v{version} is ready" in run(sys.executable, "scripts/release.py", "tag", folder=copy, **IDENTITY)
     assert "A change." in run("git", "tag", "--list", "--format=%(contents)", f"v{version}", folder=copy)
     assert f'__version__ = "{version}"' in run("git", "show", f"v{version}:k8sfromscratch/__init__.py", folder=copy)
     files = {f"k8sfromscratch-{version}-py3-none-any.whl", f"k8sfromscratch-{version}.tar.gz", f"v{version}.md"}
@@ -53,6 +53,6 @@ def test_a_failed_build_changes_nothing(copy: Path) -> None:
     prepare_release(copy)
     before = run("git", "show-ref", "--head", folder=copy)
     with pytest.raises(AssertionError, match=r"-m build .* failed"):
-        run(sys.executable, "tools/release.py", "tag", folder=copy, **IDENTITY)
+        run(sys.executable, "scripts/release.py", "tag", folder=copy, **IDENTITY)
     assert run("git", "show-ref", "--head", folder=copy) == before
     assert run("git", "status", "--porcelain", "--ignored", folder=copy) == "!! .gate/\n"

@@ -4,5 +4,5 @@
     facts       the parts of a response that are compared, without random values and times
     deviations  allowed differences and their reasons
 
-`tools/record_answers.py` sends the requests to upstream, and `tests/fast/cluster/upstream_answers/test_recorded_answers.py` to ours.
+`scripts/record_answers.py` sends the requests to upstream, and `tests/fast/cluster/upstream_answers/test_recorded_answers.py` to ours.
 """

@@ -1,4 +1,4 @@
-"""The generated objects that `tools/record_objects.py` has recorded, and what both servers need before they accept them."""
+"""The generated objects that `scripts/record_objects.py` has recorded, and what both servers need before they accept them."""
 
 import copy
 from collections.abc import Iterator, Mapping, Sequence

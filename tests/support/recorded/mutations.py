@@ -3,7 +3,7 @@
     valid object  ─►  a field is absent, empty, malformed, negative, too large or repeated  ─►  dry run  ─►  verdict
 
 Each field is changed once for each field that contains its definition, because the rules of a selector or a reference
-depend on its place. `tools/record_mutations.py` records upstream's verdicts.
+depend on its place. `scripts/record_mutations.py` records upstream's verdicts.
 """
 
 import hashlib

@@ -32,7 +32,7 @@ kube-apiserver 1.34.3. This page lists all differences.
 - `tests/support/recorded/data/deviations.yaml` contains the differences with their reasons. A difference without a reason fails the
   test, and so does a reason without a difference.
 
-1.34.3 is the newest release that conda-forge packages. To record the answers again, run `tools/record_answers.py` with
+1.34.3 is the newest release that conda-forge packages. To record the answers again, run `scripts/record_answers.py` with
 upstream's binary and with etcd 3.5.13 or later.
 
 `python -m tests.support.recorded.page` generates this page.

@@ -190,7 +190,7 @@ class PrivateContainerd:
 
     @property
     def keeps_exit_codes(self) -> bool:
-        """Whether the runtime knows the exit code of a container that ended during `restart`. See `findings/`."""
+        """Whether the runtime knows the exit code of a container that ended during `restart`. See `tests/findings/`."""
         return " 1.6." in subprocess.run(["containerd", "--version"], check=True, capture_output=True, text=True).stdout
 
     @property

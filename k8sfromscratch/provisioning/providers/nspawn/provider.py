@@ -61,7 +61,7 @@ LAUNCH = 'console=$1; shift; "$@" </dev/null >"$console" 2>&1 & echo $!'
 JOIN = 'count=$1; shift; while [ "$count" -gt 0 ]; do echo $$ >"$1"; shift; count=$((count - 1)); done; exec "$@"'
 # Mounts the root in a separate mount namespace ($1: options, $2: mount point), then executes the remaining arguments.
 # If the file $3 exists, it becomes the machine's resolv.conf.
-# Without the variable, the mount of Debian 13 rejects our layers: findings/mount_long_overlay_layers.sh.
+# Without the variable, the mount of Debian 13 rejects our layers: tests/findings/mount_long_overlay_layers.sh.
 # systemd-nspawn derives MAC addresses from the host's ID, which is empty in a host that is itself a container.
 MOUNT = """
 LIBMOUNT_FORCE_MOUNT2=always mount -t overlay -o "$1" overlay "$2" || exit 1

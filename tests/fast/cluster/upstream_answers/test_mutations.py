@@ -13,7 +13,7 @@ _DEVIATIONS = Deviations.load(DEVIATIONS)
 
 def unexplained() -> list[str]:
     mutations, recorded, found = list_mutations(), orjson.loads(VERDICTS.read_bytes()), list[str]()
-    assert recorded["digest"] == digest(mutations), "run tools/record_mutations.py"
+    assert recorded["digest"] == digest(mutations), "run scripts/record_mutations.py"
 
     async def test(api: Api) -> None:
         for kind, name, sent in mutations:

@@ -113,11 +113,11 @@ def test_nspawn_is_refused_under_selinux_before_any_build(fedora, tmp_path: Path
 
 
 def install(folder: Path, *packages: str, **programs: str) -> subprocess.CompletedProcess[str]:
-    """Runs a copy of tools/system-packages that finds only these programs."""
+    """Runs a copy of scripts/system-packages that finds only these programs."""
     for name in ("mktemp", "rm", "sleep", "tail", "touch", "cat", "grep"):
         (folder / name).symlink_to(str(shutil.which(name)))
     add_programs(folder, **programs)
-    script = (ROOT / "tools/system-packages").read_text().replace(":/usr/sbin:/sbin", "")
+    script = (ROOT / "scripts/system-packages").read_text().replace(":/usr/sbin:/sbin", "")
     command = ["/bin/sh", "-c", script, "system-packages", *packages]
     return subprocess.run(command, env={"PATH": str(folder)}, capture_output=True, text=True, check=False)
 

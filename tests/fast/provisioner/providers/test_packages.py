@@ -25,7 +25,7 @@ class Host:
             each.mkdir()
         for name in ("libvirt.py", "libvirtmod.cpython-311-x86_64-linux-gnu.so"):
             (self.distribution / name).write_text("")
-        shutil.copy(ROOT / "tools" / "libvirt-python", self.tools)
+        shutil.copy(ROOT / "scripts" / "libvirt-python", self.tools)
         self._program(self.tools / "system-packages", f"#!/bin/sh\necho packages $1 >>{self.said}\n")
         self.said.write_text("")
 

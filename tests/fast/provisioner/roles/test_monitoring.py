@@ -26,7 +26,7 @@ def test_the_jobs_have_the_names_that_published_alerts_select(tmp_path: Path) ->
 
 
 def test_only_the_job_for_pods_depends_on_their_phase(tmp_path: Path) -> None:
-    """Other jobs can see an outdated phase: findings/prometheus_stale_pod_phase.sh."""
+    """Other jobs can see an outdated phase: tests/findings/prometheus_stale_pod_phase.sh."""
     jobs = yaml.safe_load(build(tmp_path)["ConfigMap"]["data"]["prometheus.yml"])["scrape_configs"]
     assert [job["job_name"] for job in jobs if "pod_phase" in str(job)] == ["kubernetes-pods"]
 

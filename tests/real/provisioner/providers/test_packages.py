@@ -25,7 +25,7 @@ def packages(needs: Callable[..., None], target: str, **variables: str) -> set[s
     return {
         word
         for line in done.stdout.splitlines()
-        if line.startswith("tools/system-packages")
+        if line.startswith("scripts/system-packages")
         for word in line.split()[1:]
     }
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import k8sfromscratch
 from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
+from scripts.release import clone_commit, find_last_release
 from tests.search.provisioner.clusters.conftest import run
-from tools.release import clone_commit, find_last_release
 
 NEXT = {"__init__.py": '__version__ = "0.37.99"\n'}
 BROKEN_KUBELET = {"components/kubelet/config.py": 'import os\nassert "KFS_INPUTS" not in os.environ, "it is broken"\n'}

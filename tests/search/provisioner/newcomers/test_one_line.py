@@ -10,9 +10,9 @@ import pytest
 import yaml
 
 from k8sfromscratch.provisioning.paths import ROOT
+from scripts import install_packages
 from tests.real.docs.pages import Reader, blocks_of
 from tests.support.programs import clients
-from tools import install_packages
 
 ACTION = ".github/actions/cluster"
 TEST = "tests/search/provisioner/newcomers/test_one_line.py"

@@ -1,4 +1,4 @@
-# Objects for `tools/record_objects.py`. `apiVersion`, `kind`, the name `a` and the namespace are added.
+# Objects for `scripts/record_objects.py`. `apiVersion`, `kind`, the name `a` and the namespace are added.
 prepared: # exist before all others
   ServiceAccount: [{metadata: {name: default}}]
   RuntimeClass: [{handler: a}]
