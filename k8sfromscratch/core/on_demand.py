@@ -3,7 +3,8 @@
     manifest with ON_DEMAND ──the machine tool creates it──► waiting ──the first Ingress or claim──► running
 
 A waiting Deployment has no replicas, and a waiting DaemonSet selects no node. Neither waits a second time, so the user can
-scale a running one, and later manifests do not stop it. `components.controller_manager.decisions.addon_starter` decides when they start.
+scale a running one, and later manifests do not stop it. `components.controller_manager.decisions.addon_starter` decides
+when they start.
 """
 
 from collections.abc import Mapping

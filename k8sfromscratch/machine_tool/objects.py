@@ -12,8 +12,8 @@ hash, or that a user has applied with kubectl, remains as it is. With the value 
 that a user has changed in another way, such as `kubectl edit`. The tool writes such objects as `kubectl apply
 --server-side` does, so that a user's own manifest causes no conflict.
 
-A workload with the annotation `k8sfromscratch.io/starts-on-demand` is created without pods (`core.on_demand`). A manifest
-without it starts such a workload. A new object gets the `status` of its manifest.
+A workload with the annotation `k8sfromscratch.io/starts-on-demand` is created without pods (`core.on_demand`). A
+manifest without it starts such a workload. A new object gets the `status` of its manifest.
 
 Of a Node, only the labels and taints that a manifest has declared belong to the tool (`build_node_patch`).
 """

@@ -1,8 +1,8 @@
 """The storage interface of the apiserver: the operations of the etcd v3 API, and their errors.
 
 There are three implementations: a client for our etcd or upstream's over gRPC (`storage.remote`), and the MVCC store in
-this process, in memory (`components.etcd.in_process.local`) or on disk (`components.etcd.in_process.durable`). The tests in `tests/fast/cluster/storage` run against all
-of them.
+this process, in memory (`components.etcd.in_process.local`) or on disk (`components.etcd.in_process.durable`). The
+tests in `tests/fast/cluster/storage` run against all of them.
 
     StorageError
     ├── Compacted(compact_revision)   the revision is compacted: list the objects again

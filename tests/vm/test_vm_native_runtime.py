@@ -41,6 +41,7 @@ def pack_code() -> bytes:
         for name in (
             "__init__.py",
             "api/__init__.py",
+            "common/__init__.py",
             "common/bounded_cache.py",
             "common/records.py",
             "cli/__init__.py",
@@ -49,7 +50,8 @@ def pack_code() -> bytes:
             "tools/__init__.py",
             "tools/run.py",
             "core/__init__.py",
-            "core/kubelet",
+            "core/containers",
+            "core/images",
             "linux",
             "native_runtime",
         ):

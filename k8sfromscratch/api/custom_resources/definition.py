@@ -2,7 +2,8 @@
 
     validate_definition(new, old)     causes with upstream's messages; `old` is None for a new definition
 
-`components.apiserver.decisions.rules` checks the CEL rules. Source: apiextensions-apiserver's pkg/apis/apiextensions/validation.
+`components.apiserver.decisions.rules` checks the CEL rules. Source: apiextensions-apiserver's
+pkg/apis/apiextensions/validation.
 """
 
 import base64

@@ -9,8 +9,8 @@ Each line of protobuf_fields.txt is a message: `MESSAGE NUMBER:JSON NAME:TYPE â€
     T?     a field that JSON omits when it is zero, although Go writes the zero in protobuf
 
 A field without a name is embedded: JSON has the fields of its message in the parent object.
-`protobuf_body` decodes these messages and `protobuf_encode` encodes them. `scripts/protobuf_fields.py` generates the file
-from Kubernetes' source code.
+`protobuf_body` decodes these messages and `protobuf_encode` encodes them. `scripts/protobuf_fields.py` generates the
+file from Kubernetes' source code.
 """
 
 from collections.abc import Mapping

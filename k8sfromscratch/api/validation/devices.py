@@ -1,6 +1,7 @@
 """Validates the kinds of dynamic resource allocation: claims, their templates, device classes and resource slices.
 
-The apiserver compiles the CEL selectors later (`components.apiserver.admission.decisions.plugins.device_selectors`). Source: pkg/apis/resource/validation.
+The apiserver compiles the CEL selectors later (`components.apiserver.admission.decisions.plugins.device_selectors`).
+Source: pkg/apis/resource/validation.
 """
 
 import re

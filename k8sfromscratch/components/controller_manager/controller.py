@@ -1,6 +1,6 @@
 """Defines what the runner needs to run a controller: its name, its triggers, and a function that plans one key.
 
-The controllers of this package only read caches and pass the objects to a pure function in `components.controller_manager.decisions`. A *key*
+The controllers of this package only read caches and pass the objects to a pure function in `decisions`. A *key*
 names the object to plan: `namespace/name`, a uid, or a fixed word if one plan covers all objects. It does not contain
 the event.
 """
@@ -341,5 +341,5 @@ def find_orphans(informer: Informer, owner: Object) -> list[Object]:
 
 
 def candidates(informer: Informer, owner: Object) -> list[Object]:
-    """Returns the objects that `components.controller_manager.decisions.adoption` checks: the owner's, and those that it may adopt."""
+    """Returns the objects that `decisions.adoption` checks: the owner's, and those that it may adopt."""
     return [*informer.store.by_index(BY_CONTROLLER, objects.uid(owner)), *find_orphans(informer, owner)]

@@ -4,7 +4,7 @@
     Pods, Object                   custom.metrics.k8s.io     e.g. requests per second  an adapter, e.g. Prometheus'
     External                       external.metrics.k8s.io   e.g. the length of queues an adapter, e.g. KEDA's
 
-The apiserver passes the requests to the server that an APIService names. `components.controller_manager.decisions.autoscaling.samples` reads the
+The apiserver passes the requests to the server that an APIService names. `decisions.autoscaling.samples` reads the
 answers.
 """
 

@@ -3,5 +3,5 @@
     client ─► connection ─► services, cluster, maintenance, leasing, auth, queues, watch ─► member ─► storage engine
     other members ◄─► peers, peer_service ◄─► storage engine
 
-The storage engine (`components.etcd.engine.engine`) replicates the data with Raft (`components.etcd.raft`) and writes it to disk.
+The storage engine (`engine`) replicates the data with `raft`, applies it to `mvcc`, and writes it to `disk`.
 """

@@ -1,6 +1,6 @@
 """The Auth service of etcd: users, roles, permissions, and the exchange of a password for a token.
 
-Changes are proposed as log entries, and `components.etcd.decisions.auth` applies them. Passwords are hashed first, so the log never
+Changes are proposed as log entries, and `decisions.auth` applies them. Passwords are hashed first, so the log never
 contains a plain one. Hashing intentionally takes almost a tenth of a second, so it runs in a separate thread.
 """
 

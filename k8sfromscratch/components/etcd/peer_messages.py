@@ -11,7 +11,7 @@
 Upstream's protocol between members (rafthttp) is not supported, so all members of a cluster must run this
 implementation. The metadata keys are upstream's.
 
-    invariant: no message that `read_message` returns can by itself violate an assertion in `components.etcd.raft`
+    invariant: no message that `read_message` returns can by itself violate an assertion in `raft`
 """
 
 from collections.abc import Iterable

@@ -4,7 +4,7 @@ call ─► is the sender an accepted member of this cluster? ─► Raft messag
                     │ no: reject it and log the reason    ─► snapshot ─► file ─► checksum ─► engine
                     ▼                                     ─► request ─► response
 
-The engine is the replicated store of this member (`components.etcd.engine.engine`). Invalid input never ends the process. It closes
+The engine is the replicated store of this member (`engine.engine`). Invalid input never ends the process. It closes
 the connection that it came from.
 """
 

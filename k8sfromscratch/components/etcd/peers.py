@@ -4,7 +4,7 @@
     send_snapshot   ─► a separate link in a task           so that heartbeats do not wait behind the data
     members_changed ─► adds, removes and moves peers
 
-`Peers` implements `components.etcd.engine.group.Transport` for the engine (`components.etcd.engine.engine`). A member may be contacted by one that
+`Peers` implements `engine.group.Transport` for the engine (`engine.engine`). A member may be contacted by one that
 its engine does not know yet, because it lags behind a change or has just joined. Requests contain the sender's URLs,
 and this member answers there until the engine knows the members.
 """

@@ -1,6 +1,6 @@
 """Enforces NetworkPolicies for the pods of this machine.
 
-    NetworkPolicies, Pods, Namespaces ─┬─► core.network.policies ─► nft transaction with the changes
+    NetworkPolicies, Pods, Namespaces ─┬─► decisions.policies ─► nft transaction with the changes
     results of the CNI plugin ─────────┘
 
 The CNI plugin stores the address of a new pod before the runtime starts its containers. An address that is not in the

@@ -1,6 +1,7 @@
 """Reads the certificates and passwords in Secrets.
 
-The controller may not list all Secrets (`components.apiserver.decisions.authz.ingress_secrets`), so it follows each one that is in use.
+The controller may not list all Secrets (`components.apiserver.decisions.authz.ingress_secrets`), so it follows each one
+that is in use.
 """
 
 import asyncio

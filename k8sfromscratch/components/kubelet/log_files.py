@@ -1,6 +1,6 @@
 """Reads, rotates and deletes the log files of containers.
 
-    LOG_ROOT/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log     written by the runtime, parsed by `components.kubelet.decisions.logs`
+    LOG_ROOT/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log     written by the runtime, parsed by `decisions.logs`
 
 A reader that follows a log checks it every FOLLOW_S. After a rotation, it reads the rest of the old file first.
 

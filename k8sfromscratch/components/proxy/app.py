@@ -1,6 +1,6 @@
 """kube-proxy: updates this machine's packet rules when Services, EndpointSlices or ServiceCIDRs change.
 
-    Services, EndpointSlices ──► core.network.proxy.services ──► core.network.proxy.rules ──► nft transaction with the changes
+    Services, EndpointSlices ──► core.network.service_ports ──► decisions.rules ──► nft transaction with the changes
                                                                                     └─► load_balancers
 
 `packet_rules` writes the rules of each IP family. After each update, the proxy removes connections to endpoints that no

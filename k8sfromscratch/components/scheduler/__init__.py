@@ -1,1 +1,1 @@
-"""kube-scheduler: selects a node for each pod. `components.scheduler.decisions` makes the decisions."""
+"""kube-scheduler: selects a node for each pod. `decisions` makes the decisions."""

@@ -1,7 +1,8 @@
 """The interface of admission plugins.
 
 A plugin is a pure function of the request and of a `View` of the cached cluster. It changes `request.obj` in place
-(mutating phase) or raises an ApiError (both phases). `components.apiserver.admission.decisions.chain` defines the order of the plugins.
+(mutating phase) or raises an ApiError (both phases). `components.apiserver.admission.decisions.chain` defines the order
+of the plugins.
 """
 
 from collections.abc import Callable

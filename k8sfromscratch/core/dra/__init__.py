@@ -8,5 +8,6 @@
                                                        ▼
                                              kubelet: the driver prepares the devices, the containers get them
 
-`claims` finds the claims of a pod. `components.controller_manager.decisions.devices.resource_claims` creates and releases them.
+`claims` finds the claims of a pod. `components.controller_manager.decisions.devices.resource_claims` creates and
+releases them.
 """

@@ -2,7 +2,8 @@
 
     k8sfromscratch.io/needs: service/db, job/migration, certificates.cert-manager.io/shop=Ready
 
-`components.controller_manager.decisions.start_order` decides when the needs are met. An admission plugin checks the annotation.
+`components.controller_manager.decisions.start_order` decides when the needs are met. An admission plugin checks the
+annotation.
 """
 
 import re

@@ -1,7 +1,7 @@
 """Decides whether node selectors and node affinities select one node.
 
-`components.scheduler.decisions.filters` decides the same for all nodes at once, with numpy. The programs of a node do not load it, because
-it would increase their memory by a fifth. A test compares both.
+`components.scheduler.decisions.filters` decides the same for all nodes at once, with numpy. The programs of a node do
+not load it, because it would increase their memory by a fifth. A test compares both.
 """
 
 from collections.abc import Mapping

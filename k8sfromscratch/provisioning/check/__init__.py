@@ -1,1 +1,1 @@
-"""Finds the causes of a cluster's failures (`diagnosis`), and collects the files for a bug report (`support`)."""
+"""Finds the causes of a cluster's failures (`diagnosis`)."""

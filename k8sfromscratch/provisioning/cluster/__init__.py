@@ -1,1 +1,1 @@
-"""One cluster on the control host: its `state_directory`, its checked settings (`load`), and one run on it (`deployment`)."""
+"""One run on a cluster (`deployment`), with the cluster's keys, lock and known machines on the control host."""

@@ -1,9 +1,9 @@
 """The machines that deployments from this control host have installed, and how SSH reaches them.
 
 A machine that has left the inventory must still be cleaned, and may have etcd's data. The file PKI_DIRECTORY.machines.json
-lists it until it is removed. The file contains no password. The keys have a list too (`provisioning.model.decisions.machine_list`), which
-adds the machines of other administrators. SSH reaches those as it reaches the first master. If both lists are missing, the
-certificates show the machines. All functions raise StepFailed.
+lists it until it is removed. The file contains no password. The keys have a list too (`model.decisions.machine_list`),
+which adds the machines of other administrators. SSH reaches those as it reaches the first master. If both lists are
+missing, the certificates show the machines. All functions raise StepFailed.
 """
 
 import json

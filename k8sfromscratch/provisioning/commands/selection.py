@@ -1,7 +1,7 @@
 """Finds the cluster that a subcommand works on, asks the user, and prints results.
 
 -f FILE, or ./cluster.yaml ─┐
-                            ├─► ManagedCluster: `provisioning.runner.lab_cluster.LabCluster` or `own.OwnCluster`
+                            ├─► ManagedCluster: `runner.lab_cluster.LabCluster` or `own.OwnCluster`
 --name NAME ─► its copy ────┘
             └► `processes.ProcessCluster`, for some subcommands
 """

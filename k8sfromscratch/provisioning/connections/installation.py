@@ -100,7 +100,7 @@ class Installation:
     """User ID that commands run with. Only root can read all files."""
     addresses: tuple[str, ...] = ()
     keys: Mapping[str, str] = field(default_factory=dict)
-    """Fingerprints, by the name of the file on the control host (`provisioning.model.fingerprints`)."""
+    """Fingerprints, by the name of the file on the control host (`model.fingerprints`)."""
     settings: Mapping[str, str] = field(default_factory=dict)
     """`cni`, and those of `SETTINGS` that the machine's components use."""
     node_name: str = ""

@@ -2,7 +2,7 @@
 
     etcd ─► `join_members` ─► control plane ─► `remove_replaced_nodes` ─► kubelets, rollout, checks ─► `remove_departed`
 
-The preflight has planned these steps (`provisioning.model.decisions.departures`), and has refused a change that is not safe. Each
+The preflight has planned these steps (`model.decisions.departures`), and has refused a change that is not safe. Each
 procedure observes the cluster again before it acts. A machine is removed only with the host data `prune`, and never in a
 run with --limit.
 """

@@ -1,4 +1,4 @@
-"""Changes the members of etcd: observes the cluster, asks `provisioning.model.decisions.membership` for a step, does it, and repeats."""
+"""Changes the members of etcd: observes the cluster, asks `model.decisions.membership` for a step, does it, and repeats."""
 
 from collections import Counter
 

@@ -1,4 +1,4 @@
-"""Does the steps of `provisioning.model.decisions.departures` on the machines. All functions raise StepFailed."""
+"""Does the steps of `model.decisions.departures` on the machines. All functions raise StepFailed."""
 
 import hashlib
 from collections.abc import Collection, Sequence

@@ -1,4 +1,4 @@
-"""Reads what `provisioning.preflight.decisions.placement` needs to choose nodes for volumes. All functions raise StepFailed."""
+"""Reads what `decisions.placement` needs to choose nodes for volumes. All functions raise StepFailed."""
 
 from collections.abc import Collection, Mapping, Sequence
 

@@ -1,4 +1,4 @@
-"""Waits for the pods of the add-ons, and moves replicas that share a node. `provisioning.model.decisions.addon_pods` has the rules."""
+"""Waits for the pods of the add-ons, and moves replicas that share a node. `model.decisions.addon_pods` has the rules."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -1,6 +1,6 @@
 """Restarts the services of one machine at a time, and takes that back.
 
-`provisioning.model.decisions.rollout` decides the order, and whether a step is safe. All functions raise StepFailed.
+`model.decisions.rollout` decides the order, and whether a step is safe. All functions raise StepFailed.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

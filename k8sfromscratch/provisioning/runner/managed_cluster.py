@@ -1,6 +1,6 @@
 """A cluster file and the state of its cluster on this host. Subclasses know how to reach the machines.
 
-pyinfra gets the file and the state directory (`provisioning.model.state_directory`) in environment variables.
+pyinfra gets the file and the state directory (`model.state_directory`) in environment variables.
 """
 
 from abc import ABC, abstractmethod

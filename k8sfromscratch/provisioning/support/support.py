@@ -1,7 +1,7 @@
 """Collects states and logs for a bug report into one archive, without secrets. It changes no machine.
 
     each machine: templates/scripts/diagnostics.sh ─┐
-    a master: objects, and all Secrets' values ─────┴─► `provisioning.support.decisions.redaction` ─► tar.gz
+    a master: objects, and all Secrets' values ─────┴─► `decisions.redaction` ─► tar.gz
 
 A part that fails is named in the archive, and the others are still collected. It takes no lock, so it also works while
 a deployment hangs.

@@ -1,7 +1,7 @@
 """Moves the local volumes of machines that leave the cluster to those that stay, and continues interrupted moves.
 
 `hand_over` has the steps of one move. A node leaves only when the API shows no volume on it
-(`provisioning.model.decisions.departures`).
+(`model.decisions.departures`).
 """
 
 from collections.abc import Iterator, Sequence

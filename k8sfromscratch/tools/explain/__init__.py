@@ -2,9 +2,9 @@
 
     Snapshot (objects, events, time) ──► explain(object) ──► Explanation(cause, remedy, details, nodes)
 
-The functions call the same decisions as the components: the filters and scores of `components.scheduler.decisions`, the backends of
-`components.controller_manager.decisions`, the evictions of `components.apiserver.verbs.decisions`. They read what only a kubelet or an admission plugin knows from the
-object's status and events.
+The functions call the same decisions as the components: the filters and scores of `components.scheduler.decisions`, the
+backends of `components.controller_manager.decisions`, the evictions of `components.apiserver.verbs.decisions`. They
+read what only a kubelet or an admission plugin knows from the object's status and events.
 
 | module | question |
 |---|---|

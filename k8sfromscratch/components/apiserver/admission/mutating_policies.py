@@ -3,7 +3,7 @@
     first round     all policies that match the request, sorted by name
     second round    the policies with reinvocationPolicy IfNeeded, if the object has changed after them
 
-`components.apiserver.admission.decisions.policies.mutating` evaluates the expressions. After each mutation, the types of the object are checked
+`decisions.policies.mutating` evaluates the expressions. After each mutation, the types of the object are checked
 and its defaults are set again.
 """
 

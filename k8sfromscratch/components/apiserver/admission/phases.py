@@ -1,4 +1,4 @@
-"""Admission: runs the plugins of `components.apiserver.admission.decisions`, the policies and the webhooks in their order.
+"""Admission: runs the plugins of `decisions`, the policies and the webhooks in their order.
 
     mutate     plugins ──► mutating policies ──► mutating webhooks
     validate   plugins ──► policies ──► validating webhooks ──► `last`
@@ -68,7 +68,7 @@ class Admission:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of the plugins of `components.apiserver.admission.decisions`."""
+        """The names of the plugins of `decisions`."""
         return self._chain.names
 
     async def mutate(self, request: AdmissionRequest) -> None:

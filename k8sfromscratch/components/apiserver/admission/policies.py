@@ -1,6 +1,6 @@
 """Applies ValidatingAdmissionPolicies: evaluates the policies that match a request, and rejects it or adds warnings.
 
-`components.apiserver.admission.decisions.policies.validating` evaluates the expressions, and `components.apiserver.admission.decisions.policies.report` applies the results.
+`decisions.policies.validating` evaluates the expressions, and `decisions.policies.report` applies the results.
 """
 
 from k8sfromscratch.api.registry import VALIDATING_ADMISSION_POLICIES, VALIDATING_ADMISSION_POLICY_BINDINGS

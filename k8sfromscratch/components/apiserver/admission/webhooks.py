@@ -3,7 +3,7 @@
     mutate     w1 ─► w2 ─► … ─► (if the object has changed: the plugins again) ─► webhooks with reinvocationPolicy IfNeeded
     validate   w1, w2, … at the same time. The client receives the first denial in their order.
 
-`components.apiserver.admission.decisions.webhooks.matching` selects the webhooks, `components.apiserver.admission.decisions.webhooks.review` builds the reviews, and `webhook_client`
+`decisions.webhooks.matching` selects the webhooks, `decisions.webhooks.review` builds the reviews, and `webhook_client`
 sends them.
 """
 

@@ -1,6 +1,6 @@
 """Creates and updates the default FlowSchemas and PriorityLevelConfigurations at each start.
 
-Objects in `components.apiserver.requests.decisions.defaults` are mandatory or suggested:
+Objects in `requests.decisions.defaults` are mandatory or suggested:
 
     mandatory    always restored. Users can change only `spec.exempt` of the level `exempt`.
     suggested    restored depending on the annotation apf.kubernetes.io/autoupdate-spec:

@@ -7,7 +7,8 @@
     Ready is False                      report it
 
 The apiserver sets Ready itself, since it needs an address for its own Service before any controller runs. The controller
-manager does the rest, and all of it for the ServiceCIDRs of users (`components.controller_manager.decisions.services.service_cidr`).
+manager does the rest, and all of it for the ServiceCIDRs of users
+(`components.controller_manager.decisions.services.service_cidr`).
 
 Source: pkg/controlplane/controller/defaultservicecidr.
 """

@@ -1,6 +1,6 @@
 """Writes the conditions of CustomResourceDefinitions, and deletes the objects of deleted definitions.
 
-    new definition        sets the conditions NamesAccepted and Established (`components.apiserver.decisions.names`)
+    new definition        sets the conditions NamesAccepted and Established (`decisions.names`)
     deleted definition    sets the condition Terminating, deletes all objects, then removes the finalizer
 
 Each apiserver runs this controller. They do not conflict, because each writes a status only if it differs.

@@ -1,1 +1,1 @@
-"""Encryption at rest: the apiserver encrypts values before it stores them. The ciphers are in `components.apiserver.encryption.decisions`."""
+"""Encryption at rest: the apiserver encrypts values before it stores them. The ciphers are in `decisions`."""

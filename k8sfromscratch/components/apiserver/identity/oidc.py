@@ -1,6 +1,6 @@
 """Verifies ID tokens of OpenID Connect issuers with the keys that the issuers publish.
 
-    token ─issuer─► discovery document ─► JWKS ─► signature, time, audience ─► `components.apiserver.decisions.authn.claims` ─► user
+    token ─issuer─► discovery document ─► JWKS ─► signature, time, audience ─► `decisions.authn.claims` ─► user
 
 The apiserver reads the keys when the first token arrives. It reads them again if no known key matches a signature,
 because the issuer may have changed its keys.

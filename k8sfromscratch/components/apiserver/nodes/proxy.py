@@ -4,7 +4,7 @@
     pods/https:web:8443/proxy/        the address of the pod. The default is the first port of a container.
     services/web:http/proxy/          a ready pod of the service. The port is a name or a number.
 
-The proxy adds its own path to absolute links and redirects (`components.apiserver.decisions.html_links`), so that a browser stays with
+The proxy adds its own path to absolute links and redirects (`decisions.html_links`), so that a browser stays with
 the same pod or service.
 
 It rejects connections that need an upgrade. Clients use exec, attach and port-forward instead.

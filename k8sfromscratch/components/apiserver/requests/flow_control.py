@@ -7,7 +7,7 @@
 A seat is the right to run a request. Each priority level has a number of seats. Watches and streams are classified, but
 take no seats, because they run for a long time.
 
-`components.apiserver.requests.decisions` makes the decisions. This module reads the configuration objects, lets requests wait and updates the
+`decisions` makes the decisions. This module reads the configuration objects, lets requests wait and updates the
 metrics. Source: KEP-1040.
 """
 

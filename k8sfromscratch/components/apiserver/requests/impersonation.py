@@ -2,8 +2,8 @@
 
     Impersonate-User: ann      Impersonate-Group: devs      Impersonate-Uid: 42      Impersonate-Extra-Reason: drill
 
-Impersonate-Group and Impersonate-Extra-* can occur several times. Commas do not separate values. `components.apiserver.decisions.authz` decides
-whether the user has the permissions. The request then has only the rights of the impersonated user.
+Impersonate-Group and Impersonate-Extra-* can occur several times. Commas do not separate values. `decisions.authz`
+decides whether the user has the permissions. The request then has only the rights of the impersonated user.
 """
 
 from collections.abc import Callable

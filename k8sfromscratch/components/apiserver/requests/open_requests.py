@@ -2,7 +2,7 @@
 
     request ─► its credential ─► group of the requests with this credential ─► one check every CHECK_S
 
-`components.apiserver.decisions.authn.credentials` decides what happens to a request. `Response.end` ends a watch normally, and the
+`decisions.authn.credentials` decides what happens to a request. `Response.end` ends a watch normally, and the
 budget's account closes a connection, or one stream of HTTP/2. The events of a watch do not pass through this module.
 
 The checks read only the caches, so they continue while etcd or an OIDC issuer is away. Requests of users in the same

@@ -9,7 +9,7 @@ objects that users have deleted or changed.
 The addresses come from the ranges of all ServiceCIDRs that are ready. `bootstrap.service_cidr` creates the first one from
 --service-cluster-ip-range.
 
-`components.apiserver.services.decisions.needs` defines what a Service needs, and what it keeps after a change.
+`decisions.needs` defines what a Service needs, and what it keeps after a change.
 """
 
 import ipaddress

@@ -188,7 +188,7 @@ class Catalog:
 class CacheView:
     """Reads the cached objects for admission plugins and authorizers.
 
-    Implements `core.view.View` and `components.apiserver.decisions.authz.view.CachedView`. Threads may call `get` and `list`.
+    Implements `core.view.View` and `decisions.authz.view.CachedView`. Threads may call `get` and `list`.
     """
 
     def __init__(self, catalog: Catalog) -> None:

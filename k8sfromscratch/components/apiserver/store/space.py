@@ -1,6 +1,6 @@
 """Admits each write to etcd only if there is room for it, so that no client can cause the alarm NOSPACE.
 
-    Store ─► admit ─► etcd ─► settle          `components.apiserver.decisions.write_shares` decides
+    Store ─► admit ─► etcd ─► settle          `decisions.write_shares` decides
     Feed ─► add_change ─► wakes `upkeep`      `core.protocols.etcd.space` estimates the size
 
 A write is in flight from `admit` until the feed has received it. From then on, the estimate contains it.

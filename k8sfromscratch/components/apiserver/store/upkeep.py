@@ -3,7 +3,8 @@
     measure ─► compact ─► measure ─► defragment one member ─► measure ─► … ─► clear the alarm
 
 A round begins when 1 % of the quota was written, when a write has found no room, and every IDLE_S if other programs can
-write to the store. Most rounds only measure. `core.protocols.etcd.space` makes the decisions. `compaction` deletes history by age.
+write to the store. Most rounds only measure. `core.protocols.etcd.space` makes the decisions. `compaction` deletes
+history by age.
 
 All apiservers run rounds. They use no lock, because etcd cannot store one while it has the alarm. A second compaction of
 the same revision has no effect, and all apiservers defragment the members in the same order.

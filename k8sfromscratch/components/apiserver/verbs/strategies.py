@@ -1,8 +1,8 @@
 """Sets the fields that the apiserver controls, such as the initial status and the generation.
 
 Also restores fields that a request cannot change. Three small tables define the behavior of most kinds. A few kinds
-(pods, namespaces, …) have their own functions in `_ON_CREATE` and `_ON_UPDATE`. `components.apiserver.services.decisions.needs` defines which
-allocations a Service keeps.
+(pods, namespaces, …) have their own functions in `_ON_CREATE` and `_ON_UPDATE`. `services.decisions.needs` defines
+which allocations a Service keeps.
 
 Source: the strategy.go of each kind in pkg/registry.
 """

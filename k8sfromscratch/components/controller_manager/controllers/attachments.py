@@ -1,4 +1,4 @@
-"""The attach/detach controller. `components.controller_manager.decisions.volumes.attach_detach` describes its decisions."""
+"""The attach/detach controller. `decisions.volumes.attach_detach` describes its decisions."""
 
 from collections.abc import Iterable
 from datetime import datetime

@@ -1,1 +1,1 @@
-"""Decisions of the cluster's DNS server: its Corefile, messages, the records of Services and pods, and its plugins."""
+"""Decisions of the cluster's DNS server: its Corefile, the records of Services and pods, and its plugins."""

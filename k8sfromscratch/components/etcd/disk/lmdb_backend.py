@@ -100,7 +100,7 @@ class _Batch:
 
 
 class LmdbBackend:
-    """Implements `components.etcd.mvcc.store.Backend`. All methods except `commit` must be called in the event loop's thread."""
+    """Implements `mvcc.store.Backend`. All methods except `commit` must be called in the event loop's thread."""
 
     def __init__(self, folder: Path, quota_bytes: int, *, sync: bool = True) -> None:
         """If `sync` is false, commits are not synced, and a power failure can destroy the file."""

@@ -108,7 +108,7 @@ class Engine:
         """Opens a data directory, which remains locked until `close`, and repairs the end of the log.
 
         A member that is a majority by itself leads when this returns. `open_data` describes `wal_dir` and `sync`.
-        The log and the database each get half of `reserved_bytes` (`components.etcd.disk.reserve`).
+        The log and the database each get half of `reserved_bytes` (`disk.reserve`).
         Raises WalError, OSError, and ForeignData if the directory belongs to another member or cluster.
         """
         own, now = group or ALONE, env.clock.monotonic()

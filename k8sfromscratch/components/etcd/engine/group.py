@@ -206,7 +206,7 @@ class Group:
     lease_checkpoint_s: float = 0.0
     """The interval for storing the remaining time of leases. With 0, a new leader restarts their time."""
     alone_from_now: bool = False
-    """Continue without the other members, which are permanently lost (`components.etcd.engine.force_new_cluster`)."""
+    """Continue without the other members, which are permanently lost (`force_new_cluster`)."""
 
     @property
     def request_timeout_s(self) -> float:

@@ -6,7 +6,7 @@
                             └───► apply committed entries in the meantime: they are already on this disk
 
 Only one Ready is processed at a time, and input that arrives in the meantime becomes the next one. The order is that
-of `components.etcd.raft.node`: nothing is confirmed before it is synced, and nothing is applied that this member could lose. A
+of `raft.node`: nothing is confirmed before it is synced, and nothing is applied that this member could lose. A
 new commit index alone needs no sync. It is written with the next frame.
 
 The exception is the commit of a change of members: it is synced before anybody learns of it. A removed member stops,

@@ -8,8 +8,8 @@ key           main revision 8 | "_" | sub 8 [| "t"]        KeyValue; a tombstone
 lease         ID 8                                         Lease
 meta          consistent_index, scheduledCompactRev,       integers of 8 bytes, revisions as in `key`
               finishedCompactRev
-auth, authUsers, authRoles, alarm                          see `components.etcd.decisions.auth` and `components.etcd.engine.state_machine`
-members, members_removed                                   see `components.etcd.engine.membership`; a restore replaces them
+auth, authUsers, authRoles, alarm                          see `decisions.auth` and `state_machine`
+members, members_removed                                   see `membership`; a restore replaces them
 """
 
 import hashlib

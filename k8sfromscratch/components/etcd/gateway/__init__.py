@@ -1,6 +1,6 @@
 """etcd's JSON gateway: serves the gRPC API below /v3/ to clients that have only HTTP/1.1, such as etcd3gw and Patroni.
 
-    HTTP request ─► core.etcd.rpc.json_gateway ─► gRPC client ─► `ClientConnection` in memory ─► method
+    HTTP request ─► decisions.json_gateway ─► gRPC client ─► `ClientConnection` in memory ─► method
 
 Each request is an ordinary gRPC call, with the same checks, limits and metrics. Only a token identifies its user: a
 client certificate allows the connection, but its common name has no effect.

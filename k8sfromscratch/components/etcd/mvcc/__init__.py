@@ -1,1 +1,1 @@
-"""The multi-version key-value store of etcd, without disk and network. `storage` stores and replicates its data."""
+"""The multi-version key-value store of etcd, without disk and network. `engine` stores and replicates its data."""

@@ -1,4 +1,4 @@
-"""Decisions of the kubelet about pods: admission, the next actions, the status, and the configuration of containers.
+"""Decisions of the kubelet that several of its packages need, such as admission.
 
 `components.kubelet` observes the runtime, calls these functions and executes the results.
 """

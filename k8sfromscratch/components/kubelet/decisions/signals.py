@@ -5,7 +5,7 @@
 
 A threshold is met if less than its minimum is available. It stays met until its minimum reclaim is available, too, so
 that the next eviction does not follow at once. A condition stays true for the transition period after its last
-threshold was met. A node whose usage oscillates therefore does not attract new pods. `components.kubelet.decisions.eviction` selects the
+threshold was met. A node whose usage oscillates therefore does not attract new pods. `eviction` selects the
 pod to evict.
 """
 

@@ -5,7 +5,7 @@
     --eviction-soft-grace-period         memory.available=1m30s
     --eviction-minimum-reclaim           nodefs.available=500Mi
 
-`components.kubelet.decisions.signals` compares the thresholds with the node's state.
+`signals` compares the thresholds with the node's state.
 """
 
 from collections.abc import Mapping

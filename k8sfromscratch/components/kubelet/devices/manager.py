@@ -4,8 +4,8 @@
     admission of a pod ─► GetPreferredAllocation, Allocate ─► DeviceTable ─► checkpoint file
     start of a container ─► PreStartContainer ─► devices, mounts, variables and annotations for the runtime
 
-`core.containers.device_allocations` selects the devices. Their containers keep them if the plugin or the kubelet restarts. After a restart
-of the machine, a container starts only when the plugin reports its devices again.
+`core.containers.device_allocations` selects the devices. Their containers keep them if the plugin or the kubelet
+restarts. After a restart of the machine, a container starts only when the plugin reports its devices again.
 """
 
 import asyncio

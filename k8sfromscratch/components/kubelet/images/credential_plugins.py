@@ -1,4 +1,4 @@
-"""Runs credential providers and caches their answers. `components.kubelet.images.decisions.credential_providers` defines the protocol."""
+"""Runs credential providers and caches their answers. `decisions.credential_providers` defines the protocol."""
 
 import asyncio
 import logging

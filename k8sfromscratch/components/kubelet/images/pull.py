@@ -5,7 +5,7 @@ failed pull, the next attempt follows after 10 s. This delay doubles with each f
 container waits with the reason ImagePullBackOff. `pull_slots` limits the number of concurrent pulls.
 
 `credentials` finds the credentials for private registries. If several match the image, all are tried. A pod that
-needs no pull must be allowed to use the image (`components.kubelet.images.decisions.access`). Events and messages are upstream's.
+needs no pull must be allowed to use the image (`decisions.access`). Events and messages are upstream's.
 """
 
 from contextlib import suppress

@@ -1,6 +1,6 @@
 """Pod admission: accepts or rejects the pods that are bound to this node, and allocates resources to accepted ones.
 
-`components.kubelet.decisions.admission` decides about new pods, `components.kubelet.decisions.resize` about accepted ones whose resources a user has changed.
+`decisions.admission` decides about new pods, `decisions.resize` about accepted ones whose resources a user has changed.
 This module provides the node and the pods that use its resources:
 
     accepted    pods that have a sandbox or a start time, or that this kubelet accepted

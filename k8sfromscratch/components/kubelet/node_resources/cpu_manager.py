@@ -1,6 +1,6 @@
 """Exclusive processors of containers (`--cpu-manager-policy=static`), with a file for the next kubelet.
 
-`components.kubelet.node_resources.decisions.cpu_policy` decides. `cpuset_updates` moves running containers after each change.
+`decisions.cpu_policy` decides. `cpuset_updates` moves running containers after each change.
 """
 
 import asyncio

@@ -1,6 +1,6 @@
 """Watches the manifests of static pods: a directory, or a single file (`--pod-manifest-path`).
 
-    /etc/kubernetes/manifests/etcd.yaml ──► core.kubelet.static_pods ──► handler(pods by UID)
+    /etc/kubernetes/manifests/etcd.yaml ──► decisions.static_pods ──► handler(pods by UID)
 
 Files whose names begin with a dot are ignored, so that a program can write a file completely before it renames it. If a
 changed file is not valid, its last pod continues to run.

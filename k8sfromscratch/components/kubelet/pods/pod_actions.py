@@ -1,6 +1,6 @@
 """Executes the actions of a pod's plan: creates, starts, stops and removes its sandbox and containers.
 
-Each method executes one action, emits events, and raises `StepFailed` after a failure. `components.kubelet.pods.decisions.plan` decides about
+Each method executes one action, emits events, and raises `StepFailed` after a failure. `decisions.plan` decides about
 the actions and their order, and `core.containers.container_config` builds the configurations.
 """
 

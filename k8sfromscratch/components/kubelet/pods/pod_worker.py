@@ -4,7 +4,7 @@
     PLEG ─► poke() ──┼─► wake ─► _sync() ─────┼─► PodActions: create, start, remove; canceled if the pod must end
     probes, timers ──┘   observe, then plan   └─► ContainerStops: hooks and signals, in separate tasks
 
-`components.kubelet.pods.decisions.plan` decides about the actions. The worker stores only what it cannot observe: restart delays, failed steps
+`decisions.plan` decides about the actions. The worker stores only what it cannot observe: restart delays, failed steps
 and their next attempts, and containers that are being stopped. So after an unexpected exception, `pods` can replace it
 by a new worker.
 """

@@ -1,12 +1,12 @@
 """Eviction manager: checks the node's resources every 10 s, and evicts pods if one is scarce.
 
-    machine, disks ─► core.kubelet.pressure.signals ─► conditions ─► NodeReporter (taints), Admission (new pods)
+    machine, disks ─► decisions.signals ─► conditions ─► NodeReporter (taints), Admission (new pods)
                                          ─► thresholds that are met
                                               │ disk: delete dead containers and unused images, then measure again
                                               ▼
-    usage of pods ──► core.kubelet.pressure.eviction ─► the one pod to evict, then wait until it has ended
+    usage of pods ──► decisions.eviction ─► the one pod to evict, then wait until it has ended
 
-Pods that exceed their own storage limits are evicted in any case (`components.kubelet.pressure.decisions.storage_limits`).
+Pods that exceed their own storage limits are evicted in any case (`decisions.storage_limits`).
 """
 
 import asyncio

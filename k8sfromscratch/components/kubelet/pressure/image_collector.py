@@ -1,4 +1,4 @@
-"""Deletes unused images if the disk is almost full. `components.kubelet.images.decisions.garbage` selects them.
+"""Deletes unused images if the disk is almost full. `images.decisions.garbage` selects them.
 
 It checks the disk every 5 minutes. The eviction manager also calls it if the disk is under pressure, before it evicts a
 pod.

@@ -1,4 +1,4 @@
-"""Runs the probes of one container, with one task for each probe. `components.kubelet.probes.decisions.probes` counts the results.
+"""Runs the probes of one container, with one task for each probe. `decisions.probes` counts the results.
 
 If the container's health changes, the prober calls `changed`, so that the pod's worker plans again.
 """

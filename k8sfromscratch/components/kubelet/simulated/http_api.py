@@ -1,6 +1,6 @@
 """The kubelet's HTTPS API for all simulated nodes: logs and exec with the answers that annotations set.
 
-    apiserver ──TLS──► SimulatedKubelet ──► the pod's object ──► core.kubelet.simulation.behavior
+    apiserver ──TLS──► SimulatedKubelet ──► the pod's object ──► simulated.decisions.behavior
 
 One server answers for all nodes. It has no state, because the pod's status says when its containers have run. Only the
 apiserver has access. Simulated pods open no ports, so port-forward fails.

@@ -3,9 +3,9 @@
 `kfs up` and simulations use them: one process runs thousands of nodes, with one informer for all pods and a few tasks.
 On a virtual-time loop, a run is deterministic.
 
-    informer ─► queue ─► core.kubelet.simulation.SimulatedPod.step ─► status patch; the next step is due at its `wake_at`
+    informer ─► queue ─► simulated.decisions.SimulatedPod.step ─► status patch; the next step is due at its `wake_at`
 
-Annotations of a pod set its behavior (`components.kubelet.simulated.decisions.behavior`).
+Annotations of a pod set its behavior (`decisions.behavior`).
 
 The Python API also adopts the Nodes that clients create. Such a node gets the labels and the status that it lacks, and
 runs pods until it is deleted.
@@ -94,7 +94,7 @@ async def run_simulated_nodes(
 ) -> None:
     """Runs the nodes PREFIX-1 to PREFIX-count until canceled. Raises ValueError if their addresses do not suffice.
 
-    Each gets a /24 for its pods, from `pod_cidr` or from `components.kubelet.simulated.decisions.addresses.find_pod_network`.
+    Each gets a /24 for its pods, from `pod_cidr` or from `decisions.addresses.find_pod_network`.
     With `names`, also adopts the Nodes that clients create, and keeps their names in this set while they exist.
     """
     ranges = list_pod_ranges(count, None if pod_cidr is None else ipaddress.IPv4Network(pod_cidr))

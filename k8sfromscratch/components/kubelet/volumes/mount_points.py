@@ -1,4 +1,4 @@
-"""Prepares the mount points of `components.kubelet.decisions.nested_mounts` for the start of a container.
+"""Prepares the mount points of `decisions.nested_mounts` for the start of a container.
 
 `atomic_writer` has created them. Whether a subPath or a hostPath is a file or a directory is known only now.
 """

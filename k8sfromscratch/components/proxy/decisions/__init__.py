@@ -1,1 +1,1 @@
-"""Decisions of kube-proxy: converts Services into packet `rules`, and finds the obsolete entries of `conntrack`."""
+"""Decisions of kube-proxy: converts Services into packet `rules`."""

@@ -1,1 +1,1 @@
-"""Pure decisions about the resources of a machine."""
+"""The pure types and rules that several features share."""

@@ -1,7 +1,8 @@
 """Keeps the revocations of nodes' certificates through a restore.
 
-The apiservers read them from a ConfigMap (`components.apiserver.decisions.authn.revocation`), and a backup contains an earlier state of
-it. Deployments therefore also store them with the cluster's keys, which the control host and each master have.
+The apiservers read them from a ConfigMap (`components.apiserver.decisions.authn.revocation`), and a backup contains an
+earlier state of it. Deployments therefore also store them with the cluster's keys, which the control host and each
+master have.
 """
 
 import json

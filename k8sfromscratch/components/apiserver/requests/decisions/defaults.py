@@ -1,6 +1,6 @@
 """The FlowSchemas and PriorityLevelConfigurations of a new cluster (apiserver/pkg/apis/flowcontrol/bootstrap).
 
-`components.apiserver.requests.decisions.classification` and `components.apiserver.requests.decisions.levels` apply them.
+`classification` and `levels` apply them.
 """
 
 from k8sfromscratch.api.objects import Object

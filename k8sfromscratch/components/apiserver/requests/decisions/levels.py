@@ -5,7 +5,7 @@
 
 A level always gets its minimum. In addition, it can borrow seats up to its own limit, if no level uses them and they
 are part of no minimum. A freed seat first goes to a level that uses less than its nominal share. Each level has its own
-queues (`components.apiserver.requests.decisions.queues`).
+queues (`queues`).
 
 Source: KEP-1040, flowcontrol.apiserver.k8s.io/v1.
 """

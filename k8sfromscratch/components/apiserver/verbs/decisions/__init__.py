@@ -1,1 +1,1 @@
-"""Decisions about deletion, disruption budgets, the scale subresource, and the links in pages of the proxy."""
+"""Decisions about evictions and updates."""

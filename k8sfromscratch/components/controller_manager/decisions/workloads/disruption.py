@@ -1,6 +1,7 @@
 """PodDisruptionBudget controller: computes how many pods may be evicted now.
 
-The apiserver decrements this number for each eviction that it allows (`components.apiserver.verbs.decisions.disruption`).
+The apiserver decrements this number for each eviction that it allows
+(`components.apiserver.verbs.decisions.disruption`).
 
                        expected pods                          required healthy pods
 minAvailable: 3        the existing pods                      3

@@ -1,1 +1,1 @@
-"""Decisions of flannel: the `subnet` of a node, and the routes and peers that lead to the pods of other nodes."""
+"""Decisions of flannel: the `subnet` of a node, and the peers that lead to the pods of other nodes."""

@@ -1,1 +1,1 @@
-"""Container images: their names, the credentials and hosts of registries, and which images to delete."""
+"""Decides which images to pull, with which credentials, and which to delete."""

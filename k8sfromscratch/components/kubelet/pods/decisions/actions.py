@@ -1,4 +1,4 @@
-"""Actions that the kubelet executes for a pod. `components.kubelet.pods.decisions.plan` decides about them."""
+"""Actions that the kubelet executes for a pod. `plan` decides about them."""
 
 from typing import Literal
 

@@ -1,4 +1,4 @@
-"""Logs of simulated containers, in the format of `components.kubelet.decisions.logs`."""
+"""Logs of simulated containers, in the format of `decisions.logs`."""
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status

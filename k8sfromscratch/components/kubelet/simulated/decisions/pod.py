@@ -1,7 +1,7 @@
 """State machine of a simulated pod: the kubelet's own plan, carried out by an imaginary container runtime.
 
     step(pod, now) ─► containers end whose run time is over
-                   ─► core.kubelet.lifecycle.plan returns actions; each succeeds immediately; until there are no more
+                   ─► pods.decisions.plan returns actions; each succeeds immediately; until there are no more
                    ─► Step: the status report, and when the next change is due
 
 So init containers, sidecars, restarts with back-off and deadlines behave as on a real node. `behavior` defines how long

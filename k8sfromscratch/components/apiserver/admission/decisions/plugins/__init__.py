@@ -1,1 +1,1 @@
-"""The built-in admission plugins, with one module for each. `components.apiserver.admission.decisions.chain` defines their order."""
+"""The built-in admission plugins, with one module for each. `chain` defines their order."""

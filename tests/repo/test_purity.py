@@ -12,7 +12,13 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "k8sfromscratch"
-PURE = [PACKAGE / "core", PACKAGE / "api", PACKAGE / "tools/explain", *PACKAGE.glob("provisioning/*/decisions")]
+WHOLE = ("common", "api", "core", "components/etcd/raft", "components/etcd/mvcc", "tools/explain")
+"""Packages that are pure without being named `decisions`."""
+PURE = [
+    *(PACKAGE / name for name in WHOLE),
+    *PACKAGE.glob("components/**/decisions"),
+    *PACKAGE.glob("provisioning/*/decisions"),
+]
 
 FORBIDDEN_MODULES = {
     "aiohttp", "asyncio", "concurrent", "ctypes", "docker", "grpc", "http", "importlib", "io", "lmdb", "logging", "mmap", "multiprocessing", "os", "pathlib",
