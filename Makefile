@@ -192,7 +192,7 @@ soak: long-test-tools ## search for faults with today's part of the long tests, 
 
 apps: $(FOR_TESTS) clients lab ## run real applications on the lab, and write docs/applications.md; needs micromamba and npm
 	@$(BIN)/python -m pytest tests/release/applications --verbose --timeout=1800 $(TEST_FLAGS); status=$$?; \
-		$(BIN)/python -m tests.release.applications.page && exit $$status
+		$(BIN)/python -m tests.runners.applications_page && exit $$status
 
 conformance: $(FOR_TESTS) ## run upstream's end-to-end tests on the lab, and write docs/conformance.md; needs SUITE=folder
 	@[ -d "$(SUITE)" ] || { echo "Set SUITE to a folder with upstream's programs: see docs/conformance.md" >&2; exit 1; }

@@ -17,6 +17,10 @@ from hypothesis.internal.conjecture import providers
 from k8sfromscratch.component_base.interrupts import raise_on_signals
 from k8sfromscratch.component_base.memory import YOUNG_MAX
 from tests.support.effort import IS_SEARCH, choose
+from tests.support.requirements import skip_or_fail
+
+# These helpers contain assertions, and suites that several tiers run.
+pytest.register_assert_rewrite(*(f"tests.support.{name}" for name in ("cluster", "provisioner", "tools", "console")))
 
 # Examples have no time limit, because Hypothesis would otherwise fail one that takes 200 ms on a busy machine. The
 # examples are the same in each run, so that only a change of the code can change the result. KFS_FUZZ=all selects new
@@ -59,13 +63,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def pytest_collection_finish() -> None:
     """Hides the collected tests from the garbage collector, which would otherwise walk them in each full collection."""
     gc.freeze()
-
-
-def skip_or_fail(reason: str) -> None:
-    """Ends the calling test: skips it, or fails it if all requirements are mandatory."""
-    if os.environ.get("KFS_REQUIRE") == "all":
-        pytest.fail(f"KFS_REQUIRE=all, and this machine lacks: {reason}", pytrace=False)
-    pytest.skip(reason)
 
 
 @pytest.fixture(scope="session")

@@ -2,11 +2,11 @@
 
 import ast
 import re
-import subprocess
 from collections import Counter
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support.tracked_files import ROOT, tracked
+
 LINES_MAX = 650
 """Maximum number of lines of a file. Most have at most 400."""
 MODULES_MAX = 30
@@ -17,17 +17,6 @@ HELPERS = (ROOT / "tests" / "support", ROOT / "tests" / "runners")
 
 def is_helper(path: Path) -> bool:
     return any(path.is_relative_to(folder) for folder in HELPERS)
-
-
-def tracked(*suffixes: str) -> list[Path]:
-    listed = subprocess.run(
-        ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
-        cwd=ROOT,
-        check=True,
-        capture_output=True,
-    ).stdout
-    paths = [ROOT / name for name in listed.decode().split("\0") if name]
-    return [p for p in paths if p.is_file() and (not suffixes or p.suffix in suffixes)]
 
 
 def test_no_file_is_too_long() -> None:
@@ -83,6 +72,21 @@ def test_tests_do_not_sleep() -> None:
         if p.is_relative_to(ROOT / "tests") and not is_helper(p) and sleeping.search(p.read_text())
     ]
     assert found == []
+
+
+def test_no_module_imports_a_test_or_a_conftest() -> None:
+    found = [
+        f"{path.relative_to(ROOT)}:{node.lineno}"
+        for path in tracked(".py")
+        if "from tests" in (text := path.read_text())
+        for node in ast.walk(ast.parse(text))
+        if isinstance(node, ast.ImportFrom)
+        if re.search(r"^tests\b.*\.(test_|conftest)", node.module or "")
+        or (node.module or "").startswith("tests.")
+        and not node.module.startswith("tests.support")
+        and any(alias.name.startswith(("test_", "conftest")) for alias in node.names)
+    ]
+    assert found == [], "move what they share to tests/support"
 
 
 def test_only_one_module_reads_conditions() -> None:

@@ -5,7 +5,7 @@ from importlib import import_module
 
 import pytest
 
-from tests.repo.test_conventions import ROOT
+from tests.support.tracked_files import ROOT
 
 PAGE = ROOT / "docs" / "reference" / "limits.md"
 ROW = re.compile(r"^\| (?!what )([^|]+) \| ([^|]+) \|", re.MULTILINE)

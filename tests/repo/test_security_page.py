@@ -2,7 +2,7 @@
 
 import re
 
-from tests.repo.test_conventions import ROOT, tracked
+from tests.support.tracked_files import ROOT, tracked
 
 PAGE = ROOT / "docs" / "security.md"
 ROW = re.compile(r"^\| (CVE-\d{4}-\d{4,}) \| [^|]+ \| (.+) \|$", re.MULTILINE)

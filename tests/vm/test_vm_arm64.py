@@ -2,8 +2,7 @@
 
 import pytest
 
-from tests.search.provisioner.clusters.conftest import Clusters
-from tests.search.provisioner.clusters.conftest import clusters as clusters
+from tests.support.provisioner.clusters.fixtures import Clusters
 from tests.vm import plain_images
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200), pytest.mark.usefixtures("image_host")]

@@ -4,24 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.conftest import clusters as clusters
-from tests.search.provisioner.clusters.versions import NEXT, use_wheel, using_version
-from tests.vm.test_vm_vagrant import environment as environment
+from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.provisioner.clusters.versions import NEXT, using_version
+from tests.support.vm.day_two import TIMEOUT_S, create_from_wheel
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
-TIMEOUT_S = 3600
-
-
-def create_from_wheel(environment: dict[str, str], clusters: Clusters, folder: Path, **values: object) -> Cluster:
-    """A test must request `environment` before `clusters`, so that the cluster is removed before its box."""
-    fields = {"box": environment["LAB_BOX"], "management_cidr": environment["LAB_MANAGEMENT_CIDR"]}
-    cluster = clusters.lab(provider="vagrant", cpus=1, **fields, **values)
-    cluster.kubeconfig = cluster.directory / "vagrant/cluster/admin.kubeconfig"
-    cluster.environment |= {name: environment[name] for name in ("VAGRANT_HOME", "VAGRANT_CHECKPOINT_DISABLE")}
-    use_wheel(cluster, folder / "venv", "provisioner")
-    cluster.apply(timeout_s=TIMEOUT_S)
-    return cluster
 
 
 def test_day_two(environment: dict[str, str], clusters: Clusters, tmp_path: Path) -> None:

@@ -23,8 +23,8 @@ from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.libvirt.box import Box
 from k8sfromscratch.provisioning.shell import run
 from tests.runners.lab_steps import CI_LAB_TESTS
-from tests.search.provisioner.clusters.waiting import wait_until
 from tests.support.docker_host import DockerHost
+from tests.support.provisioner.clusters.waiting import wait_until
 from tests.vm import qemu
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(3 * 3600)]

@@ -9,9 +9,8 @@ import pytest
 
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.shell import run
-from tests.search.provisioner.clusters.conftest import Clusters
-from tests.search.provisioner.clusters.conftest import clusters as clusters
 from tests.support.clean_root import copy_download_settings
+from tests.support.provisioner.clusters.fixtures import Clusters
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 

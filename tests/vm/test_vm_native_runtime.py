@@ -1,25 +1,17 @@
 """`kfs run` on a machine with Debian's kernel, systemd and cgroup v2. The command needs only Python itself."""
 
 import base64
-import io
-import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
-from k8sfromscratch.provisioning.paths import ROOT
 from tests.support.runtimes.busybox_image import make_busybox_layer
+from tests.support.vm.native_runtime import SCRIPT, pack_code
 from tests.vm.qemu import VirtualMachine, running
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(1200)]
-
-SCRIPT = """
-import sys
-from k8sfromscratch.cli.main import main
-sys.exit(main(["run", *sys.argv[1:]]))
-"""
 
 
 @pytest.fixture(scope="module")
@@ -33,34 +25,6 @@ def machine(built_box, needs, tmp_path_factory) -> Iterator[VirtualMachine]:
         _copy(machine, "/opt/kfs/code.tar", pack_code())
         machine.ssh("cd /opt/kfs && tar -xf code.tar && python3 run.py image.tar true")
         yield machine
-
-
-def pack_code() -> bytes:
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w") as archive:
-        for name in (
-            "__init__.py",
-            "api/__init__.py",
-            "common/__init__.py",
-            "common/bounded_cache.py",
-            "common/records.py",
-            "cli/__init__.py",
-            "cli/main.py",
-            "command_options.py",
-            "tools/__init__.py",
-            "tools/run.py",
-            "core/__init__.py",
-            "core/containers",
-            "core/images",
-            "linux",
-            "native_runtime",
-        ):
-            archive.add(ROOT / "k8sfromscratch" / name, f"k8sfromscratch/{name}", filter=_without_caches)
-    return buffer.getvalue()
-
-
-def _without_caches(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
-    return None if "__pycache__" in member.name else member
 
 
 def _copy(machine: VirtualMachine, path: str, content: bytes) -> None:

@@ -16,41 +16,16 @@ import pytest
 
 from k8sfromscratch.provisioning.providers.machine_settings import HOST_LABEL
 from k8sfromscratch.provisioning.shell import run
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.conftest import clusters as clusters
-from tests.search.provisioner.clusters.versions import use_wheel
 from tests.support.programs import libvirtd
 from tests.support.programs.libvirt_hosts import BRIDGE, run_host
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
+from tests.support.provisioner.clusters.versions import use_wheel
+from tests.support.vm.pools import APPLICATION, TIMEOUT_S
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 
-TIMEOUT_S = 3600
 SWITCH, NETWORK = "kfsp-lan", "10.86.0"
 READ_BOOT = "cat /proc/sys/kernel/random/boot_id"
-APPLICATION = """
-apiVersion: apps/v1
-kind: StatefulSet
-metadata: {name: web}
-spec:
-  selector: {matchLabels: {app: web}}
-  template:
-    metadata: {labels: {app: web}}
-    spec:
-      nodeSelector: {disk: large}
-      terminationGracePeriodSeconds: 1
-      containers:
-      - {name: web, image: busybox, imagePullPolicy: Never, command: [httpd, -f, -h, /data], volumeMounts: [{name: data, mountPath: /data}]}
-  volumeClaimTemplates:
-  - {metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 100Mi}}}}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: client}
-spec:
-  nodeName: master-1
-  terminationGracePeriodSeconds: 1
-  containers: [{name: client, image: busybox, imagePullPolicy: Never, command: [sleep, '100000']}]
-"""
 
 
 @pytest.fixture

@@ -9,13 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.search.provisioner.clusters.conftest import Clusters
-from tests.search.provisioner.clusters.conftest import clusters as clusters
-from tests.vm.test_vm_day_two import TIMEOUT_S, create_from_wheel
-from tests.vm.test_vm_vagrant import environment as environment
+from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.vm.day_two import TIMEOUT_S, create_from_wheel
+from tests.support.vm.small import PROCESSES
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
-PROCESSES = "systemctl show --value --property=MainPID 'kube*.service' '*control-plane.service' etcd containerd"
 HUNGRY = {
     "apiVersion": "v1",
     "kind": "Pod",

@@ -5,12 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
-from tests.search.provisioner.clusters.conftest import clusters as clusters
-from tests.search.provisioner.clusters.waiting import let_pass
 from tests.support.programs import libvirtd
-from tests.vm.test_vm_pools import APPLICATION, TIMEOUT_S
-from tests.vm.test_vm_small import PROCESSES
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.clusters.waiting import let_pass
+from tests.support.vm.pools import APPLICATION, TIMEOUT_S
+from tests.support.vm.small import PROCESSES
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 DURATION_S = 20 * 60

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.release.applications import page
+from tests.runners import applications_page as page
 
 
 def test_only_charts_without_a_new_result_keep_their_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

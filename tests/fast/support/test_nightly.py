@@ -1,41 +1,17 @@
 """The runner of long tests: what runs after a failure, what is cleaned up, and the command that reproduces a fault."""
 
 import os
-import select
 import subprocess
 from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.linux.processes import open_pidfd
 from tests.runners import steps
 from tests.runners.long_run import Search, narrow_groups
 from tests.runners.steps import Group, Runner, Step
+from tests.support.runs.nightly import has_ended, read_marks, runner, write_mark
 
-
-def write_mark(name: str, role: str = "test", code: int = 0) -> Step:
-    """Returns a step that appends its name to the file `marks`."""
-    return Step(name, ("sh", "-c", f"echo {name} >>marks; exit {code}"), 1, role)
-
-
-def read_marks(folder: Path) -> list[str]:
-    return (folder / "marks").read_text().split()
-
-
-def has_ended(pid: int) -> bool:
-    try:
-        process = open_pidfd(pid)
-    except ProcessLookupError:
-        return True
-    try:
-        return bool(select.select([process], [], [], 120)[0])
-    finally:
-        os.close(process)
-
-
-@pytest.fixture
-def runner(tmp_path: Path) -> Runner:
-    return Runner(tmp_path, tmp_path / "logs", os.environ)
+__all__ = ["runner"]
 
 
 def test_only_a_failed_preparation_stops_the_tests_of_its_group(runner: Runner, tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Runs the shell commands of all pages. `tests.real.docs.pages` describes how a page controls this."""
+"""Runs the shell commands of all pages. `tests.support.docs_pages` describes how a page controls this."""
 
 import os
 import re
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.docs.pages import Reader, blocks_of, follow, missing_line
+from tests.support.docs_pages import Reader, blocks_of, follow, missing_line
 
 ROOT = Path(__file__).resolve().parents[3]
 USER_FILES = ("KUBECONFIG", "KFS_STATE_DIR", "XDG_STATE_HOME")

@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.fast.support import test_nightly as fast_tests
-from tests.fast.support.test_nightly import has_ended, read_marks, write_mark
 from tests.runners import steps
 from tests.runners.long_run import Search
 from tests.runners.steps import Group, Runner, Step
+from tests.support.runs import nightly as nightly_helpers
+from tests.support.runs.nightly import has_ended, read_marks, write_mark
 
-runner = fast_tests.runner
+runner = nightly_helpers.runner
 
 
 HANGING_RUN = """

@@ -4,7 +4,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.vm.test_vm_native_runtime import SCRIPT, pack_code
+from tests.support.vm.native_runtime import SCRIPT, pack_code
 
 
 def test_kfs_run_starts_from_the_copied_files_without_any_library(tmp_path: Path) -> None:

@@ -12,10 +12,10 @@ from contextlib import ExitStack
 import pytest
 
 from k8sfromscratch.provisioning.providers.loader import load_spec
-from tests.real.provisioner.lab.conftest import Lab, lab
-from tests.release.applications import page
-from tests.release.applications.application import Application, find_chart
-from tests.release.applications.images import load_image
+from tests.runners import applications_page as page
+from tests.support.applications.application import Application, find_chart
+from tests.support.applications.images import load_image
+from tests.support.provisioner.lab.fixtures import Lab, lab
 
 __all__ = ["lab"]
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.release.applications.application import Application, cut_power
+from tests.support.applications.application import Application, cut_power
 
 
 @pytest.mark.application("patroni")

@@ -9,8 +9,8 @@ from collections import Counter
 
 import pytest
 
-from tests.real.provisioner.lab.workloads import service, web
-from tests.release.applications.application import Application, cut_power, is_ready, try_request
+from tests.support.applications.application import Application, cut_power, is_ready, try_request
+from tests.support.provisioner.lab.workloads import service, web
 
 
 def count_connections(app: Application) -> Counter[str]:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.real.provisioner.lab.workloads import idle, service, web
-from tests.release.applications.application import Application, try_request
+from tests.support.applications.application import Application, try_request
+from tests.support.provisioner.lab.workloads import idle, service, web
 
 
 @pytest.mark.application("traefik")

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from tests.real.provisioner.lab.workloads import idle
-from tests.release.applications.application import Application, request
+from tests.support.applications.application import Application, request
+from tests.support.provisioner.lab.workloads import idle
 
 
 @pytest.mark.application("rsyslog")

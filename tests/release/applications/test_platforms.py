@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.real.provisioner.lab.workloads import web
-from tests.release.applications.application import MANIFESTS, START_S, Application, request, try_request
+from tests.support.applications.application import MANIFESTS, START_S, Application, request, try_request
+from tests.support.provisioner.lab.workloads import web
 
 
 @pytest.mark.application("luigi")

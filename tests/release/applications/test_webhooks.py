@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tests.release.applications.application import Application
+from tests.support.applications.application import Application
 
 CONFIGURATIONS = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
 

@@ -11,9 +11,9 @@ from playwright.sync_api import Browser, Locator, Page, Route, expect
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.release.console.test_edits import button, define_things, kubectl
-from tests.release.console.test_object_pages import build_pod, confirm, panel
-from tests.release.console.test_page import deployment, take_screenshot
+from tests.support.console.edits import button, define_things, kubectl
+from tests.support.console.object_pages import build_pod, confirm, panel
+from tests.support.console.page import deployment, take_screenshot
 from tests.support.programs.console_page import TIMEOUT_S, Console, go, open_page, run_console
 
 PHONE = {"width": 390, "height": 780}

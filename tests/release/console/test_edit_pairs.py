@@ -18,7 +18,7 @@ from playwright.sync_api import Page, expect
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.release.console.test_edits import LARGE, button, define_things, editor, expect_notes
+from tests.support.console.edits import LARGE, button, define_things, editor, expect_notes
 from tests.support.programs.console_page import go
 
 SEED = 1

@@ -1,57 +1,23 @@
 """The editor and the page Create lose no text and no value, and show each error at its line."""
 
 import re
-import subprocess
 from pathlib import Path
 
 import pytest
 import yaml
-from playwright.sync_api import Locator, Page, expect
+from playwright.sync_api import Page, expect
 
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.release.console.test_page import deployment, edit, take_screenshot
-from tests.release.console.test_page_races import config_map
+from tests.support.console.edits import LARGE, button, define_things, editor, expect_notes, kubectl
+from tests.support.console.page import deployment, edit, take_screenshot
+from tests.support.console.page_races import config_map
 from tests.support.programs.console_page import TIMEOUT_S, go
 
-LARGE = 2**53 + 1
-"""JavaScript rounds this number."""
-THINGS = """
-apiVersion: apiextensions.k8s.io/v1
-kind: CustomResourceDefinition
-metadata: {name: things.example.com}
-spec:
-  group: example.com
-  names: {kind: Thing, plural: things}
-  scope: Namespaced
-  versions:
-  - name: v1
-    served: true
-    storage: true
-    schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
-"""
 JOB = """apiVersion: batch/v1
 kind: Job
 metadata: {generateName: %s-, labels: {run: %s}}
 spec: {suspend: true, template: {spec: {restartPolicy: Never, containers: [{name: job, image: busybox}]}}}
 """
-
-
-def kubectl(cluster: BlockingCluster, *words: str) -> str:
-    command = ["kubectl", f"--kubeconfig={cluster.kubeconfig}", *words]
-    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
-
-
-def define_things(cluster: BlockingCluster) -> None:
-    cluster.apply(yaml.safe_load(THINGS))
-    cluster.wait_for("crd/things.example.com", "Established", timeout_s=TIMEOUT_S)
-
-
-def editor(page: Page) -> Locator:
-    return page.get_by_role("textbox", name="YAML")
-
-
-def button(page: Page, name: str) -> Locator:
-    return page.get_by_role("button", name=name, exact=True)
 
 
 def save(page: Page) -> None:
@@ -71,13 +37,6 @@ def expect_problem(page: Page, at: str, message: str) -> None:
     expect(problem).to_contain_text(message)
     line = max(i for i, text in enumerate(editor(page).input_value().split("\n"), 1) if at in text)
     assert problem.get_by_role("button").inner_text() == f"Line {line}"
-
-
-def expect_notes(page: Page, title: str, *notes: str) -> None:
-    report = page.get_by_role("alert", name="Not stored")
-    expect(report.get_by_role("heading")).to_contain_text(title)
-    expect(report.get_by_role("listitem")).to_have_text([re.compile(re.escape(note)) for note in notes])
-    expect(page.get_by_text("Saved.")).to_be_hidden()
 
 
 def open_deployment(page: Page, cluster: BlockingCluster, name: str) -> None:

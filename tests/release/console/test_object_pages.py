@@ -3,15 +3,14 @@
 import re
 from pathlib import Path
 
-from playwright.sync_api import Locator, Page, expect
+from playwright.sync_api import Page, expect
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.release.console.test_page import deployment, take_screenshot
+from tests.support.console.object_pages import IMAGE, build_pod, confirm, panel
+from tests.support.console.page import deployment, take_screenshot
 from tests.support.programs.console_page import TIMEOUT_S, activate, go
 
-IMAGE = "registry.example.com/shop/storefront"
 BROKEN_WORDS = """() => {
   const broken = [], texts = document.createTreeWalker(document.querySelector(".summary"), NodeFilter.SHOW_TEXT);
   while (texts.nextNode()) {
@@ -25,20 +24,6 @@ BROKEN_WORDS = """() => {
   return broken;
 }"""
 """Returns the words of the summary that a line break divides."""
-
-
-def panel(page: Page, title: str) -> Locator:
-    return page.get_by_role("region", name=title, exact=True)
-
-
-def build_pod(name: str, container: Object, annotations: dict[str, str], **spec: object) -> Object:
-    metadata = {"name": name, "labels": {"app": name}, "annotations": {PREFIX + k: v for k, v in annotations.items()}}
-    containers = [{"name": "app", "image": f"{IMAGE}:1", **container}]
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": containers, **spec}}
-
-
-def confirm(page: Page, action: str) -> None:
-    page.get_by_role("dialog").get_by_role("button", name=action).click()
 
 
 def test_a_pod_shows_its_usage_ports_requests_and_volumes(

@@ -17,7 +17,6 @@ import requests
 from playwright.sync_api import Browser, Page, expect
 
 from k8sfromscratch.tools.console.openid_provider import ProviderError, ProviderSettings, discover
-from tests.conftest import skip_or_fail
 from tests.support.programs.console_page import Console, open_tab, run_console
 from tests.support.programs.kfs_process import Up, kfs_up
 from tests.support.programs.openid_provider import (
@@ -26,6 +25,7 @@ from tests.support.programs.openid_provider import (
     build_authentication,
     run_openid_provider,
 )
+from tests.support.requirements import skip_or_fail
 
 REVIEW = '{"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}'
 BRIEF_LIFETIME_S = 8

@@ -5,7 +5,6 @@ The tests share a cluster and run in any order, so each one uses names of its ow
 `KFS_SCREENSHOTS=docs/images pytest tests/release/console` writes the screenshots of the documentation.
 """
 
-import base64
 import json
 import re
 import subprocess
@@ -16,26 +15,12 @@ from playwright.sync_api import Page, expect
 
 from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster, Faults
+from tests.support.console.page import DEFINITION, POLL_MS, deployment, edit, take_screenshot
 from tests.support.programs.console_page import LOADING_MS, TIMEOUT_S, Console, activate, go
 
-POLL_MS = 50
 NO_OTHER_FAULTS = dict.fromkeys(
     ("conflicts", "rejected_requests", "lost_answers", "delay_max_s", "broken_watches", "expired_watches"), 0.0
 )
-
-
-def deployment(name: str, namespace: str = "default", replicas: int = 2, **annotations: str) -> dict[str, object]:
-    metadata = {"labels": {"app": name}, "annotations": {f"{PREFIX}{key}": text for key, text in annotations.items()}}
-    return {
-        "apiVersion": "apps/v1",
-        "kind": "Deployment",
-        "metadata": {"name": name, "namespace": namespace},
-        "spec": {
-            "replicas": replicas,
-            "selector": {"matchLabels": {"app": name}},
-            "template": {"metadata": metadata, "spec": {"containers": [{"name": "app", "image": "nginx"}]}},
-        },
-    }
 
 
 def wait_until(page: Page, expression: str) -> None:
@@ -45,22 +30,6 @@ def wait_until(page: Page, expression: str) -> None:
             return
         page.wait_for_timeout(POLL_MS)
     raise AssertionError(f"the page does not reach the state {expression}")
-
-
-def edit(page: Page, old: str, new: str) -> None:
-    """Replaces the first `old` in the editor. The text can change until the editor has the focus."""
-    editor = page.get_by_role("textbox", name="YAML")
-    editor.focus()
-    text = editor.input_value()
-    assert old in text
-    editor.fill(text.replace(old, new, 1))
-
-
-def take_screenshot(page: Page, folder: Path | None, name: str) -> None:
-    if folder is not None:
-        options = {"format": "webp", "quality": 80}  # a fifth of the size of a PNG
-        answer = page.context.new_cdp_session(page).send("Page.captureScreenshot", options)
-        (folder / f"console-{name}.webp").write_bytes(base64.b64decode(answer["data"]))
 
 
 def test_a_user_creates_and_scales_a_deployment(page: Page, cluster: BlockingCluster) -> None:
@@ -153,19 +122,6 @@ def test_edits_of_two_users_are_combined(page: Page, cluster: BlockingCluster) -
 def scale(cluster: BlockingCluster, name: str, replicas: int) -> None:
     command = ["kubectl", f"--kubeconfig={cluster.kubeconfig}", "scale", f"deployment/{name}", f"--replicas={replicas}"]
     subprocess.run(command, check=True, capture_output=True)
-
-
-DEFINITION = """
-apiVersion: apiextensions.k8s.io/v1
-kind: CustomResourceDefinition
-metadata: {name: gadgets.shop.example}
-spec:
-  group: shop.example
-  scope: Namespaced
-  names: {plural: gadgets, singular: gadget, kind: Gadget}
-  versions:
-  - {name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}
-"""
 
 
 def test_a_corrected_text_creates_the_remaining_objects(page: Page) -> None:

@@ -7,7 +7,8 @@ from playwright.sync_api import Page, Route, expect
 
 from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.release.console.test_page import DEFINITION, POLL_MS, edit
+from tests.support.console.page import DEFINITION, POLL_MS, edit
+from tests.support.console.page_races import config_map
 from tests.support.programs.console_page import Console, go
 
 WHEN_SHOWN = """
@@ -18,10 +19,6 @@ new MutationObserver((_, observer) => {
 }).observe(document, { childList: true, subtree: true });
 """
 """Runs a statement as soon as an element exists, before the browser paints it."""
-
-
-def config_map(name: str, color: str) -> dict[str, object]:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"color": color}}
 
 
 def silence_watches(page: Page) -> None:

@@ -3,8 +3,8 @@
 from playwright.sync_api import Page, expect
 
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.fast.tools.inspection.test_why_annotations import add_service
 from tests.support.programs.console_page import activate
+from tests.support.tools.inspection.why_annotations import add_service
 
 
 def test_the_drawing_shows_the_order_and_follows_changes(cluster: BlockingCluster, page: Page) -> None:

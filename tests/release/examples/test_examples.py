@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fast.cluster.examples.test_examples import ROOT, WITH_TESTS
+from tests.support.cluster.examples.examples import ROOT, WITH_TESTS
 
 
 @pytest.mark.parametrize("example", WITH_TESTS)

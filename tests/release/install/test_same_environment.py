@@ -5,7 +5,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from tests.release.install.test_wheel import ROOT, run
+from tests.support.install.wheel import ROOT, run
 
 BUILD = """
 from k8sfromscratch.provisioning.artifacts import environment, node_bundle, project, wheelhouse

@@ -6,7 +6,7 @@ import tomllib
 import zipfile
 from pathlib import Path
 
-from tests.release.install.test_wheel import ROOT, run
+from tests.support.install.wheel import ROOT, run
 
 PAGE = "k8sfromscratch/tools/console/assets"
 

@@ -1,7 +1,6 @@
 """Makes a release in a copy of the checkout. This also runs the tests of `as_a_user` with the new wheel."""
 
 import os
-import subprocess
 import sys
 from pathlib import Path
 
@@ -9,15 +8,9 @@ import pytest
 
 from k8sfromscratch import KUBERNETES_VERSION, __version__
 from scripts.release import choose_version, locate_gate_result
+from tests.support.install.wheel import ROOT, run
 
-ROOT = Path(__file__).resolve().parents[3]
 IDENTITY = {f"GIT_{role}_{part}": "test" for role in ("AUTHOR", "COMMITTER") for part in ("NAME", "EMAIL")}
-
-
-def run(*command: str | Path, folder: Path, **environment: str) -> str:
-    done = subprocess.run(command, cwd=folder, env={**os.environ, **environment}, capture_output=True, text=True)
-    assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
-    return done.stdout
 
 
 @pytest.fixture

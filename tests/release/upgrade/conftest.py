@@ -1,5 +1,5 @@
 """The fixture that creates and removes clusters."""
 
-from tests.search.provisioner.clusters.conftest import clusters
+from tests.support.provisioner.clusters.fixtures import clusters
 
 __all__ = ["clusters"]

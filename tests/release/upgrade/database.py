@@ -3,8 +3,8 @@
 import subprocess
 from pathlib import Path
 
-from tests.release.applications.images import find_reference, save_image
-from tests.search.provisioner.clusters.conftest import Cluster
+from tests.support.applications.images import find_reference, save_image
+from tests.support.provisioner.clusters.fixtures import Cluster
 
 ROWS = 1000
 MANIFEST = f"""

@@ -6,12 +6,12 @@ from pathlib import Path
 from k8sfromscratch.machine_tool.layout import VENV
 from k8sfromscratch.provisioning.artifacts.project import read_project
 from tests.release.upgrade import database
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.load import under_load
-from tests.search.provisioner.clusters.pods import run_pod, start_pod
-from tests.search.provisioner.clusters.test_releases import run_on_all
-from tests.search.provisioner.clusters.test_upgrade import list_pods, read_dns_image
-from tests.search.provisioner.clusters.versions import create_with_last_release
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
+from tests.support.provisioner.clusters.load import under_load
+from tests.support.provisioner.clusters.pods import run_pod, start_pod
+from tests.support.provisioner.clusters.releases import run_on_all
+from tests.support.provisioner.clusters.upgrade import list_pods, read_dns_image
+from tests.support.provisioner.clusters.versions import create_with_last_release
 
 KUBELET = "cat /proc/$(systemctl show --value --property=MainPID kubelet)/cmdline"
 

@@ -25,12 +25,12 @@ from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.base import Provider
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
-from tests.real.provisioner.lab.conftest import Lab
 from tests.runners.conformance import images, mirror, page, suite
 from tests.runners.conformance.batches import RESULTS, Runner
 from tests.runners.conformance.program import Program
 from tests.runners.conformance.suite import Result
-from tests.search.provisioner.lab import csi_example
+from tests.support.provisioner.lab import csi_example
+from tests.support.provisioner.lab.fixtures import Lab
 
 DIRECTORY = ROOT / ".conformance"
 LEFT_OUT = Path(__file__).with_name("left_out.yaml")

@@ -26,11 +26,11 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.packing import pack_tool
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.shell import TOOL_DIRECTORY, Presence, Result, Shell
-from tests.conftest import skip_or_fail
 from tests.support.folder_machine import confinement, system
 from tests.support.folder_machine.folder import Broken, Folder
 from tests.support.folder_machine.system import Reply, System
 from tests.support.folder_machine.tool import call_tool
+from tests.support.requirements import skip_or_fail
 
 READING = (
     *("sh", "bash", "awk", "base64", "cat", "comm", "cut", "date", "dd", "df", "du", "find", "flock", "grep", "gzip"),

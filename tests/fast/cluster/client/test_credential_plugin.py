@@ -1,7 +1,6 @@
 """Kubeconfigs with credential plugins, proxies and other names of the server. The plugins are real programs."""
 
 import asyncio
-import json
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -10,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from k8sfromscratch.client import TransportError
 from k8sfromscratch.client.credential_plugin import GROUP, CredentialPluginError
@@ -20,49 +18,10 @@ from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
-from tests.fast.cluster.client.test_https import common_name
+from tests.support.cluster.client.credential_plugin import Plugin, plugin, write_kubeconfig
+from tests.support.cluster.client.https import common_name
 
-PLUGIN = """\
-#!/bin/sh
-echo "$KUBERNETES_EXEC_INFO" >>"$0.calls"
-echo "$MODE $*" >>"$0.arguments"
-cat "$0.answer"
-"""
-
-
-class Plugin:
-    """A program that prints the content of a file."""
-
-    def __init__(self, folder: Path) -> None:
-        self.program = folder / "plugin"
-        self.program.write_text(PLUGIN)
-        self.program.chmod(0o755)
-
-    def issue(self, version: str = "v1", **status: Any) -> None:
-        answer = {"apiVersion": f"{GROUP}/{version}", "kind": "ExecCredential", "status": status}
-        Path(f"{self.program}.answer").write_text(json.dumps(answer))
-
-    @property
-    def calls(self) -> list[dict[str, Any]]:
-        return [json.loads(line) for line in Path(f"{self.program}.calls").read_text().splitlines() if line]
-
-
-@pytest.fixture
-def plugin(tmp_path: Path) -> Plugin:
-    return Plugin(tmp_path)
-
-
-def write_kubeconfig(folder: Path, server: str, *, cluster: Any = None, user: Any = None, **settings: Any) -> Path:
-    """Writes a kubeconfig with a plugin, or with `user` instead."""
-    program = {"apiVersion": f"{GROUP}/v1", "command": "./plugin", "interactiveMode": "Never", **settings}
-    config = {
-        "current-context": "c",
-        "contexts": [{"name": "c", "context": {"cluster": "k", "user": "u"}}],
-        "clusters": [{"name": "k", "cluster": {"server": server, **(cluster or {})}}],
-        "users": [{"name": "u", "user": user or {"exec": program}}],
-    }
-    (folder / "config").write_text(yaml.safe_dump(config))
-    return folder / "config"
+__all__ = ["plugin"]
 
 
 def play(

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 import yaml
-from cryptography import x509
 
 from k8sfromscratch.client import NotConnected, TransportError, https
 from k8sfromscratch.client.https import HttpsTransport
@@ -18,13 +17,7 @@ from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import Server, serve
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles
-
-
-def common_name(certificate: bytes | None) -> str:
-    assert certificate is not None
-    return str(
-        x509.load_der_x509_certificate(certificate).subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)[0].value
-    )
+from tests.support.cluster.client.https import common_name
 
 
 def play(

@@ -4,13 +4,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-SCRIPT = """
-from k8sfromscratch.component_base.temporary_folder import temporary_folder
-with temporary_folder() as folder:
-    (folder / "kubeconfig").write_text("secret")
-    print(folder, flush=True)
-    input()
-"""
+from tests.support.cluster.component_base.temporary_folder import SCRIPT
 
 
 def start(parent: Path) -> tuple[subprocess.Popen[str], Path]:

@@ -7,22 +7,7 @@ from pathlib import Path
 from k8sfromscratch import components
 from k8sfromscratch.component_base.flag_fields import build_validator
 from k8sfromscratch.component_base.flags import Flags, _value
-
-COMPONENTS = (
-    "api_address",
-    "apiserver",
-    "backup",
-    "balancer",
-    "controller_manager",
-    "dns",
-    "etcd",
-    "flannel",
-    "kubelet",
-    "local_volumes",
-    "log_collector",
-    "proxy",
-    "scheduler",
-)
+from tests.support.cluster.component_names import COMPONENTS
 
 
 def test_each_deferred_import_names_the_program_of_its_component() -> None:

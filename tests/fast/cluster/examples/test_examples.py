@@ -1,11 +1,6 @@
 """The list of examples is complete."""
 
-from pathlib import Path
-
-ROOT = Path(__file__).resolve().parents[4]
-EXAMPLES = sorted(path.name for path in (ROOT / "examples").iterdir() if path.is_dir() and path.name[0] not in "._")
-WITH_TESTS = [name for name in EXAMPLES if name not in ("exercises", "tilt")]
-"""The other two need a lab. Their tests are in tests/search."""
+from tests.support.cluster.examples.examples import EXAMPLES, ROOT, WITH_TESTS
 
 
 def test_the_list_of_examples_is_complete() -> None:

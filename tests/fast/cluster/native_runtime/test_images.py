@@ -8,7 +8,7 @@ import pytest
 
 from k8sfromscratch.components.cri_native.images import Images
 from k8sfromscratch.native_runtime.images import ImageStore
-from tests.real.cluster.native_runtime.test_layers import digest
+from tests.support.cluster.native_runtime.layers import digest
 
 
 @pytest.mark.parametrize("user", ["\N{SUPERSCRIPT TWO}", "9" * 30])

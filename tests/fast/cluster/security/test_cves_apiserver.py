@@ -17,7 +17,7 @@ from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.apiserver.admission.decisions.chain import UnknownPlugin, build_chain
 from k8sfromscratch.core.identity.access import UserInfo
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 pytestmark = pytest.mark.default_objects
 

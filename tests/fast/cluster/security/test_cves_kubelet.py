@@ -6,7 +6,6 @@ a function of the test stands for the container that changes its volume.
 
 import asyncio
 import os
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -16,26 +15,9 @@ from k8sfromscratch.components.kubelet.decisions.volumes import File
 from k8sfromscratch.components.kubelet.log_files import delete_logs, open_log, read_log, rotate
 from k8sfromscratch.components.kubelet.volumes.atomic_writer import write_files
 from k8sfromscratch.linux.beneath import Directory
+from tests.support.cluster.security.cves_kubelet import node
 
-SECRET = "a file of the node"
-
-
-@pytest.fixture
-def node(tmp_path: Path) -> Iterator[Path]:
-    """A directory that no container may reach. The test fails if anything in it changes."""
-    node = tmp_path / "node"
-    (node / "etc").mkdir(parents=True)
-    (node / "etc" / "passwd").write_text(SECRET)
-    (node / "etc" / "0.log").write_text(SECRET)
-    before = _describe(node)
-    yield node
-    assert _describe(node) == before
-
-
-def _describe(directory: Path) -> list[tuple[object, ...]]:
-    paths = sorted([directory, *directory.rglob("*")])
-    found = [(path, path.stat()) for path in paths]
-    return [(path, status.st_mode, status.st_uid, status.st_gid, status.st_mtime_ns) for path, status in found]
+__all__ = ["node"]
 
 
 def test_cve_2017_1002102_a_data_link_that_a_container_changed(tmp_path: Path, node: Path) -> None:

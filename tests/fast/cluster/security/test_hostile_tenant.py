@@ -12,8 +12,8 @@ import pytest
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.verbs import object_decoder
 from k8sfromscratch.core.identity.access import LOOPBACK
-from tests.fast.cluster.components.apiserver.conftest import serving
 from tests.support.checks.instructions import count_instructions
+from tests.support.cluster.apiserver.fixtures import serving
 from tests.support.effort import choose
 from tests.support.faults.virtual import VirtualLoop, virtual_env
 from tests.support.tenant.cases import Answer, Case, Send, find_faults, select_once

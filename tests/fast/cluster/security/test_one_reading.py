@@ -20,7 +20,7 @@ from k8sfromscratch.components.kubelet.server.authentication import AccessContro
 from k8sfromscratch.components.kubelet.server.http_api import KubeletApi
 from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.telemetry.metrics import objects
-from tests.fast.cluster.components.apiserver.conftest import serving
+from tests.support.cluster.apiserver.fixtures import serving
 from tests.support.faults.virtual import run_virtual
 
 PODS = "/api/v1/namespaces/default/pods"

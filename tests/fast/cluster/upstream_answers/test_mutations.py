@@ -3,7 +3,7 @@
 import orjson
 import pytest
 
-from tests.real.cluster.upstream_answers.test_generated_objects import Api, RejectedError, play
+from tests.support.cluster.upstream_answers.generated_objects import Api, RejectedError, play
 from tests.support.recorded.deviations import Deviations
 from tests.support.recorded.generated import path_of
 from tests.support.recorded.mutations import ACCEPTED, DEVIATIONS, VERDICTS, digest, list_mutations, read_verdict

@@ -36,10 +36,10 @@ from k8sfromscratch.provisioning.commands.own import OwnCluster
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.runner.run import Outcome
 from k8sfromscratch.storage.remote import RemoteStorage
-from tests.fast.provisioner.backups.conftest import ENCRYPTION, PASSWORD, Source
-from tests.fast.provisioner.backups.test_volume_archives import pack_volume
 from tests.support.checks.error_codes import naming
 from tests.support.programs.etcd_process import EtcdProcess
+from tests.support.provisioner.backups.fixtures import ENCRYPTION, PASSWORD, Source
+from tests.support.provisioner.backups.volume_archives import pack_volume
 
 
 def repack(source: Source, file: Path, recipients: list[str], change: Callable[[Path], object] = str) -> Path:

@@ -27,9 +27,9 @@ from k8sfromscratch.provisioning.backups.restored_data import build_members
 from k8sfromscratch.provisioning.backups.stored import LATEST, Stored, report_stored
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from tests.fast.provisioner.backups.conftest import Source
 from tests.support.checks.error_codes import naming
 from tests.support.folder_machine.folder import Broken, Folder
+from tests.support.provisioner.backups.fixtures import Source
 
 DAYS = [datetime(2027, 1, day, tzinfo=UTC) for day in (1, 2, 3)]
 

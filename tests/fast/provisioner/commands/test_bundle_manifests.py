@@ -4,18 +4,12 @@ import shutil
 from pathlib import Path
 
 import pytest
-import yaml
 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.manifests import downloads
 from k8sfromscratch.provisioning.model.sections.manifests import Source
-from tests.fast.provisioner.commands.conftest import User
-
-
-def write(file: Path, content: object) -> Path:
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(content if isinstance(content, str) else yaml.safe_dump(content))
-    return file
+from tests.support.provisioner.commands.bundle_manifests import write
+from tests.support.provisioner.commands.fixtures import User
 
 
 @pytest.mark.parametrize("changed", ["base/text", "overlay/patch.yaml"])

@@ -15,8 +15,8 @@ from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import load_kubeconfig, transport_for
 from k8sfromscratch.embedded.keys import kubeconfig_text
 from k8sfromscratch.provisioning.codes import Code
-from tests.fast.provisioner.commands.conftest import User
-from tests.fast.provisioner.commands.test_subcommands import OTHER, pretend_applied
+from tests.support.provisioner.commands.fixtures import User
+from tests.support.provisioner.commands.subcommands import OTHER, pretend_applied
 
 
 @pytest.fixture(autouse=True)

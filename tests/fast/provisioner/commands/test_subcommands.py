@@ -17,29 +17,10 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import subcommands
 from k8sfromscratch.provisioning.commands.selection import drop_separator
 from k8sfromscratch.provisioning.errors import MissingTool
-from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.shell import require_programs
-from tests.fast.provisioner.commands.conftest import User
-
-OWN = "name: mine\nmasters: [{name: m, address: 192.0.2.1}]\nssh: {host: 127.0.0.1, port: 1}\n"
-ADMIN = {
-    "clusters": [{"name": "mine", "cluster": {"server": "https://127.0.0.1:1"}}],
-    "users": [{"name": "kubernetes-admin", "user": {"client-key-data": "first"}}],
-}
-
-OTHER = {
-    "current-context": "work",
-    "clusters": [{"name": "work", "cluster": {"server": "https://work"}}],
-    "users": [{"name": "kubernetes-admin", "user": {"token": "theirs"}}],
-    "contexts": [{"name": "work", "context": {"cluster": "work", "user": "kubernetes-admin"}}],
-}
-
-
-def pretend_applied(user: User, text: str = OWN, name: str = "mine") -> None:
-    (user.home / "cluster.yaml").write_text(text)
-    ClusterFile.read(user.home / "cluster.yaml").save(user.clusters / name / "cluster.yaml")
-    (user.clusters / name / "admin.kubeconfig").write_text(yaml.safe_dump(ADMIN))
+from tests.support.provisioner.commands.fixtures import User
+from tests.support.provisioner.commands.subcommands import OWN, pretend_applied
 
 
 def test_init_chooses_a_free_name_and_free_addresses_and_replaces_no_file(user: User) -> None:

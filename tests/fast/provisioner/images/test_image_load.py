@@ -13,31 +13,14 @@ import pytest
 from rich.console import Console
 
 from k8sfromscratch.native_runtime.image_archive import InvalidArchive, read_images
-from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from k8sfromscratch.provisioning.commands.images import commands as image_commands
 from k8sfromscratch.provisioning.commands.images.targets import MachineTarget
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.images import sources as image_sources
 from k8sfromscratch.provisioning.images.sources import find_images
+from tests.support.provisioner.images.image_load import APP, make_archive
 
-APP = "docker.io/library/app:1"
-
-
-@pytest.fixture
-def make_archive(tmp_path):
-    """Returns a function that writes an OCI archive with one layer for each text."""
-
-    def make(*texts, name=APP, file="app.tar"):
-        layers = []
-        for text in texts:
-            tree = tmp_path / f"tree-{text}"
-            tree.mkdir(exist_ok=True)
-            (tree / text).write_text(text * 10_000)
-            layers.append(make_layer(tree, tmp_path / f"{text}.tar.gz"))
-        write_archive(tmp_path / file, name, layers, ImageConfig(cmd=["sh"]))
-        return tmp_path / file
-
-    return make
+__all__ = ["make_archive"]
 
 
 def convert_to_docker(archive: Path, *tags: str) -> Path:

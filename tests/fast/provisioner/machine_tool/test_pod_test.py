@@ -14,9 +14,8 @@ from k8sfromscratch.machine_tool import pod_test, pod_test_namespace
 from k8sfromscratch.machine_tool.api import Api
 from k8sfromscratch.machine_tool.pod_test import PodTest, list_serving_nodes
 from k8sfromscratch.provisioning.model.decisions.observations import PodTestPlan, PodTestResult
-from tests.fast.provisioner.machine_tool.test_nodes import Running
-from tests.fast.provisioner.machine_tool.test_nodes import running as running
 from tests.support.programs.etcd_cluster import until
+from tests.support.provisioner.machine_tool.nodes import Running
 
 AGENT = "{apiVersion: v1, kind: ConfigMap, metadata: {name: kfs-agent, namespace: kube-public}, data: {image: addons}}"
 ADMISSION = "/apis/admissionregistration.k8s.io/v1"

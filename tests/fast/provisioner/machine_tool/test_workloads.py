@@ -6,9 +6,9 @@ from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 from k8sfromscratch.machine_tool.api import Api
 from k8sfromscratch.machine_tool.nodes import CONFIG_MAPS, DISRUPTED
 from k8sfromscratch.provisioning.errors import StepFailed
-from tests.fast.provisioner.machine_tool.test_nodes import PODS, WEB
 from tests.support.folder_machine.machine import FolderMachine
 from tests.support.programs.etcd_cluster import until
+from tests.support.provisioner.machine_tool.nodes import PODS, WEB
 
 
 def test_the_pods_of_all_replica_sets_belong_to_their_deployment(

@@ -12,8 +12,8 @@ from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.manifests import synchronize
 from k8sfromscratch.provisioning.manifests.decisions.replacement import is_disposable, list_unique_keys
 from k8sfromscratch.provisioning.manifests.steps import Manifests
-from tests.fast.provisioner.manifests.test_manifest_removal import CLAIM, DATABASE, Shop, kubeconfig, shop
 from tests.support.checks.error_codes import naming
+from tests.support.provisioner.manifests.manifest_removal import CLAIM, DATABASE, Shop, kubeconfig, shop
 
 __all__ = ["kubeconfig", "shop"]
 

@@ -11,60 +11,29 @@ from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
-from tests.fast.provisioner.on_fakes.conftest import RECIPIENT, back_up, build_restore, install
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.applications import Replica
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
+from tests.support.provisioner.on_fakes.applications import (
+    COMMANDS,
+    Command,
+    prepare_backup,
+    prepare_drain,
+    prepare_move,
+    prepare_reboot,
+    prepare_removal,
+    prepare_upgrade,
+    site,
+)
+from tests.support.provisioner.on_fakes.fixtures import back_up, build_restore
 
-Command = Callable[..., None]
-
-
-@pytest.fixture
-def site(empty: Site) -> Site:
-    site = install(empty, ("master-1", "worker-1", "worker-2", "worker-3"))
-    site.start_applications()
-    return site
+__all__ = ["site"]
 
 
 def find(site: Site, name: str) -> Replica:
     replica = site.world.applications.find(name)
     assert replica is not None
     return replica
-
-
-def prepare_reboot(site: Site) -> Command:
-    return partial(site.run, tasks.reboot)
-
-
-def prepare_upgrade(site: Site) -> Command:
-    site.release = NEXT_RELEASE
-    return site.apply
-
-
-def prepare_drain(site: Site) -> Command:
-    site.settings["cgroup_driver"] = "systemd"
-    return site.apply
-
-
-def prepare_removal(site: Site) -> Command:
-    site.list_machines("master-1", "worker-3")
-    return partial(site.apply, prune=True)
-
-
-def prepare_move(site: Site) -> Command:
-    return partial(site.run, partial(tasks.move_volume, "db-0", "worker-3"))
-
-
-def prepare_backup(site: Site) -> Command:
-    def run(**options: object) -> None:
-        file = site.directory.with_name("backup")
-        file.unlink(missing_ok=True)
-        site.run(partial(tasks.backup, str(file), RECIPIENT, volumes=True, stop_pods=True), **options)
-
-    return run
-
-
-COMMANDS = (prepare_reboot, prepare_upgrade, prepare_drain, prepare_removal, prepare_move, prepare_backup)
 
 
 @pytest.mark.parametrize("prepare", COMMANDS)

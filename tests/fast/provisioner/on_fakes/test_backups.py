@@ -15,7 +15,10 @@ from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
-from tests.fast.provisioner.on_fakes.conftest import (
+from tests.support.checks.error_codes import naming
+from tests.support.fake_machines.host import Host
+from tests.support.fake_machines.site import NEXT_RELEASE, Listed, Site
+from tests.support.provisioner.on_fakes.fixtures import (
     ONE,
     RECIPIENT,
     THREE,
@@ -28,9 +31,6 @@ from tests.fast.provisioner.on_fakes.conftest import (
     use_external_etcd,
     write_identity,
 )
-from tests.support.checks.error_codes import naming
-from tests.support.fake_machines.host import Host
-from tests.support.fake_machines.site import NEXT_RELEASE, Listed, Site
 
 # Backups
 

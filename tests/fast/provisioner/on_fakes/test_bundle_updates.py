@@ -8,12 +8,12 @@ import pytest
 from k8sfromscratch.provisioning.check.decisions.deployments import judge_deployments
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.model.decisions.observations import Examination, Observed
-from tests.fast.provisioner.on_fakes.test_preflight_runs import check, reject
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines import site as sites
 from tests.support.fake_machines.artifacts import build_artifacts
 from tests.support.fake_machines.releases import Releases
 from tests.support.fake_machines.site import Site
+from tests.support.provisioner.on_fakes.preflight_runs import check, reject
 
 
 def offer(site: Site, monkeypatch: pytest.MonkeyPatch, *, installed: str, wanted: str) -> None:

@@ -6,8 +6,8 @@ import pytest
 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from tests.fast.provisioner.on_fakes.conftest import install
 from tests.support.checks.error_codes import naming
+from tests.support.provisioner.on_fakes.fixtures import install
 
 
 def test_a_machine_that_starts_no_container_does_not_join_and_keeps_nothing(empty):

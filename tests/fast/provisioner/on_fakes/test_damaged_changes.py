@@ -9,9 +9,9 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, KUBELET
 from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
-from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import PAUSE_S, Site
+from tests.support.provisioner.on_fakes.fixtures import ONE, THREE, both_shapes, refuse, require_data
 
 
 def test_an_earlier_failure_takes_no_change_back(three: Site) -> None:

@@ -11,7 +11,10 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.manifests.synchronize import apply_manifests
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, KUBELET, Release
-from tests.fast.provisioner.on_fakes.conftest import (
+from tests.support.checks.error_codes import naming
+from tests.support.fake_machines.artifacts import build_release, parse_release
+from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
+from tests.support.provisioner.on_fakes.fixtures import (
     ONE,
     RECIPIENT,
     THREE,
@@ -22,9 +25,6 @@ from tests.fast.provisioner.on_fakes.conftest import (
     require_data,
     rotate,
 )
-from tests.support.checks.error_codes import naming
-from tests.support.fake_machines.artifacts import build_release, parse_release
-from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
 
 RENEWAL = "renew-certificates.timer"
 BACKUP = "kfs-backup.timer"

@@ -8,9 +8,9 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, KUBELET
 from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
-from tests.fast.provisioner.on_fakes.conftest import THREE, back_up, build_restore, refuse, require_data
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import Site
+from tests.support.provisioner.on_fakes.fixtures import THREE, back_up, build_restore, refuse, require_data
 
 
 def fill(site: Site, *, needs_larger_quota: bool = False) -> None:

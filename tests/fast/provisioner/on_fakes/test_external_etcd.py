@@ -9,7 +9,9 @@ from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD
-from tests.fast.provisioner.on_fakes.conftest import (
+from tests.support.checks.error_codes import naming
+from tests.support.fake_machines.site import Site
+from tests.support.provisioner.on_fakes.fixtures import (
     ONE,
     THREE,
     back_up,
@@ -20,8 +22,6 @@ from tests.fast.provisioner.on_fakes.conftest import (
     rotate,
     use_external_etcd,
 )
-from tests.support.checks.error_codes import naming
-from tests.support.fake_machines.site import Site
 
 
 def test_a_new_cluster_uses_only_an_empty_store(empty: Site) -> None:

@@ -10,11 +10,11 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.errors import Unreachable
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, KUBELET
-from tests.fast.provisioner.on_fakes.conftest import THREE, both_shapes
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.contract import Machines, RemoteContract
 from tests.support.fake_machines.remote import FakeRemote
 from tests.support.fake_machines.site import NEXT_RELEASE, Site
+from tests.support.provisioner.on_fakes.fixtures import THREE, both_shapes
 
 
 @pytest.fixture

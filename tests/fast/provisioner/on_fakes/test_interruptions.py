@@ -7,10 +7,10 @@ from functools import partial
 
 import pytest
 
-from tests.fast.provisioner.on_fakes.conftest import back_up, build_restore, require_data, use_external_etcd
-from tests.fast.provisioner.on_fakes.test_members import move
 from tests.support.fake_machines.interruptions import kill
 from tests.support.fake_machines.site import Site
+from tests.support.provisioner.on_fakes.fixtures import back_up, build_restore, require_data, use_external_etcd
+from tests.support.provisioner.on_fakes.members import move
 
 alone = pytest.mark.parametrize("names", [("master-1",)])
 

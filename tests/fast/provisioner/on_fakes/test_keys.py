@@ -15,7 +15,11 @@ from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.keys.rotation import REREAD_S
-from tests.fast.provisioner.on_fakes.conftest import (
+from tests.support.checks.error_codes import naming
+from tests.support.fake_machines.fast_keys import read_tree, write_tree
+from tests.support.fake_machines.site import Site
+from tests.support.fake_machines.store import FakeNode
+from tests.support.provisioner.on_fakes.fixtures import (
     ONE,
     THREE,
     back_up,
@@ -26,10 +30,6 @@ from tests.fast.provisioner.on_fakes.conftest import (
     rotate_completely,
     write_identity,
 )
-from tests.support.checks.error_codes import naming
-from tests.support.fake_machines.fast_keys import read_tree, write_tree
-from tests.support.fake_machines.site import Site
-from tests.support.fake_machines.store import FakeNode
 
 STAGES = ["trust", "switch", "retire"]
 

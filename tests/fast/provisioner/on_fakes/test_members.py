@@ -10,13 +10,13 @@ from k8sfromscratch.provisioning.cluster.key_directory import record_changes
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD
-from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.host import Host
-from tests.support.fake_machines.site import Listed, Site
+from tests.support.fake_machines.site import Site
 from tests.support.fake_machines.world import BALANCER
+from tests.support.provisioner.on_fakes.fixtures import ONE, THREE, both_shapes, refuse, require_data
+from tests.support.provisioner.on_fakes.members import MEMBER_STEPS, move, rename, replace_worker
 
-MEMBER_STEPS = ("add_member", "start_member", "wait_for_member", "promote_member", "move_member", "elect_member")
 LEAVING_STEPS = ("drain", "stop_services", "elect_member", "remove_member", "revoke_node", "delete_node", "reset")
 
 
@@ -162,11 +162,6 @@ def test_the_preflight_waits_for_a_member_that_is_starting(three: Site) -> None:
     require_data(three)
 
 
-def move(site: Site, name: str, address: str) -> None:
-    site[name].addresses = (address,)
-    site.change(name, address=address)
-
-
 @both_shapes
 def test_a_master_gets_another_address(site: Site) -> None:
     member = site["master-1"].data
@@ -277,10 +272,6 @@ def test_a_worker_with_another_address_stays_the_same_node(site: Site, addresses
     require_data(site)
 
 
-def rename(site: Site) -> None:
-    site.listed["renamed"] = site.listed.pop("worker-1")
-
-
 def test_a_renamed_worker_gets_a_new_node(site: Site) -> None:
     rename(site)
     site["worker-1"].files["/var/lib/kubelet/pki/kubelet-client-current.pem"] = "for the earlier name"
@@ -290,11 +281,6 @@ def test_a_renamed_worker_gets_a_new_node(site: Site) -> None:
     ]
     assert "for the earlier name" not in site["worker-1"].files.values()
     require_data(site)
-
-
-def replace_worker(site: Site) -> None:
-    site.world.hosts["successor"] = Host("successor", ("192.0.2.50",))
-    site.listed["worker-1"] = Listed("192.0.2.50", is_master=False)
 
 
 def test_a_running_worker_is_replaced_only_with_a_confirmation(site: Site) -> None:

@@ -5,10 +5,10 @@ import pytest
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
-from tests.fast.provisioner.on_fakes.conftest import THREE, require_data
-from tests.fast.provisioner.on_fakes.test_members import MEMBER_STEPS, move, rename
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import NEXT_RELEASE, Site
+from tests.support.provisioner.on_fakes.fixtures import THREE, require_data
+from tests.support.provisioner.on_fakes.members import MEMBER_STEPS, move, rename
 
 
 def test_the_first_member_has_its_data_before_the_next_step(empty: Site) -> None:

@@ -9,38 +9,15 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import RESPONSE_S
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD
-from k8sfromscratch.provisioning.preflight.checks import preflight
-from k8sfromscratch.provisioning.preflight.observed_cluster import PAUSE_S, READINGS, ObservedCluster, observe_cluster
-from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, refuse, use_external_etcd
+from k8sfromscratch.provisioning.preflight.observed_cluster import PAUSE_S, READINGS
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines import site as sites
 from tests.support.fake_machines.fast_keys import read_tree, write_tree
 from tests.support.fake_machines.site import NEXT_RELEASE, Site
+from tests.support.provisioner.on_fakes.fixtures import ONE, THREE, use_external_etcd
+from tests.support.provisioner.on_fakes.preflight_runs import check, reject
 
 OTHERS = ("master-2", "master-3")
-
-
-def check(
-    site: Site, absent: dict[str, Presence] | None = None, *, is_restore: bool = False, **options: Any
-) -> ObservedCluster:
-    """`absent` are the machines of a lab that a dry run does not create or start."""
-
-    def run() -> None:
-        site.deployment.is_before_restore = is_restore
-        for machine in site.deployment.machines:
-            if absent and machine.name in absent:
-                vars(machine.remote)["_presence"] = absent[machine.name]
-        preflight.check(site.deployment.masters[0])
-
-    site.run(run, **options)
-    return observe_cluster(site.deployment)
-
-
-def reject(site: Site, problem: str, **options: Any) -> str:
-    def run() -> None:
-        check(site, **options)
-
-    return refuse(site, problem, run)
 
 
 def stop(site: Site, *units: str, off: tuple[str, ...] = ()) -> None:

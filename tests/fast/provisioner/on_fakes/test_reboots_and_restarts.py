@@ -8,11 +8,11 @@ from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
-from tests.fast.provisioner.on_fakes.conftest import ONE, refuse
-from tests.fast.provisioner.on_fakes.test_rollout import interrupt_upgrade, upgrade
-from tests.fast.provisioner.on_fakes.test_unusual_runs import list_planned
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
+from tests.support.provisioner.on_fakes.fixtures import ONE, refuse
+from tests.support.provisioner.on_fakes.rollout import interrupt_upgrade, upgrade
+from tests.support.provisioner.on_fakes.unusual_runs import list_planned
 
 # Reboots
 

@@ -10,10 +10,10 @@ from unittest.mock import patch
 from k8sfromscratch import tasks
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.codes import Code
-from tests.fast.provisioner.on_fakes.conftest import both_shapes, refuse
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.site import Site
+from tests.support.provisioner.on_fakes.fixtures import both_shapes, refuse
 
 
 @both_shapes

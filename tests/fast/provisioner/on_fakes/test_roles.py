@@ -6,12 +6,12 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
-from tests.fast.provisioner.on_fakes.conftest import ONE, RECIPIENT, require_data
-from tests.fast.provisioner.on_fakes.test_members import move
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.artifacts import parse_release
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
 from tests.support.fake_machines.world import BALANCER
+from tests.support.provisioner.on_fakes.fixtures import ONE, RECIPIENT, require_data
+from tests.support.provisioner.on_fakes.members import move
 
 OTHER_DEPENDENCIES = parse_release("d2", "p1")
 """It has the same version and images as `RELEASE`."""

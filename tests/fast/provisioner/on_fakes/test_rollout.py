@@ -9,17 +9,13 @@ from k8sfromscratch.machine_tool.layout import KUBERNETES, PKI, UNITS
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
-from tests.fast.provisioner.on_fakes.conftest import ONE, THREE, both_shapes, refuse, require_data
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.artifacts import build_release
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
+from tests.support.provisioner.on_fakes.fixtures import ONE, THREE, both_shapes, refuse, require_data
+from tests.support.provisioner.on_fakes.rollout import interrupt_upgrade, upgrade
 
 WAITS = ("switch", "undo", "wait_until_healthy", "drain", "uncordon")
-
-
-def upgrade(site: Site, **options) -> None:
-    site.release = NEXT_RELEASE
-    site.apply(**options)
 
 
 def list_steps(site: Site, first: str) -> list[str]:
@@ -262,12 +258,6 @@ def test_only_the_first_master_restores_the_addons(three: Site) -> None:
         with pytest.raises(StepFailed, match=naming(Code.ROLLED_BACK)):
             three.apply(without=without)
         assert three.list_calls("restore_objects") == calls
-
-
-def interrupt_upgrade(site: Site, call: str) -> None:
-    states = []
-    upgrade(site, after={call: lambda: states.append(site.save())})
-    site.load(states[0])
 
 
 def test_the_next_run_checks_what_a_killed_one_has_restarted(site: Site) -> None:

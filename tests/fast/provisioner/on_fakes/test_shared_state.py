@@ -7,7 +7,9 @@ import pytest
 
 from k8sfromscratch import __version__, tasks
 from k8sfromscratch.provisioning.codes import Code
-from tests.fast.provisioner.on_fakes.conftest import (
+from tests.support.checks.error_codes import naming
+from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
+from tests.support.provisioner.on_fakes.fixtures import (
     ONE,
     back_up,
     build_restore,
@@ -15,8 +17,6 @@ from tests.fast.provisioner.on_fakes.conftest import (
     require_data,
     rotate_completely,
 )
-from tests.support.checks.error_codes import naming
-from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
 
 
 @contextmanager

@@ -21,12 +21,12 @@ from k8sfromscratch.provisioning.model.decisions.restored_volumes import read_mo
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER
 from k8sfromscratch.provisioning.model.decisions.topology import Etcd, Member
 from k8sfromscratch.provisioning.preflight.observed_cluster import observe_cluster
-from tests.fast.provisioner.on_fakes.conftest import THREE, back_up, build_restore, install, refuse, require_data
-from tests.fast.provisioner.on_fakes.test_volumes import ROWS
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.remote import FakeRemote
 from tests.support.fake_machines.site import Site
 from tests.support.fake_machines.store import FakeNode, build_volume_object
+from tests.support.provisioner.on_fakes.fixtures import THREE, back_up, build_restore, install, refuse, require_data
+from tests.support.provisioner.on_fakes.volumes import ROWS
 
 REVOKED = {"worker-1": "2099-01-01T00:00:00Z"}
 

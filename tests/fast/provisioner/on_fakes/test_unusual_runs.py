@@ -15,15 +15,12 @@ from k8sfromscratch.machine_tool.layout import KEYS
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
-from tests.fast.provisioner.on_fakes.conftest import ONE, RECIPIENT, THREE, back_up, refuse, require_data
-from tests.fast.provisioner.on_fakes.test_members import move, rename
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import RELEASE, Site
 from tests.support.fake_machines.world import BALANCER
-
-
-def list_planned(site: Site, name: str) -> list[tuple[str, str]]:
-    return [(each.action, each.subject) for each in site.deployment.report.changes[name]]
+from tests.support.provisioner.on_fakes.fixtures import ONE, RECIPIENT, THREE, back_up, refuse, require_data
+from tests.support.provisioner.on_fakes.members import move, rename
+from tests.support.provisioner.on_fakes.unusual_runs import list_planned
 
 
 def advance_masters_keys(site: Site) -> None:

@@ -9,12 +9,12 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
-from tests.fast.provisioner.on_fakes.conftest import RECIPIENT, build_restore, install, refuse, require_data
-from tests.fast.provisioner.on_fakes.test_volumes import ROWS, back_up
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines import repair_calls
 from tests.support.fake_machines.site import Site
 from tests.support.fake_machines.store import Store, build_volume_object
+from tests.support.provisioner.on_fakes.fixtures import RECIPIENT, build_restore, install, refuse, require_data
+from tests.support.provisioner.on_fakes.volumes import ROWS, back_up
 
 
 @pytest.fixture

@@ -1,7 +1,6 @@
 """The data of local volumes: they move from a node that leaves, and a backup restores them."""
 
 from functools import partial
-from pathlib import Path
 
 import pytest
 
@@ -9,29 +8,12 @@ from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
-from tests.fast.provisioner.on_fakes.conftest import RECIPIENT, build_restore, install, refuse, require_data
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.site import Site
+from tests.support.provisioner.on_fakes.fixtures import build_restore, refuse
+from tests.support.provisioner.on_fakes.volumes import ROWS, back_up, require_rows, site
 
-ROWS = b"17 rows"
-
-
-@pytest.fixture
-def site(empty: Site) -> Site:
-    site = install(empty, ("master-1", "worker-1", "worker-2"))
-    site.store.volumes["db"], site["worker-1"].volumes["db"] = "worker-1", ROWS
-    return site
-
-
-def require_rows(site: Site, node: str) -> None:
-    require_data(site)
-    assert (site.store.volumes, site.store.moves, site[node].volumes) == ({"db": node}, {}, {"db": ROWS})
-
-
-def back_up(site: Site, name: str = "backup", **arguments: bool) -> Path:
-    file = site.directory.with_name(name)
-    site.run(lambda: tasks.backup(str(file), RECIPIENT, **arguments))
-    return file
+__all__ = ["site"]
 
 
 def test_a_volume_moves_to_a_machine_that_joins_in_the_same_run(site: Site) -> None:

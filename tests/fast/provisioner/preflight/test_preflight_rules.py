@@ -12,8 +12,8 @@ from k8sfromscratch.provisioning.model.decisions.local_volumes import LocalVolum
 from k8sfromscratch.provisioning.preflight.guards import check_store, find_problems
 from k8sfromscratch.provisioning.preflight.observed import Observation
 from k8sfromscratch.provisioning.preflight.volume_placement import place
-from tests.fast.provisioner.preflight.test_guards import FRESH, HERE, MASTER, OFF, former, judge, master, worker
-from tests.fast.provisioner.preflight.test_requirements import GOOD, WANTED, judged
+from tests.support.provisioner.preflight.guards import FRESH, HERE, MASTER, OFF, former, judge, master, worker
+from tests.support.provisioner.preflight.requirements import GOOD, WANTED, judged
 
 
 @pytest.mark.parametrize(

@@ -20,25 +20,14 @@ from k8sfromscratch.provisioning.connections import installation
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
 from k8sfromscratch.provisioning.connections.shell import build_script
 from k8sfromscratch.provisioning.preflight.checks import _check_machine
-from k8sfromscratch.provisioning.preflight.requirements import Requirements, find_unmet_requirements, list_warnings
+from k8sfromscratch.provisioning.preflight.requirements import find_unmet_requirements, list_warnings
 from k8sfromscratch.provisioning.system import SYSCTLS
 from tests.support.checks.error_codes import naming
 from tests.support.deploys.local_shell import connect_locally
 from tests.support.deploys.units import render_unit
+from tests.support.provisioner.preflight.requirements import GOOD, NOW_S, WANTED, judged
 
-WANTED = Requirements(
-    frozenset({"masters", "workers"}),
-    ("192.0.2.11",),
-    {"pod_cidr": [ip_network("10.244.0.0/16")], "service_cidr": [ip_network("10.96.0.0/16")]},
-    SYSCTLS,
-)
 DOCKER = {"dockerd": "/usr/bin/dockerd", "containerd": "/usr/bin/containerd"}
-NOW_S = 1_700_000_000.0
-GOOD = replace(parse_facts(Path(__file__).with_name("machine-facts.txt").read_text().splitlines()), clock_s=NOW_S + 1)
-
-
-def judged(facts: MachineFacts, wanted: Requirements = WANTED) -> list[str]:
-    return find_unmet_requirements(facts, wanted, (NOW_S, NOW_S + 2))
 
 
 @pytest.mark.parametrize("release", ["debian 13", "ubuntu 26.04", "rocky 9.4", ""])

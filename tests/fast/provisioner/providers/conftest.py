@@ -1,12 +1,5 @@
-"""Fixtures for the tests of the lab."""
+"""The fixtures of this folder."""
 
-from pathlib import Path
+from tests.support.provisioner.providers.fixtures import state_directory
 
-import pytest
-
-from k8sfromscratch.provisioning.model.state_directory import StateDirectory
-
-
-@pytest.fixture
-def state_directory(tmp_path: Path) -> StateDirectory:
-    return StateDirectory(tmp_path)
+__all__ = ["state_directory"]

@@ -15,7 +15,7 @@ from k8sfromscratch.tools.develop.agent import server, tunnel
 from k8sfromscratch.tools.develop.agent.streams import Tcp, dial, running
 from k8sfromscratch.tools.develop.agent.tunnel import WINDOW_BYTES, Refusal, Tunnel
 from k8sfromscratch.tools.develop.agent_job import pack_agent
-from tests.fast.tools.develop.local_agent import HOST, LocalAgent, exchange, run_agent, wait_until
+from tests.support.tools.develop.local_agent import HOST, LocalAgent, exchange, run_agent, wait_until
 
 CLOSED_PORT = 1
 

@@ -6,7 +6,6 @@ tests/real/cluster/kubectl/containers/test_why_containers.py, with real containe
 
 import re
 from argparse import Namespace
-from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 import pytest
@@ -18,13 +17,9 @@ from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.embedded.python_api.operations import AsyncCluster
 from k8sfromscratch.tools.inspection.connection import Connection
 from k8sfromscratch.tools.inspection.why import answer
-from tests.fast.tools.inspection.conftest import start_cluster
+from tests.support.tools.inspection.why import CONTAINER, Capture, make_why, own_cluster, pod
 
-CONTAINER = "{name: app, image: nginx}"
-
-
-def pod(name: str = "web", spec: str = f"containers: [{CONTAINER}]", metadata: str = "") -> str:
-    return f"{{apiVersion: v1, kind: Pod, metadata: {{name: {name}, {metadata}}}, spec: {{{spec}}}}}"
+__all__ = ["own_cluster"]
 
 
 def simulated(**settings: str) -> str:
@@ -478,19 +473,6 @@ SITUATIONS = (
     ),
 )
 
-Why = Callable[..., list[str]]
-Capture = pytest.CaptureFixture[str]
-
-
-def make_why(cluster: BlockingCluster, capsys: Capture) -> Why:
-    """Returns a function that runs the command and returns the lines of its answer."""
-
-    def ask(target: str, namespace: str = "default") -> list[str]:
-        assert main(["why", target, f"--namespace={namespace}", f"--kubeconfig={cluster.kubeconfig}"]) == 0
-        return capsys.readouterr().out.splitlines()
-
-    return ask
-
 
 @pytest.fixture(scope="module")
 def prepared(cluster: BlockingCluster, request: pytest.FixtureRequest) -> BlockingCluster:
@@ -527,13 +509,6 @@ def test_the_answer_names_the_cause_and_a_remedy(
     assert lines[1].startswith(f"Remedy: {situation.remedy}"), lines
     assert situation.details in "\n".join(lines)
     assert not re.search(r"None|\.\.|  $", " ".join(lines[:2]))
-
-
-@pytest.fixture
-def own_cluster() -> Iterator[BlockingCluster]:
-    """For tests that change nodes or the time, which would change the prepared situations."""
-    with start_cluster() as running:
-        yield running
 
 
 def test_taints_cordons_and_budgets_are_explained(own_cluster: BlockingCluster, capsys: Capture) -> None:

@@ -1,5 +1,5 @@
 """The fixtures of the same folder in tests/fast."""
 
-from tests.fast.cluster.client.conftest import virtually
+from tests.support.cluster.client.fixtures import virtually
 
 __all__ = ["virtually"]

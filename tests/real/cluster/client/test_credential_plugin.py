@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.fast.cluster.client import test_credential_plugin as fast_tests
-from tests.fast.cluster.client.test_credential_plugin import Plugin, write_kubeconfig
+from tests.support.cluster.client import credential_plugin
+from tests.support.cluster.client.credential_plugin import Plugin, write_kubeconfig
 from tests.support.programs.kfs_process import Up, kfs_up
 
-plugin = fast_tests.plugin
+plugin = credential_plugin.plugin
 
 
 @pytest.fixture(scope="module")

@@ -6,10 +6,10 @@ import subprocess
 import pytest
 
 from k8sfromscratch import KUBERNETES_VERSION
-from tests.fast.cluster.component_base import test_service as fast_tests
-from tests.fast.cluster.component_base.test_service import finished
+from tests.support.cluster.component_base import service
+from tests.support.cluster.component_base.service import finished
 
-program = fast_tests.program
+program = service.program
 
 
 def test_a_second_signal_ends_the_process_immediately(program: list[str]) -> None:

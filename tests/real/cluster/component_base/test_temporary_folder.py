@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fast.cluster.component_base.test_temporary_folder import SCRIPT
+from tests.support.cluster.component_base.temporary_folder import SCRIPT
 
 
 @pytest.mark.parametrize("name", ["plain", "with space"])

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fast.cluster.component_base.test_watchdog import block_loop, start
+from tests.support.cluster.component_base.watchdog import block_loop, start
 
 
 @pytest.mark.parametrize(

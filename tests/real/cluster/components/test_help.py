@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.fast.cluster.components.test_help import COMPONENTS
+from tests.support.cluster.component_names import COMPONENTS
 
 PRINT_HELP = """
 import runpy, sys

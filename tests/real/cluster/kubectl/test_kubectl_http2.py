@@ -7,7 +7,7 @@ from pathlib import Path
 import orjson
 import pytest
 
-from tests.real.cluster.kubectl.conftest import _TOKEN, Cluster
+from tests.support.cluster.kubectl.fixtures import _TOKEN, Cluster
 from tests.support.programs.kubectl import Kubectl
 
 

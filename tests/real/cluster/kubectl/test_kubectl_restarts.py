@@ -1,6 +1,6 @@
 """Tests kubectl after the apiserver or etcd was killed and started again."""
 
-from tests.real.cluster.kubectl.conftest import Cluster
+from tests.support.cluster.kubectl.fixtures import Cluster
 from tests.support.programs.kubectl import Kubectl
 
 

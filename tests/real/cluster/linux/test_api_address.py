@@ -13,7 +13,7 @@ from pathlib import Path
 import certifi
 import pytest
 
-from tests.real.cluster.linux.test_speaker import ADDRESS, NODES, PREFIX, WAIT_MAX_S, network, run, wait_for_holder
+from tests.support.cluster.linux.speaker import ADDRESS, NODES, PREFIX, WAIT_MAX_S, network, run, wait_for_holder
 
 __all__ = ["network"]
 

@@ -17,7 +17,7 @@ from k8sfromscratch.components.flannel.decisions.policies.tables import PolicyTa
 from k8sfromscratch.components.proxy.decisions.rules import ProxySettings, build_rules
 from k8sfromscratch.core.network.nft_table import create_transaction
 from k8sfromscratch.core.network.service_ports import build_service_ports
-from tests.fast.cluster.components.flannel.decisions.policies.reference import World, may_connect
+from tests.support.cluster.flannel.reference import World, may_connect
 from tests.support.runtimes.pod_networks import (
     Attempt,
     Place,

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.native_runtime.images import ImageError, ImageStore, Layer, StoredImage
-from tests.real.cluster.native_runtime.test_layers import digest, entry, pack
+from tests.support.cluster.native_runtime.layers import digest, entry, pack
 
 
 def add(store: ImageStore, name: str, *files: str) -> StoredImage:

@@ -1,7 +1,6 @@
 """Unpacking of image layers: removals, attributes, and archives that try to leave their directory."""
 
 import gzip
-import hashlib
 import io
 import os
 import stat
@@ -11,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.native_runtime.layers import InvalidLayer, unpack_layer
+from tests.support.cluster.native_runtime.layers import digest, entry, pack
 
 
 @pytest.fixture(autouse=True)
@@ -18,31 +18,8 @@ def _root(needs) -> None:
     needs(root=True)
 
 
-def entry(name: str, content: bytes | None = None, **fields) -> tuple[tarfile.TarInfo, bytes]:
-    """Describes a member of an archive: a file if it has content, else a directory."""
-    member = tarfile.TarInfo(name)
-    member.type = tarfile.DIRTYPE if content is None else tarfile.REGTYPE
-    member.mode = 0o755 if content is None else 0o644
-    for field, value in fields.items():
-        setattr(member, field, value)
-    member.size = len(content or b"")
-    return member, content or b""
-
-
 def link(name: str, target: str, kind: bytes = tarfile.SYMTYPE) -> tuple[tarfile.TarInfo, bytes]:
     return entry(name, b"", type=kind, linkname=target)
-
-
-def pack(*entries: tuple[tarfile.TarInfo, bytes]) -> bytes:
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as tar:
-        for member, content in entries:
-            tar.addfile(member, io.BytesIO(content))
-    return buffer.getvalue()
-
-
-def digest(archive: bytes) -> str:
-    return f"sha256:{hashlib.sha256(archive).hexdigest()}"
 
 
 def unpack(target: Path, *entries: tuple[tarfile.TarInfo, bytes], lower: tuple[Path, ...] = ()) -> Path:

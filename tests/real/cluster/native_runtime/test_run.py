@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.cluster.native_runtime.conftest import command
+from tests.support.cluster.native_runtime.fixtures import command
 
 
 def test_a_container_has_its_own_processes_files_and_names(run) -> None:

@@ -16,12 +16,12 @@ from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
 from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
-from tests.fast.cluster.security import test_cves_kubelet as fast_tests
-from tests.fast.cluster.security.test_cves_kubelet import SECRET
+from tests.support.cluster.security import cves_kubelet
+from tests.support.cluster.security.cves_kubelet import SECRET
 from tests.support.fakes.pod_machine import make_pod
 from tests.support.fakes.pod_volumes import make_volumes
 
-node = fast_tests.node
+node = cves_kubelet.node
 
 
 @pytest.fixture

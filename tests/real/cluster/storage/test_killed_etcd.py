@@ -10,7 +10,7 @@ from k8sfromscratch.core.protocols.etcd.types import RangeOp
 from k8sfromscratch.storage.interface import (
     Unavailable,
 )
-from tests.fast.cluster.storage.test_contract import put, served
+from tests.support.cluster.storage.contract import put, served
 from tests.support.programs.ports import free_port
 
 

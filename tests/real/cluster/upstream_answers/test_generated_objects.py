@@ -7,35 +7,26 @@ client has read changes nothing.
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Any
 
 import orjson
 import pytest
 
-from k8sfromscratch.api.encoding.protobuf_encode import encode
-from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import RESOURCES
-from k8sfromscratch.api.schema import decode as schema
 from k8sfromscratch.api.schema.data import load_disabled_fields
 from k8sfromscratch.api.schema.decode import field_schema
-from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.http.messages import Request, Response
-from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.components.apiserver.embedded import embedded
-from k8sfromscratch.components.apiserver.server import ApiServer
-from k8sfromscratch.components.apiserver.store import keys
-from k8sfromscratch.components.etcd.in_process.local import LocalStorage
-from k8sfromscratch.core.identity.access import UserInfo
-from k8sfromscratch.core.protocols.etcd.types import DeleteOp
-from tests.support.faults.virtual import run_virtual
+from tests.support.cluster.upstream_answers.generated_objects import (
+    Api,
+    RejectedError,
+    play,
+)
 from tests.support.recorded import generated
 from tests.support.recorded.deviations import Deviations
 from tests.support.recorded.generated import (
     Generated,
-    all_objects,
     load_objects,
     load_seeds,
     path_of,
@@ -45,7 +36,6 @@ from tests.support.recorded.generated import (
 from tests.support.recorded.object_generator import fields_below, fields_in
 
 OBJECTS_MIN = 1000
-ADMIN = UserInfo("admin", ("system:masters", "system:authenticated"), "admin")
 NEVER_STORED = {
     "ObjectMeta": {"deletionGracePeriodSeconds", "deletionTimestamp", "managedFields", "selfLink"},  # set by the server
     "CertificateSigningRequestSpec": {"extra"},  # set by the server
@@ -68,7 +58,6 @@ KINDS_NOT_STORED = {
     "SelfSubjectRulesReview", "SubjectAccessReview", "TokenReview",
 }  # fmt: skip
 
-_KEY = pki.make_key()
 _DEVIATIONS = Deviations.load(generated.RECORDED / "object_deviations.yaml")
 _MASKS = (
     (re.compile(r"\bkube-api-access-\w{5}\b"), "kube-api-access-*"),
@@ -99,60 +88,6 @@ def comparable(value: Any, sent: str, key: str = "") -> Any:
         case int() if key == "nodePort" and str(value) not in sent:
             return "<node port>"
     return value
-
-
-def with_text_amounts(obj: Object) -> Object:
-    """JSON can contain a quantity as a number, protobuf cannot."""
-    return schema.check((obj["apiVersion"], obj["kind"]), obj)[0]
-
-
-class RejectedError(Exception):
-    """The apiserver rejects an object that upstream accepts. The arguments are the status and the body of the answer."""
-
-
-class Api:
-    """Our apiserver with the objects that existed when upstream's answers were recorded."""
-
-    def __init__(self, server: ApiServer, storage: LocalStorage) -> None:
-        self._server, self._storage = server, storage
-
-    async def send(
-        self, method: str, path: str, obj: Object | None = None, *, is_protobuf: bool = False, **query: str
-    ) -> Object:
-        headers = {"content-type": MEDIA_TYPE if is_protobuf else "application/json", "user-agent": "recorder"}
-        body = b"" if obj is None else encode(with_text_amounts(obj)) if is_protobuf else orjson.dumps(obj)
-        response = await self._server.handle(
-            Request(method, path, {name: [value] for name, value in query.items()}, headers, body, direct_user=ADMIN)
-        )
-        assert isinstance(response, Response) and isinstance(response.body, bytes)
-        if response.status not in (200, 201):
-            raise RejectedError(response.status, response.body)
-        found: Object = orjson.loads(response.body)
-        return found
-
-    async def remove(self, kind: str, obj: Object) -> None:
-        """Deletes the object from the store, without its grace period and finalizers."""
-        metadata = obj["metadata"]
-        key = keys.object_key(metadata["name"], metadata.get("namespace"))
-        path = f"{keys.directory(resource_of(kind), built_in=True)}/{key}"
-        await self._storage.txn([], [DeleteOp(keys.ROOT + path.encode())])
-
-
-def play(test: Callable[[Api], Awaitable[None]]) -> None:
-    async def main(env: Env) -> None:
-        storage = LocalStorage.memory(env)
-        server = embedded(storage, env, signing_key=_KEY)
-        await server.start()
-        api = Api(server, storage)
-        try:
-            for kind, obj in all_objects(load_seeds().prepared):
-                await api.send("POST", path_of(kind), obj)
-            await test(api)
-        finally:
-            await server.stop()
-            await storage.close()
-
-    run_virtual(main)
 
 
 @cache

@@ -4,7 +4,7 @@ import itertools
 import subprocess
 from collections.abc import Callable
 
-from tests.fast.provisioner.artifacts.test_debian import ASCENDING
+from tests.support.provisioner.artifacts.debian import ASCENDING
 
 
 def test_dpkg_has_the_same_order(needs: Callable[..., None]) -> None:

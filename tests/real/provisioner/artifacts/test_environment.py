@@ -5,8 +5,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning.artifacts.project import Project
-from tests.fast.provisioner.artifacts.test_environment import cache as cache
-from tests.fast.provisioner.artifacts.test_environment import ensure, use_cache
+from tests.support.provisioner.artifacts.environment import ensure, use_cache
 
 
 def test_builds_in_two_directories_have_the_same_bytes(cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,5 +1,5 @@
 """The fixtures of the same folder in tests/fast."""
 
-from tests.fast.provisioner.backups.conftest import source
+from tests.support.provisioner.backups.fixtures import source
 
 __all__ = ["source"]

@@ -7,8 +7,8 @@ from pathlib import Path
 from k8sfromscratch.components.backup import archive, etcd_tool
 from k8sfromscratch.components.etcd.restore import main as restore_snapshot
 from k8sfromscratch.provisioning.backups.opening import open_backup
-from tests.fast.provisioner.backups.conftest import Source
 from tests.support.programs.etcd_process import EtcdProcess
+from tests.support.provisioner.backups.fixtures import Source
 
 
 def test_the_programs_age_and_tar_open_a_backup(source: Source, needs: Callable[..., None]) -> None:

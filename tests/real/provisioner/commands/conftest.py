@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fast.provisioner.commands.conftest import User
+from tests.support.provisioner.commands.fixtures import User
 
 
 class ShellUser(User):

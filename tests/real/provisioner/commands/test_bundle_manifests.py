@@ -15,9 +15,9 @@ from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.manifests import downloads
 from k8sfromscratch.provisioning.manifests.objects import read_source, run_program
 from k8sfromscratch.provisioning.model.sections.manifests import Source
-from tests.fast.provisioner.commands.test_bundle_manifests import write
-from tests.real.provisioner.manifests.test_user_manifests import DEFINITION
 from tests.support.programs.chart_repository import VERSIONS, serve_charts
+from tests.support.provisioner.commands.bundle_manifests import write
+from tests.support.provisioner.manifests.user_manifests import DEFINITION
 from tests.support.runtimes.busybox_image import make_busybox_layer
 from tests.support.runtimes.image_registry import serve_image_in_thread
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import yaml
 
 from k8sfromscratch import Cluster
-from tests.fast.provisioner.commands.conftest import User
+from tests.support.provisioner.commands.fixtures import User
 
 FILE = "{name: mine, provider: ssh, masters: [{name: master-1, address: 192.0.2.1}]}"
 

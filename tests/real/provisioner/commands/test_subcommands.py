@@ -6,8 +6,8 @@ import sys
 
 import yaml
 
-from tests.fast.provisioner.commands.conftest import User
-from tests.fast.provisioner.commands.test_subcommands import OTHER, OWN, pretend_applied
+from tests.support.provisioner.commands.fixtures import User
+from tests.support.provisioner.commands.subcommands import OTHER, OWN, pretend_applied
 
 
 def test_a_merged_context_leaves_the_others_and_ends_with_the_cluster(user: User, needs) -> None:

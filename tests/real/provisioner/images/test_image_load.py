@@ -17,11 +17,11 @@ from k8sfromscratch.provisioning.commands.images import commands as image_comman
 from k8sfromscratch.provisioning.commands.images.targets import NATIVE, MachineTarget, find_targets
 from k8sfromscratch.provisioning.images.transfer import list_images, send_images
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
-from tests.fast.provisioner.images import test_image_load as fast_tests
-from tests.fast.provisioner.images.test_image_load import APP
+from tests.support.provisioner.images import image_load
+from tests.support.provisioner.images.image_load import APP
 from tests.support.runtimes.private_containerd import PROGRAMS, PrivateContainerd
 
-make_archive = fast_tests.make_archive
+make_archive = image_load.make_archive
 
 
 @pytest.fixture(scope="module")

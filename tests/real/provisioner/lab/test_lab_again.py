@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.real.provisioner.lab.conftest import Lab
+from tests.support.provisioner.lab.fixtures import Lab
 
 
 def pyinfra(lab: Lab, *words: str) -> str:

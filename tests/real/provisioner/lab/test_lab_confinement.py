@@ -2,7 +2,7 @@
 
 import re
 
-from tests.real.provisioner.lab.conftest import Lab
+from tests.support.provisioner.lab.fixtures import Lab
 
 RENEWAL = "renew-certificates.service"
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab
+from tests.support.provisioner.lab.fixtures import Lab
 
 
 def test_no_credentials_on_a_worker_can_change_another_node(lab: Lab, tmp_path: Path) -> None:

@@ -15,10 +15,10 @@ from k8sfromscratch import __version__
 from k8sfromscratch.machine_tool.layout import RUNTIME
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import web
-from tests.search.provisioner.clusters.conftest import run
-from tests.search.provisioner.clusters.versions import NEXT, using_version
+from tests.support.provisioner.clusters.fixtures import run
+from tests.support.provisioner.clusters.versions import NEXT, using_version
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import web
 
 VERSION = "/opt/k8sfromscratch/bin/python -c 'import k8sfromscratch as k; print(k.__version__)'"
 

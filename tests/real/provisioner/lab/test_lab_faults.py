@@ -1,7 +1,6 @@
 """Every component can fail at any moment and recovers: killed services, and a machine without power."""
 
 import json
-import subprocess
 import time
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
@@ -9,8 +8,9 @@ from ipaddress import ip_address, ip_network
 import pytest
 
 from k8sfromscratch.provisioning.providers.loader import load_spec
-from tests.real.provisioner.lab.conftest import Lab, Namespace, in_url
-from tests.real.provisioner.lab.workloads import PORT, service, web
+from tests.support.provisioner.lab.faults import apiserver_is_ready
+from tests.support.provisioner.lab.fixtures import Lab, Namespace, in_url
+from tests.support.provisioner.lab.workloads import PORT, service, web
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 DOCKER = ("docker", "cri-dockerd") if load_spec().runtime == "docker" else ()
@@ -35,14 +35,6 @@ def kill(lab: Lab, machine: str, unit: str) -> None:
         machine,
         f"old={main_pid} && [ $old -gt 0 ] && kill -KILL $old && timeout {50 * lab.timeout_factor} sh -c '{another}'",
     )
-
-
-def apiserver_is_ready(lab: Lab) -> None:
-    """Reads /readyz until it succeeds, because `kubectl wait` cannot wait for it."""
-    program, limit_s = " ".join(lab._kubectl), 60 * lab.timeout_factor
-    asked = f"until {program} get --raw /readyz; do sleep 0.2; done"
-    done = subprocess.run(["timeout", str(limit_s), "sh", "-c", asked], capture_output=True, check=False)
-    assert done.returncode == 0, f"the apiserver is not ready {limit_s} s after the kill"
 
 
 @pytest.mark.parametrize("unit", CONTROL_PLANE)

@@ -4,8 +4,8 @@ import re
 import subprocess
 import sys
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import idle
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import idle
 
 COUNT = (
     "i=$(cat /data/last 2>/dev/null || echo 0); while :; do i=$((i+1)); echo $i; echo $i > /data/next;"

@@ -4,9 +4,9 @@ import shlex
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import service, web
 from tests.support.checks.metric_series import Problems, check_series
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import service, web
 
 MASTERS = {
     "kube-apiserver": "https://127.0.0.1:6443/metrics",

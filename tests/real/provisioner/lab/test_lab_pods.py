@@ -9,9 +9,9 @@ from pathlib import Path
 from shlex import quote
 
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import IMAGE, idle
 from tests.support.greeting_server import GREETING, greeting_server
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import IMAGE, idle
 
 DEBUG = (f"--image={IMAGE}", "--image-pull-policy=IfNotPresent", "--attach=false")
 

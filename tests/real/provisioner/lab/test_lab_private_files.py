@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab
-from tests.real.provisioner.lab.guarded import run_python
+from tests.support.provisioner.lab.fixtures import Lab
+from tests.support.provisioner.lab.guarded import run_python
 
 SECRETS = "-e '^-----BEGIN .*PRIVATE KEY' -e 'client-key-data: [A-Za-z0-9]' -e '^ *secret: .*=$' -e '^eyJ.*[.]eyJ'"
 AS_NOBODY = "setpriv --reuid=65534 --regid=65534 --clear-groups"

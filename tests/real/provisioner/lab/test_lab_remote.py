@@ -12,8 +12,8 @@ from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.roles.runtime import render_base_spec
-from tests.real.provisioner.lab.conftest import Lab
 from tests.support.fake_machines.contract import Machines, RemoteContract
+from tests.support.provisioner.lab.fixtures import Lab
 
 
 @pytest.fixture(scope="module")

@@ -6,8 +6,8 @@ from collections import Counter
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import idle, web
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import idle, web
 
 
 @pytest.fixture

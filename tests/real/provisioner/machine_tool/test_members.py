@@ -9,9 +9,8 @@ import pytest
 from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.provisioning.model.decisions.membership import plan_members
 from k8sfromscratch.provisioning.model.decisions.topology import Action, Refused, Role
-from tests.fast.provisioner.machine_tool.test_members import NETWORK, Processes
-from tests.fast.provisioner.machine_tool.test_members import masters as masters
 from tests.support.programs.etcd_cluster import until
+from tests.support.provisioner.machine_tool.members import NETWORK, Processes
 
 JOIN = ["add", "remove", "add", "start", "promote"]
 """The first learner never starts, because its run is killed. The next run removes it."""

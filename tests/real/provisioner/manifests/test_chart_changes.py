@@ -7,9 +7,9 @@ import pytest
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.manifests.objects import run_program
-from tests.real.provisioner.manifests.test_manifest_data import UPGRADE, define, helm, write_definitions
-from tests.real.provisioner.manifests.test_user_manifests import PODS, Site, build, site
 from tests.support.checks.error_codes import naming
+from tests.support.provisioner.manifests.manifest_data import UPGRADE, define, helm, write_definitions
+from tests.support.provisioner.manifests.user_manifests import PODS, Site, build, site
 
 __all__ = ["helm", "site"]
 

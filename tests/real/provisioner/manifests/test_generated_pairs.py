@@ -12,10 +12,10 @@ from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.provisioning.manifests.objects import RELEASE, Reference, refer_to
 from k8sfromscratch.provisioning.manifests.releases import KEEP
 from k8sfromscratch.provisioning.manifests.steps import Change, Manifests
-from tests.real.provisioner.manifests.test_manifest_data import use_helm
 from tests.support.effort import choose
 from tests.support.manifest_pairs import BUILDERS, NAMESPACES, write_version
 from tests.support.programs.clients import HELM_PACKAGES
+from tests.support.provisioner.manifests.manifest_data import use_helm
 from tests.support.seeds import list_seeds
 
 COUNTERS = ("deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation")

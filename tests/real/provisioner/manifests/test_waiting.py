@@ -8,8 +8,7 @@ from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.manifests.steps import Manifests
 from k8sfromscratch.provisioning.manifests.updates import wait_until
-from tests.real.provisioner.manifests.test_user_manifests import CLAIM, PODS, SPACE, Site, build
-from tests.real.provisioner.manifests.test_user_manifests import site as site
+from tests.support.provisioner.manifests.user_manifests import CLAIM, PODS, SPACE, Site, build
 
 LATE = build(
     "StorageClass", "late", "storage.k8s.io/v1", provisioner="a.org/b", volumeBindingMode="WaitForFirstConsumer"

@@ -8,8 +8,8 @@ from k8sfromscratch.provisioning.connections.machine_facts import parse_facts
 from k8sfromscratch.provisioning.connections.proc_net import PRINT_TABLES
 from k8sfromscratch.provisioning.connections.shell import build_script
 from k8sfromscratch.provisioning.system import MODULES
-from tests.fast.provisioner.preflight.test_requirements import NOW_S
 from tests.support.deploys.local_shell import connect_locally
+from tests.support.provisioner.preflight.requirements import NOW_S
 
 NETWORK = """
 ip link set lo up

@@ -1,5 +1,5 @@
 """The fixtures of the same folder in tests/fast."""
 
-from tests.fast.provisioner.providers.conftest import state_directory
+from tests.support.provisioner.providers.fixtures import state_directory
 
 __all__ = ["state_directory"]

@@ -10,8 +10,8 @@ import pytest
 
 from k8sfromscratch.provisioning.codes import Code, find_codes
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.fast.provisioner.runner.test_run import deploy
 from tests.support.programs.etcd_cluster import until
+from tests.support.provisioner.runner.run import deploy
 
 
 def test_an_unreachable_host_is_reported(tmp_path: Path) -> None:

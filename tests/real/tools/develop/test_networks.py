@@ -11,11 +11,11 @@ import uvloop
 from k8sfromscratch.tools.develop.container import Container
 from k8sfromscratch.tools.develop.private_network import Unavailable, start_in_private_network
 from k8sfromscratch.tools.develop.proxy import start_with_proxy
-from tests.fast.tools.develop import test_networks as fast_tests
-from tests.fast.tools.develop.local_agent import LocalAgent, run_agent, wait_until
-from tests.fast.tools.develop.test_networks import join_cluster
+from tests.support.tools.develop import networks
+from tests.support.tools.develop.local_agent import LocalAgent, run_agent, wait_until
+from tests.support.tools.develop.networks import join_cluster
 
-no_proxies = fast_tests.no_proxies
+no_proxies = networks.no_proxies
 
 CONTAINER = Container(
     {"COLOR": "blue"},

@@ -1,5 +1,5 @@
 """The fixtures of the same folder in tests/fast."""
 
-from tests.fast.tools.inspection.conftest import cluster
+from tests.support.tools.inspection.fixtures import cluster
 
 __all__ = ["cluster"]

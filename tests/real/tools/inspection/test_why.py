@@ -5,10 +5,10 @@ tests/real/cluster/kubectl/containers/test_why_containers.py, with real containe
 """
 
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.fast.tools.inspection import test_why as fast_tests
-from tests.fast.tools.inspection.test_why import CONTAINER, Capture, make_why, pod
+from tests.support.tools.inspection import why as why_helpers
+from tests.support.tools.inspection.why import CONTAINER, Capture, make_why, pod
 
-own_cluster = fast_tests.own_cluster
+own_cluster = why_helpers.own_cluster
 
 
 def test_a_lost_node_explains_its_pods(own_cluster: BlockingCluster, capsys: Capture) -> None:

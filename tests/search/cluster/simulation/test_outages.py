@@ -25,8 +25,8 @@ from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_no
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.identity.access import LOOPBACK
 from k8sfromscratch.core.plan import Plan
-from tests.fast.cluster.components.controller_manager.conftest import CONTROLLER_MANAGER, controller, workload
-from tests.fast.cluster.components.controller_manager.test_runner import build_runner
+from tests.support.cluster.controller_manager.fixtures import CONTROLLER_MANAGER, controller, workload
+from tests.support.cluster.controller_manager.runner import build_runner
 from tests.support.faults.faulty_transport import Fault, FaultyTransport
 from tests.support.faults.virtual import VirtualLoop, run_virtual
 

@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.search.provisioner.clusters.conftest import Cluster
+from tests.support.provisioner.clusters.fixtures import Cluster
 
 Observation = dict[tuple[str, str, str], str]
 """(machine, kind, subject) → a value that changes if the subject is written again or restarted."""

@@ -15,7 +15,7 @@ import pytest
 from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.artifacts.environment import list_machine_trees
 from k8sfromscratch.provisioning.artifacts.images import Image
-from tests.search.provisioner.clusters.conftest import run
+from tests.support.provisioner.clusters.fixtures import run
 
 QEMU = "qemu-aarch64-static"
 CONTROL_PLANE = """

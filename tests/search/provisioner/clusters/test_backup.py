@@ -6,25 +6,27 @@ The steps depend on each other, so they are parts of one test. It ends on other 
 import base64
 import copy
 import json
-import os
 import re
-import subprocess
 import sys
 import tarfile
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 
 import yaml
 
 from k8sfromscratch.provisioning.backups.decisions.restore import STEPS
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, Machines, run
-from tests.search.provisioner.clusters.guides import Guide
-from tests.support.programs import conda
-from tests.support.programs.ports import free_port
+from tests.support.provisioner.clusters.backup import (
+    PASSWORD,
+    S3_SECRET,
+    refuse,
+    serve_bucket,
+    start_pod,
+    write_inventory,
+)
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, Machines, run
+from tests.support.provisioner.clusters.guides import Guide
 
-PASSWORD, S3_SECRET = "p4ss/of the+database", "the-secret-of-the-bucket"
 RESTORE = ("restore", "first.age", "--identity=backup.key", "--yes")
 LEAK = "/etc/systemd/system/kfs-leak.service"
 LEAKING_UNIT = """
@@ -51,20 +53,6 @@ tasks.restore(file="first.age", identity="backup.key")
 """
 
 
-def start_pod(cluster: Cluster, name: str, seconds: int, node: str = "worker-1", **container: object) -> None:
-    """The number of seconds identifies the pod's process."""
-    container |= {
-        "name": "main",
-        "image": cluster.busybox,
-        "imagePullPolicy": "Never",
-        "command": ["sleep", str(seconds)],
-    }
-    spec = {"containers": [container], "nodeSelector": {"kubernetes.io/hostname": node}}
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}}
-    cluster.kubectl("create", "-f-", stdin=json.dumps(pod | {"spec": spec | {"terminationGracePeriodSeconds": 1}}))
-    cluster.kubectl("wait", f"pod/{name}", "--for=jsonpath={.status.phase}=Running", "--timeout=300s")
-
-
 def find_process(cluster: Cluster, seconds: int) -> str:
     return cluster.ssh("worker-1", f"pgrep -fx 'sleep {seconds}' || true")
 
@@ -73,49 +61,12 @@ def read_password(cluster: Cluster) -> str:
     return base64.b64decode(cluster.get("secret", "db")["data"]["password"]).decode()
 
 
-def refuse(cluster: Cluster, *words: str) -> str:
-    done = cluster.kfs(*words, status=1)
-    return " ".join((done.stdout + done.stderr).split())
-
-
-def write_inventory(cluster: Cluster, machines: Machines) -> None:
-    """Writes a plain inventory of the same machines, with the same keys."""
-    data = {
-        "ssh_user": "root",
-        "ssh_key": str(machines.key),
-        "ssh_known_hosts_file": str(machines.known_hosts),
-        "cluster_name": cluster.name,
-        "backups": cluster.values.get("backups"),
-    }
-    groups = {group: [(each["address"], data) for each in cluster.values[group]] for group in ("masters", "workers")}
-    cluster.file.with_name("inventory.py").write_text(
-        "".join(f"{name} = {hosts!r}\n" for name, hosts in groups.items())
-    )
-
-
 def on_another_computer(cluster: Cluster, state: Path) -> Cluster:
     other = copy.copy(cluster)
     other.environment = cluster.environment | {"KFS_STATE_DIR": str(state)}
     other.directory = state / "clusters" / cluster.name
     other.kubeconfig = other.directory / "admin.kubeconfig"
     return other
-
-
-@contextmanager
-def serve_bucket(address: str, folder: Path) -> Iterator[str]:
-    """Runs MinIO with the bucket `backups`, and yields its URL. Debian has no server for S3, but conda-forge has."""
-    program = conda.install("minio", "minio-server") / "minio"
-    (folder / "backups").mkdir(parents=True)
-    variables = {"MINIO_ROOT_USER": "cluster", "MINIO_ROOT_PASSWORD": S3_SECRET, "MINIO_BROWSER": "off"}
-    endpoint = f"{address}:{free_port()}"
-    command = [program, "server", f"--address={endpoint}", f"--certs-dir={folder}.certs", folder]
-    with subprocess.Popen(command, env=os.environ | variables | {"MINIO_UPDATE": "off"}) as server:
-        try:
-            words = ["--retry", "120", "--retry-delay", "1", "--retry-all-errors"]
-            run(["curl", "-sf", "--noproxy", "*", *words, f"http://{endpoint}/minio/health/cluster"])
-            yield f"http://{endpoint}"
-        finally:
-            server.terminate()
 
 
 def schedule_backups(cluster: Cluster, guide: Guide, machines: Machines, tmp_path: Path) -> None:

@@ -11,8 +11,8 @@ from k8sfromscratch.components.backup.archive import BackupError
 from k8sfromscratch.provisioning.backups.opening import open_backup
 from k8sfromscratch.provisioning.backups.stored import list_bucket, report_stored
 from k8sfromscratch.provisioning.model.sections.storage import Backups
-from tests.fast.provisioner.backups.conftest import Source, source
-from tests.search.provisioner.clusters.test_backup import S3_SECRET, serve_bucket
+from tests.support.provisioner.backups.fixtures import Source, source
+from tests.support.provisioner.clusters.backup import S3_SECRET, serve_bucket
 
 __all__ = ["source"]
 

@@ -17,10 +17,10 @@ import pytest
 from k8sfromscratch.machine_tool.layout import CTR
 from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
-from tests.search.provisioner.clusters.pods import run_pod
 from tests.support.programs import clients
 from tests.support.programs.chart_repository import VERSIONS, serve_charts
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.clusters.pods import run_pod
 from tests.support.runtimes.image_registry import serve_image_in_thread
 
 PAGE = ROOT / "docs/howto/clusters/no_internet.md"

@@ -5,33 +5,19 @@ import shutil
 import socket
 import urllib.request
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
 
-from k8sfromscratch.linux.network_namespaces import entered
 from k8sfromscratch.provisioning.artifacts import mirror
 from k8sfromscratch.provisioning.paths import CACHE_DIR
-from tests.real.provisioner.lab.workloads import service, web
-from tests.search.provisioner.clusters import prepared
-from tests.search.provisioner.clusters.conftest import NETWORK, Cluster, Clusters, run
 from tests.support.docker_host import DockerHost
-
-NUMBER = NETWORK.network_address.packed[1]
-HOST_PORT, NODE_PORT = 18080, 30080
-
-
-@contextmanager
-def use_host(host: DockerHost) -> Iterator[None]:
-    """Moves this thread, and thus the programs that it starts, to the host."""
-    try:
-        host.start()
-        with host.unrouted(str(NETWORK.supernet(new_prefix=16))), entered(str(host.namespace)):
-            yield
-    finally:
-        host.stop()
+from tests.support.provisioner.clusters import prepared
+from tests.support.provisioner.clusters.docker import HOST_PORT, NODE_PORT, NUMBER, use_host
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.lab.workloads import service, web
 
 
 @pytest.fixture(scope="module", autouse=True)

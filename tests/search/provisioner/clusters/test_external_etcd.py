@@ -9,10 +9,10 @@ from pathlib import Path
 
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.guides import Guide
-from tests.search.provisioner.clusters.test_backup import refuse, start_pod
 from tests.support.programs.ports import free_port
+from tests.support.provisioner.clusters.backup import refuse, start_pod
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
+from tests.support.provisioner.clusters.guides import Guide
 
 
 class Upstream:

@@ -13,12 +13,12 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
-from tests.real.docs.pages import Reader, blocks_of, follow
-from tests.search.provisioner.clusters.conftest import DIRECTORY, IS_KEPT, NETWORK, Clusters, Machines, run
-from tests.search.provisioner.clusters.machine_state import compare, read_state
 from tests.support.clean_root import ENTER, PATH, copy_download_settings, make_clean_root
 from tests.support.docker_host import DockerHost
+from tests.support.docs_pages import Reader, blocks_of, follow
 from tests.support.programs import clients
+from tests.support.provisioner.clusters.fixtures import DIRECTORY, IS_KEPT, NETWORK, Clusters, Machines, run
+from tests.support.provisioner.clusters.machine_state import compare, read_state
 
 TUTORIAL = ROOT / "docs" / "tutorials" / "three_machines.md"
 USER_ID, HOME = 4321, Path("/srv/reader")

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.pods import run_pod, start_pod
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
+from tests.support.provisioner.clusters.pods import run_pod, start_pod
 
 VARIANTS = yaml.safe_load(Path(__file__).with_name("machine_variants.yaml").read_text())
 USER = """

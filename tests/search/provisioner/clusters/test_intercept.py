@@ -18,10 +18,10 @@ import pytest
 import yaml
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.real.docs.pages import blocks_of, missing_line
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.docs_pages import blocks_of, missing_line
 from tests.support.programs import clients
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.clusters.waiting import wait_until
 
 EXAMPLE = ROOT / "examples" / "local_development"
 GUIDE = list(blocks_of((ROOT / "docs/howto/workloads/local_development.md").read_text()))

@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
-from tests.search.provisioner.clusters.load import under_load
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.clusters.load import under_load
+from tests.support.provisioner.clusters.waiting import wait_until
 
 MASTERS = [f"master-{number + 1}" for number in range(int(os.environ.get("LAB_MASTERS", "3")))]
 UNITS = "etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy flanneld"

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable
 
 from k8sfromscratch.provisioning.providers.nspawn import cgroups
-from tests.search.provisioner.clusters.conftest import TIMEOUT_S, Cluster, Clusters, run
+from tests.support.provisioner.clusters.fixtures import TIMEOUT_S, Cluster, Clusters, run
 
 POLL_S = 0.005
 

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from k8sfromscratch.provisioning.providers.nspawn import cgroups
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
 
 
 @pytest.fixture(scope="module")

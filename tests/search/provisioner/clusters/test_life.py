@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.search.provisioner.clusters.conftest import Clusters
-from tests.search.provisioner.clusters.load import Load, under_load
-from tests.search.provisioner.clusters.versions import BROKEN_KUBELET, NEXT, create_with_last_release, using_version
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.provisioner.clusters.load import Load, under_load
+from tests.support.provisioner.clusters.versions import BROKEN_KUBELET, NEXT, create_with_last_release, using_version
+from tests.support.provisioner.clusters.waiting import wait_until
 
 PLANNED_GAP_S = 2
 """With three masters, the API is never away for longer during a planned step. This needs an idle host."""

@@ -2,8 +2,8 @@
 
 import shutil
 
-from tests.search.provisioner.clusters.conftest import Clusters
-from tests.search.provisioner.clusters.machine_state import compare, read_state
+from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.provisioner.clusters.machine_state import compare, read_state
 
 POD = """
 apiVersion: v1

@@ -9,8 +9,8 @@ import pytest
 
 from k8sfromscratch.provisioning.artifacts import build as artifacts
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.search.provisioner.clusters.conftest import Clusters, build_environment, run
 from tests.support.programs import clients
+from tests.support.provisioner.clusters.fixtures import Clusters, build_environment, run
 
 EXAMPLE = ROOT / "examples" / "own_deploy"
 PROTECT_CACHE = """

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
 from tests.search.provisioner.clusters.observing import list_changes, observe
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
 
 Step = Callable[[Cluster], object]
 UNITS = "/etc/systemd/system"

@@ -6,18 +6,14 @@ from pathlib import Path
 
 from k8sfromscratch.machine_tool.layout import PYTHON
 from k8sfromscratch.provisioning.artifacts.wheelhouse import LOCK
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.test_upgrade import read_dns_image
-from tests.search.provisioner.clusters.versions import using_version
+from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.provisioner.clusters.releases import MACHINES, run_on_all
+from tests.support.provisioner.clusters.upgrade import read_dns_image
+from tests.support.provisioner.clusters.versions import using_version
 
-MACHINES = ("master-1", "worker-1")
 STARTED = "systemctl show --property=InvocationID kubelet"
 IDNA = f"{PYTHON} -c 'import idna; print(idna.__version__)'"
 OTHER_IDNA, OTHER_HASH = "3.10", "946d195a0d259cbba61165e88e65941f16e9b36ea6ddb97f00452bae8b1287d3"
-
-
-def run_on_all(cluster: Cluster, command: str) -> set[str]:
-    return {cluster.ssh(machine, command).strip() for machine in MACHINES}
 
 
 def test_a_changed_pin_shows_in_the_plan_and_reaches_the_nodes(clusters: Clusters, tmp_path: Path) -> None:

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from tests.search.provisioner.clusters import prepared
-from tests.search.provisioner.clusters.conftest import Clusters
+from tests.support.provisioner.clusters import prepared
+from tests.support.provisioner.clusters.fixtures import Clusters
 
 
 def test_a_stateful_sets_data_is_restored_three_times(clusters: Clusters, tmp_path: Path) -> None:

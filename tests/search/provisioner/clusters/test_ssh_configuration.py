@@ -15,7 +15,7 @@ import pytest
 from pyinfra.api import Config, Host, Inventory, State, StringCommand
 from pyinfra.api.exceptions import ConnectError
 
-from tests.search.provisioner.clusters.conftest import Clusters, Machines
+from tests.support.provisioner.clusters.fixtures import Clusters, Machines
 
 
 @pytest.fixture(scope="module")

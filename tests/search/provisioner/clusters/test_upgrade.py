@@ -13,19 +13,17 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch import __version__
-from tests.real.provisioner.lab.workloads import IMAGE
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.load import Load, under_load
-from tests.search.provisioner.clusters.versions import BROKEN_DNS, BROKEN_KUBELET, NEXT, using_version
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.clusters.fixtures import Cluster
+from tests.support.provisioner.clusters.load import Load, under_load
+from tests.support.provisioner.clusters.upgrade import VERSION, cluster, list_pods, read_dns_image
+from tests.support.provisioner.clusters.versions import BROKEN_DNS, BROKEN_KUBELET, NEXT, using_version
+from tests.support.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.lab.workloads import IMAGE
+
+__all__ = ["cluster"]
+
 
 MACHINES = ("master-1", "master-2", "master-3", "worker-1", "worker-2")
-VERSION = "/opt/k8sfromscratch/bin/python -c 'import k8sfromscratch as k; print(k.__version__)'"
-
-
-@pytest.fixture(scope="module")
-def cluster(clusters: Clusters) -> Cluster:
-    return clusters.lab(masters=3, workers=2)
 
 
 @pytest.fixture
@@ -46,16 +44,6 @@ def read_start_s(cluster: Cluster, machine: str) -> float:
     """Returns when the kubelet has started. The machines share a clock."""
     shown = cluster.ssh(machine, "systemctl show --value --property=ExecMainStartTimestampMonotonic kubelet")
     return int(shown) / 1e6
-
-
-def list_pods(cluster: Cluster) -> set[tuple[str, int]]:
-    pods = cluster.get("pods", "--selector=app=web")["items"]
-    return {(pod["metadata"]["uid"], pod["status"]["containerStatuses"][0]["restartCount"]) for pod in pods}
-
-
-def read_dns_image(cluster: Cluster) -> str:
-    (deployment,) = cluster.get("deployments", "--namespace=kube-system", "--selector=k8s-app=kube-dns")["items"]
-    return deployment["spec"]["template"]["spec"]["containers"][0]["image"]
 
 
 def kill_after(cluster: Cluster, words: list[str], machine: str, version: str) -> None:

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.real.docs.pages import blocks_of
-from tests.real.provisioner.lab.conftest import Lab, lab
+from tests.support.docs_pages import blocks_of
 from tests.support.programs import clients
+from tests.support.provisioner.lab.fixtures import Lab, lab
 
 __all__ = ["lab"]
 

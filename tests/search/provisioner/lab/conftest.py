@@ -3,7 +3,7 @@
 import os
 
 from k8sfromscratch.provisioning.providers.loader import load_spec
-from tests.real.provisioner.lab.conftest import deleted_namespaces, lab, namespace
+from tests.support.provisioner.lab.fixtures import deleted_namespaces, lab, namespace
 
 __all__ = ["deleted_namespaces", "lab", "namespace"]
 

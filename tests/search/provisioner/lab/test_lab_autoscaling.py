@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import IMAGE, PORT, service, web
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import IMAGE, PORT, service, web
 
 REQUEST = "i=0; while [ $i -lt 20000 ]; do i=$((i+1)); done; printf 'Content-Type: text/plain\\r\\n\\r\\ndone\\n'"
 """A CGI program that needs some milliseconds of processor time."""

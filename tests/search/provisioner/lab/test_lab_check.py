@@ -12,7 +12,7 @@ import yaml
 
 from k8sfromscratch.machine_tool.pod_test_objects import LABEL
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.real.provisioner.lab.conftest import Lab
+from tests.support.provisioner.lab.fixtures import Lab
 
 FAULTS = yaml.safe_load(Path(__file__).with_name("check_faults.yaml").read_text())
 CHECK = [

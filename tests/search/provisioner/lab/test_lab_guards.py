@@ -13,8 +13,9 @@ import pytest
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.provisioning.model.fingerprints import IDENTITY
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
-from tests.real.provisioner.lab.conftest import Lab
-from tests.real.provisioner.lab.guarded import (
+from tests.support.programs.lab_commands import UP
+from tests.support.provisioner.lab.fixtures import Lab
+from tests.support.provisioner.lab.guarded import (
     UNREACHABLE,
     Checkout,
     Spare,
@@ -23,7 +24,6 @@ from tests.real.provisioner.lab.guarded import (
     run_python,
     start_spares,
 )
-from tests.support.programs.lab_commands import UP
 
 RESTORE_KEYS = "get the keys with `kfs cluster take-over`"
 

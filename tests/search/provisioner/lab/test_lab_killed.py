@@ -23,8 +23,8 @@ import pytest
 from k8sfromscratch.linux.cgroups import list_hierarchies
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.nspawn import cgroups
-from tests.conftest import skip_or_fail
 from tests.support.programs.lab_commands import DOWN, UP, build_lab_command
+from tests.support.requirements import skip_or_fail
 from tests.support.seeds import list_seeds
 
 SEEDS = int(os.environ.get("KFS_KILL_SEEDS", "3"))

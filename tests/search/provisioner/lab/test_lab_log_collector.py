@@ -8,8 +8,8 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
 from tests.support.programs.etcd_cluster import until
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
 
 COMMAND = "echo of the container; mkdir /logs/app; echo of the file > /logs/app/a.log; exec sleep 3600"
 

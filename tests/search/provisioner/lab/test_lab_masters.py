@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import idle, service, web
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import idle, service, web
 
 LEASES = ("kube-controller-manager", "kube-scheduler")
 

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
 from tests.support.programs.etcd_cluster import until
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
 
 ANNOTATIONS = {"prometheus.io/scrape": "true", "prometheus.io/port": "8080"}
 PAGE = "printf 'lab_test_value 42\\n' > /var/www/metrics; exec httpd -f -p 8080 -h /var/www"

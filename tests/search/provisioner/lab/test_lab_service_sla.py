@@ -3,8 +3,8 @@
 import time
 
 from k8sfromscratch.components.controller_manager.decisions.sla.decision import REQUESTS_MIN
-from tests.real.provisioner.lab.conftest import Namespace
-from tests.real.provisioner.lab.workloads import PORT, web
+from tests.support.provisioner.lab.fixtures import Namespace
+from tests.support.provisioner.lab.workloads import PORT, web
 
 FAILING = f"mkdir -p /tmp/www/cgi-bin && cd /tmp/www && touch index.html && exec httpd -f -p {PORT} -h /tmp/www"
 """The readiness probe requests `/` and succeeds, but the page that clients request is missing."""

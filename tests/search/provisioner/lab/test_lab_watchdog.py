@@ -3,8 +3,8 @@
 import pytest
 
 from k8sfromscratch.provisioning.operations.units import WATCHDOG_S
-from tests.real.provisioner.lab.conftest import Lab
-from tests.real.provisioner.lab.test_lab_faults import apiserver_is_ready
+from tests.support.provisioner.lab.faults import apiserver_is_ready
+from tests.support.provisioner.lab.fixtures import Lab
 
 
 def show(lab: Lab, machine: str, unit: str, name: str) -> str:

@@ -1,6 +1,6 @@
 """The simulation of changes of the masters, with 10,000 changes."""
 
-from tests.fast.provisioner.members.test_membership_simulation import OF_ETCD, simulate
+from tests.support.provisioner.members.membership_simulation import OF_ETCD, simulate
 
 
 def test_no_step_creates_a_second_cluster_or_loses_the_quorum() -> None:

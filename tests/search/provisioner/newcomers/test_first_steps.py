@@ -5,10 +5,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
-from tests.real.docs.pages import blocks_of, follow
-from tests.search.provisioner.clusters.test_docker import use_host
-from tests.search.provisioner.newcomers.conftest import Machine, create_machine
 from tests.support.docker_host import DockerHost
+from tests.support.docs_pages import blocks_of, follow
+from tests.support.provisioner.clusters.docker import use_host
+from tests.support.provisioner.newcomers.fixtures import Machine, create_machine
 
 FIRST_COMMAND = next(blocks_of((ROOT / "README.md").read_text())).text
 UBUNTU = "deb http://archive.ubuntu.com/ubuntu noble main"

@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.real.docs.pages import Reader, blocks_of, follow
-from tests.search.provisioner.newcomers.conftest import create_machine
+from tests.support.docs_pages import Reader, blocks_of, follow
+from tests.support.provisioner.newcomers.fixtures import create_machine
 
 GUIDES = ROOT / "docs/howto"
 TEST = "tests/search/provisioner/newcomers/test_guides.py"

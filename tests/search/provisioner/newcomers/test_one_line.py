@@ -11,7 +11,7 @@ import yaml
 
 from k8sfromscratch.provisioning.paths import ROOT
 from scripts import install_packages
-from tests.real.docs.pages import Reader, blocks_of
+from tests.support.docs_pages import Reader, blocks_of
 from tests.support.programs import clients
 
 ACTION = ".github/actions/cluster"

@@ -8,8 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
-from tests.search.provisioner.clusters.conftest import clusters as clusters
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
 
 pytestmark = pytest.mark.timeout(3600)
 

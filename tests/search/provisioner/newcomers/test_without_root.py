@@ -3,8 +3,8 @@
 import subprocess
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.real.docs.pages import blocks_of
-from tests.search.provisioner.newcomers.conftest import Machine
+from tests.support.docs_pages import blocks_of
+from tests.support.provisioner.newcomers.fixtures import Machine
 
 USER_ID = 1000
 PREPARE = f"useradd --uid {USER_ID} user && apt-get -qq update && apt-get -qq install --yes python3-venv"

@@ -1,5 +1,5 @@
 """The fixtures of the same folder in tests/fast."""
 
-from tests.fast.provisioner.on_fakes.conftest import _caches, empty, names, site, three
+from tests.support.provisioner.on_fakes.fixtures import _caches, empty, names, site, three
 
 __all__ = ["_caches", "empty", "names", "site", "three"]

@@ -10,9 +10,9 @@ import pytest
 from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
-from tests.fast.provisioner.on_fakes.test_applications import COMMANDS, Command, site
 from tests.support.fake_machines.interruptions import kill
 from tests.support.fake_machines.site import Site
+from tests.support.provisioner.on_fakes.applications import COMMANDS, Command, site
 
 __all__ = ["site"]
 

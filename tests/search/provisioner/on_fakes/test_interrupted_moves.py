@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.fast.provisioner.on_fakes.test_interrupted_moves import (
+from tests.support.fake_machines import interruptions
+from tests.support.provisioner.on_fakes.interrupted_moves import (
     site,
     test_a_copy_that_cannot_be_compared_needs_the_consent_of_the_user,
     test_a_pod_may_write_after_each_step_of_a_move,
@@ -10,7 +11,6 @@ from tests.fast.provisioner.on_fakes.test_interrupted_moves import (
     test_rows_that_follow_an_interrupted_move_survive,
     test_volumes_stay_together_if_their_node_returns_after_an_interrupted_move,
 )
-from tests.support.fake_machines import interruptions
 
 __all__ = [
     "site",

@@ -14,7 +14,9 @@ from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
-from tests.fast.provisioner.on_fakes.conftest import (
+from tests.support.fake_machines.interruptions import interrupt
+from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
+from tests.support.provisioner.on_fakes.fixtures import (
     ONE,
     THREE,
     back_up,
@@ -23,9 +25,7 @@ from tests.fast.provisioner.on_fakes.conftest import (
     rotate,
     use_external_etcd,
 )
-from tests.fast.provisioner.on_fakes.test_members import move, rename, replace_worker
-from tests.support.fake_machines.interruptions import interrupt
-from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
+from tests.support.provisioner.on_fakes.members import move, rename, replace_worker
 
 TWO = ("master-1", "master-2", "worker-1")
 

@@ -16,12 +16,12 @@ from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import check_types
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER
-from tests.fast.provisioner.on_fakes.conftest import back_up, build_restore, install
 from tests.support.fake_machines.invariants import LASTING_KEYS
 from tests.support.fake_machines.lies import Lie, list_lies
 from tests.support.fake_machines.remote import FakeRemote
 from tests.support.fake_machines.site import Site
 from tests.support.fake_machines.store import FakeNode
+from tests.support.provisioner.on_fakes.fixtures import back_up, build_restore, install
 
 LIAR = "worker-2"
 Command = Callable[[], None]

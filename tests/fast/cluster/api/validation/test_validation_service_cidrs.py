@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.api import registry as r
-from tests.fast.cluster.api.validation.test_validation_kinds import find_faults, find_update_faults
+from tests.support.cluster.api.validation_kinds import find_faults, find_update_faults
 
 PARENT = {"resource": "services", "namespace": "default", "name": "web"}
 

@@ -6,13 +6,7 @@ import pytest
 
 from k8sfromscratch.api import registry as r
 from k8sfromscratch.api.resource import Resource
-from tests.fast.cluster.api.validation.test_validation_kinds import (
-    NEVER,
-    SELECTOR,
-    TEMPLATE,
-    find_faults,
-    find_update_faults,
-)
+from tests.support.cluster.api.validation_kinds import NEVER, SELECTOR, TEMPLATE, find_faults, find_update_faults
 
 
 @pytest.mark.parametrize(

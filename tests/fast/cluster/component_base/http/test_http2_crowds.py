@@ -7,7 +7,7 @@ import pytest
 
 from k8sfromscratch.component_base.http import budget, http2_connection
 from k8sfromscratch.core.protocols.rpc import frames
-from tests.fast.cluster.component_base.http.test_http2_connection import LARGE, Site, play
+from tests.support.cluster.component_base.http2_connection import LARGE, Site, play
 
 
 def test_all_connections_share_the_limits_for_new_and_idle_responders(monkeypatch: pytest.MonkeyPatch) -> None:

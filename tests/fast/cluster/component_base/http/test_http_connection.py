@@ -4,7 +4,6 @@ import asyncio
 import logging
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import Any
 
 import orjson
 import pytest
@@ -15,54 +14,12 @@ from k8sfromscratch.component_base.http import head as http_head
 from k8sfromscratch.component_base.http.connection import PIPELINED_MAX, HttpConnection
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.shared import Shared
+from tests.support.cluster.component_base.http_connection import Wire, echo
 from tests.support.effort import choose
 
 BODY_MAX_BYTES = 1000
 TURNS = 200
 """Waits until everything that was sent has been answered."""
-
-
-class Wire(asyncio.Transport):
-    """Transport that records what a socket would send."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.sent = b""
-        self.closed = self.aborted = self.paused = False
-
-    def write(self, data: bytes | bytearray | memoryview) -> None:
-        self.sent += bytes(data)
-
-    def get_extra_info(self, name: str, default: Any = None) -> Any:
-        return ("192.0.2.1", 1) if name == "peername" else default
-
-    def pause_reading(self) -> None:
-        self.paused = True
-
-    def resume_reading(self) -> None:
-        self.paused = False
-
-    def can_write_eof(self) -> bool:
-        return True
-
-    def write_eof(self) -> None:
-        self.closed = True
-
-    def close(self) -> None:
-        self.closed = True
-
-    def abort(self) -> None:
-        self.aborted = True
-
-
-async def echo(request: Request) -> Response:
-    said = {
-        "method": request.method,
-        "path": request.path,
-        "query": request.query,
-        "body": (await request.read_body()).decode("latin-1"),
-    }
-    return Response(200, orjson.dumps(said))
 
 
 def exchanged(pieces: Sequence[bytes]) -> Wire:

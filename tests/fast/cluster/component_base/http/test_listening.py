@@ -15,7 +15,7 @@ import uvloop
 
 from k8sfromscratch.component_base.http import listening
 from k8sfromscratch.component_base.http.listening import bind, open_wildcard
-from k8sfromscratch.component_base.http.messages import Request, Response
+from tests.support.cluster.component_base.listening import _respond
 from tests.support.fakes.tls_server import tls_server
 
 
@@ -33,10 +33,6 @@ def test_the_error_names_the_address(kind: socket.SocketKind, protocol: str) -> 
         pytest.raises(OSError, match=f"listen {protocol} 203.0.113.1:53"),
     ):
         bind(other, "203.0.113.1", 53)
-
-
-async def _respond(request: Request) -> Response:
-    return Response(200)
 
 
 async def _wait_for_end(client: socket.socket) -> None:

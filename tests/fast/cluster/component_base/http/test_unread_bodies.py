@@ -8,7 +8,7 @@ import pytest
 from k8sfromscratch.component_base.http.connection import HttpConnection
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.shared import Shared
-from tests.fast.cluster.component_base.http.test_http_connection import Wire
+from tests.support.cluster.component_base.http_connection import Wire
 from tests.support.faults.virtual import run_virtual
 from tests.support.growth.cycles import find_cycles
 

@@ -7,7 +7,7 @@ import pytest
 
 from k8sfromscratch.component_base.http.connection import HttpConnection
 from k8sfromscratch.component_base.http.shared import BODY_READ_S, Shared
-from tests.fast.cluster.component_base.http.test_http_connection import Wire, echo
+from tests.support.cluster.component_base.http_connection import Wire, echo
 from tests.support.faults.virtual import run_virtual
 from tests.support.growth.cycles import find_cycles
 

@@ -22,24 +22,14 @@ from k8sfromscratch.components.apiserver.audit import record
 from k8sfromscratch.components.apiserver.audit.auditor import Auditor, auditor_from_flags
 from k8sfromscratch.components.apiserver.audit.decisions.event import list_source_ips
 from k8sfromscratch.components.apiserver.audit.log_file import MB, LogFile, surplus
-from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.requests import responses
 from k8sfromscratch.core.identity.access import UserInfo
-from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
+from tests.support.cluster.apiserver.audit import flags
+from tests.support.cluster.apiserver.fixtures import Api, ServeApi
 from tests.support.faults.virtual import run_virtual
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 ANN = UserInfo("ann", ("system:masters",), "7", {"reason": ("drill",)})
-
-
-def flags(directory: Path, *rules: dict[str, Any], **more: Any) -> ApiServerFlags:
-    policy = directory / "policy.yaml"
-    policy.write_text(yaml.safe_dump({"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": list(rules)}))
-    return ApiServerFlags(
-        etcd_servers=["http://localhost"],
-        audit_policy_file=str(policy),
-        **{"audit_log_path": str(directory / "audit.log"), **more},
-    )
 
 
 def events(directory: Path, **wanted: str) -> list[dict[str, Any]]:

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.core.identity.access import UserInfo
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
 from tests.support.characters import CHARACTERS
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi, ServeApi
 from tests.support.effort import choose
 from tests.support.faults.virtual import VirtualLoop, virtual_env
 

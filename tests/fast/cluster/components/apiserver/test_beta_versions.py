@@ -15,7 +15,7 @@ from k8sfromscratch.components.apiserver.identity.security_flags import from_fla
 from k8sfromscratch.components.apiserver.server import ApiServer, ApiServerOptions
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.core.identity.access import LOOPBACK
-from tests.fast.cluster.components.apiserver.conftest import Api
+from tests.support.cluster.apiserver.fixtures import Api
 from tests.support.faults.virtual import run_virtual
 
 GROUP = "/apis/resource.k8s.io"

@@ -10,8 +10,8 @@ import pytest
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.audit.auditor import auditor_from_flags
 from k8sfromscratch.core.protocols.etcd.types import RangeOp, prefix_end
-from tests.fast.cluster.components.apiserver.conftest import ServeApi
-from tests.fast.cluster.components.apiserver.test_audit import flags
+from tests.support.cluster.apiserver.audit import flags
+from tests.support.cluster.apiserver.fixtures import ServeApi
 from tests.support.faults.virtual import run_virtual
 
 pytestmark = pytest.mark.default_objects

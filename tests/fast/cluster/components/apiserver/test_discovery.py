@@ -5,7 +5,7 @@ import re
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.encoding.protobuf_body import decode
 from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE as PROTOBUF
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 MERGE = {"content-type": "application/merge-patch+json"}
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json;q=0.9"

@@ -13,23 +13,7 @@ from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.apiserver.app import run
 from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.pki.app import ensure
-from k8sfromscratch.components.pki.config import PkiSpec
-
-SERVER = {
-    "name": "apiserver",
-    "authority": "ca",
-    "common_name": "kube-apiserver",
-    "usages": ["server"],
-    "ip_addresses": ["127.0.0.1"],
-}
-SPEC = PkiSpec.model_validate(
-    {
-        "authorities": [{"name": "ca", "common_name": "ca"}],
-        "certificates": [SERVER],
-        "key_pairs": [{"name": "sa", "algorithm": "ec"}],
-        "random_keys": [{"name": "encryption"}],
-    }
-)
+from tests.support.cluster.apiserver.hardened_process import SPEC
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ from k8sfromscratch.components.apiserver.store import cache, entries
 from k8sfromscratch.components.apiserver.store.scope import Scope
 from k8sfromscratch.components.apiserver.verbs import object_decoder, ownership
 from k8sfromscratch.core.identity.access import LOOPBACK
-from tests.fast.cluster.components.apiserver.conftest import Api, Events, RunWithApi, serving
+from tests.support.cluster.apiserver.fixtures import Api, Events, RunWithApi, serving
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"

@@ -10,7 +10,7 @@ from k8sfromscratch.api.encoding.protobuf_body import decode
 from k8sfromscratch.api.encoding.protobuf_encode import encode
 from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE
 from k8sfromscratch.api.registry import RESOURCES
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 from tests.support.faults.odd_values import FULL_OBJECTS
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"

@@ -12,7 +12,7 @@ import pytest
 
 from k8sfromscratch.api.registry import CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, PODS, REPLICA_SETS
 from k8sfromscratch.client.transport import Reply, TransportError
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 from tests.support.effort import choose
 
 

@@ -23,7 +23,7 @@ from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_no
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.containers.runtime_state import Container, ContainerState, Health, PodRuntime, Sandbox
 from k8sfromscratch.core.identity.access import LOOPBACK
-from tests.fast.cluster.components.controller_manager.conftest import Cluster, select_controllers, workload
+from tests.support.cluster.controller_manager.fixtures import Cluster, select_controllers, workload
 from tests.support.faults.late_watches import LateWatches
 
 DELAY_S = 12.0

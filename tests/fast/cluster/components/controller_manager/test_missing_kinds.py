@@ -2,22 +2,16 @@
 
 import asyncio
 
-import orjson
 import pytest
 
 from k8sfromscratch.api.errors import Forbidden, NotFound
 from k8sfromscratch.api.registry import DEVICE_TAINT_RULES
 from k8sfromscratch.client import Client, DirectTransport, Informer
 from k8sfromscratch.client.informer import MISSING_RECHECK_S
-from k8sfromscratch.component_base.http.messages import Response, json_response
+from k8sfromscratch.component_base.http.messages import json_response
 from k8sfromscratch.core.identity.access import LOOPBACK
+from tests.support.cluster.controller_manager.missing_kinds import GROUP, refuse
 from tests.support.faults.virtual import run_virtual
-
-GROUP = f"/apis/{DEVICE_TAINT_RULES.api_version}"
-
-
-def refuse(error):
-    return Response(error.code, orjson.dumps(error.status()))
 
 
 @pytest.mark.parametrize(

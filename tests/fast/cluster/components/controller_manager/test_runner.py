@@ -6,39 +6,20 @@ import threading
 from contextlib import suppress
 
 import pytest
-from prometheus_client import CollectorRegistry
 
 from k8sfromscratch.api.registry import ENDPOINTS
 from k8sfromscratch.client import Client, DirectTransport, EventRecorder
 from k8sfromscratch.component_base.http.messages import Response
-from k8sfromscratch.components.controller_manager.controller import Controller, decide
+from k8sfromscratch.components.controller_manager.controller import decide
 from k8sfromscratch.components.controller_manager.executor import Executor, PlanFailed
-from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
-from k8sfromscratch.components.controller_manager.runner import Runner
 from k8sfromscratch.core.identity.access import LOOPBACK
 from k8sfromscratch.core.plan import Emit, Plan, Together, Update
+from tests.support.cluster.controller_manager.runner import build_runner
 from tests.support.faults.virtual import run_virtual
 from tests.support.growth.cycles import find_cycles
 
 PLANS_MAX = 1000
 """The planners stop after so many plans, so that a spinning runner fails the test and does not hang it."""
-
-
-async def reject(request):
-    raise AssertionError("the plans have no steps")
-
-
-def build_runner(env, plan, workers=1, handle=reject, **options):
-    client = Client(DirectTransport(handle, LOOPBACK))
-    controller = Controller("test", plan, first_keys=("key",), **options)
-    return Runner(
-        controller,
-        client,
-        env,
-        EventRecorder(client, "test", env),
-        WorkQueueMetrics(CollectorRegistry()),
-        workers=workers,
-    )
 
 
 def count_plans(make_plan, duration_s, **options):

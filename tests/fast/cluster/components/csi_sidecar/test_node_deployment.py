@@ -12,7 +12,7 @@ from k8sfromscratch import Cluster
 from k8sfromscratch.api.volume_fields import SELECTED_NODE
 from k8sfromscratch.core.volumes.snapshots import SOURCE_FINALIZER
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.fast.cluster.components.csi_sidecar.test_csi_sidecar import (
+from tests.support.cluster.csi_sidecar.csi_sidecar import (
     CLASS,
     DRIVER,
     EXAMPLE,

@@ -18,7 +18,7 @@ from k8sfromscratch.components.ingress.decisions.gateways.definitions import bui
 from k8sfromscratch.core.identity.access import LOOPBACK
 from k8sfromscratch.core.network.ingress.references import GATEWAYS, GRANTS, GROUP
 from k8sfromscratch.core.network.ingress.secret_names import AUTH_SECRET, list_ingress_secrets
-from tests.fast.cluster.components.ingress.permissions import connect_controller
+from tests.support.cluster.ingress.permissions import connect_controller
 from tests.support.faults.virtual import run_virtual
 
 

@@ -3,7 +3,6 @@
 import asyncio
 import base64
 import json
-from collections.abc import Callable
 
 import pytest
 from prometheus_client import CollectorRegistry
@@ -14,6 +13,7 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.components.log_collector import store
 from k8sfromscratch.components.log_collector.decisions.records import LogEntry, Origin
 from k8sfromscratch.components.log_collector.store import Store
+from tests.support.cluster.log_collector.store import send
 from tests.support.faults.virtual import run_virtual
 
 
@@ -33,26 +33,6 @@ def test_the_password_in_the_url_is_sent_and_not_logged(caplog: pytest.LogCaptur
     asyncio.run(main())
     assert sent == [f"Basic {base64.b64encode(b'ann:hidden').decode()}"]
     assert "refuses 1 records: status 400: too old" in caplog.text and "hidden" not in caplog.text
-
-
-def send(texts: list[str], answer: Callable[[list[str]], Response]) -> tuple[int, int]:
-    """Sends records with these texts to an OTLP store. Returns how many the metrics count as accepted and refused."""
-    registry = CollectorRegistry()
-
-    async def handle(request: Request) -> Response:
-        (resource,) = json.loads(await request.read_body())["resourceLogs"]
-        return answer([record["body"]["stringValue"] for record in resource["scopeLogs"][0]["logRecords"]])
-
-    async def main() -> None:
-        server = await serve(handle, host="127.0.0.1", port=0)
-        target = Store(f"http://127.0.0.1:{server.port}/v1/logs", registry, is_otlp=True)
-        await target.send([LogEntry(number, text, Origin("pods", "n1")) for number, text in enumerate(texts)])
-        await server.close()
-
-    asyncio.run(main())
-    names = ("log_collector_records_total", "log_collector_refused_records_total")
-    accepted, refused = (registry.get_sample_value(name) for name in names)
-    return int(accepted), int(refused)
 
 
 def test_only_refused_records_of_a_batch_are_lost(caplog: pytest.LogCaptureFixture) -> None:

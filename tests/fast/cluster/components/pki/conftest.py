@@ -1,3 +1,3 @@
-from tests.fast.cluster.components.apiserver.conftest import api_server
+from tests.support.cluster.apiserver.fixtures import api_server
 
 __all__ = ["api_server"]

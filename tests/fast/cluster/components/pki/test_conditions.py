@@ -20,8 +20,8 @@ from k8sfromscratch.components.pki.conditions import (
 )
 from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.core.identity.access import LOOPBACK
-from tests.fast.cluster.components.apiserver.conftest import ServeApi
-from tests.fast.cluster.components.apiserver.store.test_encryption_at_rest import keys, secret, write
+from tests.support.cluster.apiserver.encryption_at_rest import keys, secret, write
+from tests.support.cluster.apiserver.fixtures import ServeApi
 from tests.support.faults.virtual import run_virtual
 
 

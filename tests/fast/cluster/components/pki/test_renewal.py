@@ -20,7 +20,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.pki.renewal import answer_requests, renew_by_requests, renew_with_keys, report_expiries
 from k8sfromscratch.core.identity.access import LOOPBACK, UserInfo
 from k8sfromscratch.core.lifecycle import renewal
-from tests.fast.cluster.components.apiserver.conftest import ServeApi
+from tests.support.cluster.apiserver.fixtures import ServeApi
 from tests.support.faults.virtual import run_virtual
 
 LIFE = timedelta(hours=3)

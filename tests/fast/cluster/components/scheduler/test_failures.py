@@ -11,7 +11,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.scheduler import loop
 from k8sfromscratch.components.scheduler.decisions import nominations
 from k8sfromscratch.components.scheduler.decisions.algorithm import schedule
-from tests.fast.cluster.components.scheduler.test_preemption import a_pod, full_cluster, running
+from tests.support.cluster.scheduler.preemption import a_pod, full_cluster, running
 from tests.support.faults.virtual import run_virtual
 
 

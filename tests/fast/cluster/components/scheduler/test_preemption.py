@@ -1,75 +1,18 @@
 """Preemption with the real scheduler and apiserver on virtual time: many pods with high priority on a full cluster."""
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 
 import pytest
 
-from k8sfromscratch.api.registry import EVENTS, NODES, POD_DISRUPTION_BUDGETS, PODS, PRIORITY_CLASSES, SERVICE_ACCOUNTS
-from k8sfromscratch.client import Client, DirectTransport
+from k8sfromscratch.api.registry import EVENTS, NODES, POD_DISRUPTION_BUDGETS, PODS
+from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
-from k8sfromscratch.component_base.tls import pki
-from k8sfromscratch.components.apiserver.embedded import embedded
-from k8sfromscratch.components.etcd.in_process.local import LocalStorage
-from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
-from k8sfromscratch.components.scheduler.app import run_scheduler
-from k8sfromscratch.core.identity.access import LOOPBACK
+from tests.support.cluster.scheduler.preemption import a_pod, full_cluster, running
 from tests.support.effort import choose
 from tests.support.faults.virtual import run_virtual
 
 NODE_COUNT = choose(8, search=30)
 URGENT = NODE_COUNT - 5
-
-
-def a_pod(name: str, cpu: str, **spec) -> dict:
-    """Builds a pod. A simulated node has 32 cores."""
-    container = {"name": "c", "image": "i", "resources": {"requests": {"cpu": cpu}}}
-    metadata = {"name": name, "namespace": "default", "labels": {"app": name}}
-    tolerations = [
-        {"key": "node.kubernetes.io/not-ready", "operator": "Exists"}
-    ]  # no controller in this test removes the taint
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": metadata,
-        "spec": {"containers": [container], "tolerations": tolerations, **spec},
-    }
-
-
-async def running(client: Client, prefix: str, count: int, timeout_s: float) -> list[dict]:
-    async with asyncio.timeout(timeout_s):
-        while True:
-            pods = [
-                p for p in (await client.list(PODS, "default"))["items"] if p["metadata"]["name"].startswith(prefix)
-            ]
-            if sum(p["status"].get("phase") == "Running" for p in pods) == count:
-                return pods
-            await asyncio.sleep(0.1)
-
-
-@asynccontextmanager
-async def full_cluster(env: Env, nodes: int) -> AsyncIterator[Client]:
-    """Runs a cluster in which each node is full and has one pod, `filler-N` with the label `app: filler-N`."""
-    server = embedded(LocalStorage.memory(env), env, signing_key=pki.make_key())
-    await server.start()
-    client = Client(DirectTransport(server.handle, LOOPBACK))
-    async with asyncio.TaskGroup() as tasks:
-        parts = [
-            tasks.create_task(run_simulated_nodes(client, env, count=nodes)),
-            tasks.create_task(run_scheduler(client, env)),
-        ]
-        await client.create(SERVICE_ACCOUNTS, {"metadata": {"name": "default", "namespace": "default"}})
-        await client.create(PRIORITY_CLASSES, {"metadata": {"name": "urgent"}, "value": 1000})
-        while len((await client.list(NODES))["items"]) < nodes:
-            await asyncio.sleep(0.1)
-        for number in range(nodes):
-            await client.create(PODS, a_pod(f"filler-{number}", "30"))
-        await running(client, "filler", nodes, timeout_s=60)
-        yield client
-        for part in parts:
-            part.cancel()
-    await server.stop()
 
 
 async def fillers(client: Client) -> list[str]:

@@ -1,69 +1,17 @@
 """The control plane in one process rejects wrong flags and certificates."""
 
-import base64
 import re
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-import yaml
 
 from k8sfromscratch.client import KubeconfigError, load_kubeconfig
 from k8sfromscratch.component_base.flags import FlagError
 from k8sfromscratch.components.pki.app import ensure
-from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.embedded.control_plane.config import ControlPlaneFlags
 from k8sfromscratch.embedded.control_plane.transport import connect_directly
-
-USERS = {
-    "admin": ("kubernetes-admin", ["system:masters"]),
-    "controller-manager": ("system:kube-controller-manager", []),
-    "scheduler": ("system:kube-scheduler", []),
-}
-SERVER = {
-    "name": "apiserver",
-    "authority": "ca",
-    "common_name": "kube-apiserver",
-    "usages": ["server"],
-    "ip_addresses": ["127.0.0.1"],
-}
-SPEC = PkiSpec.model_validate(
-    {
-        "authorities": [{"name": "ca", "common_name": "ca"}, {"name": "other", "common_name": "other"}],
-        "certificates": [
-            SERVER,
-            {"name": "stranger", "authority": "other", "common_name": "stranger", "usages": ["client"]},
-            *(
-                {
-                    "name": name,
-                    "authority": "ca",
-                    "common_name": user,
-                    "organizations": groups,
-                    "usages": ["client"],
-                }
-                for name, (user, groups) in USERS.items()
-            ),
-        ],
-        "key_pairs": [{"name": "sa"}],
-    }
-)
-
-
-def write_kubeconfig(directory: Path, name: str, port: int) -> Path:
-    def encode(file: str) -> str:
-        return base64.b64encode((directory / file).read_bytes()).decode()
-
-    cluster = {"server": f"https://127.0.0.1:{port}", "certificate-authority-data": encode("ca.crt")}
-    user = {"client-certificate-data": encode(f"{name}.crt"), "client-key-data": encode(f"{name}.key")}
-    config = {
-        "current-context": "c",
-        "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
-        "clusters": [{"name": "c", "cluster": cluster}],
-        "users": [{"name": "u", "user": user}],
-    }
-    file = directory / f"{name}.kubeconfig"
-    file.write_text(yaml.safe_dump(config))
-    return file
+from tests.support.cluster.embedded.one_process import SPEC, write_kubeconfig
 
 
 @pytest.mark.parametrize(

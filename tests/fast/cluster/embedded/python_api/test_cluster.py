@@ -9,6 +9,10 @@ import pytest
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.errors import Invalid, NotFound
 from k8sfromscratch.embedded.python_api import BlockingCluster, ClusterEnded, NotInTime, UnknownResource
+from tests.support.cluster.embedded.cluster import cluster
+
+__all__ = ["cluster"]
+
 
 DEPLOYMENT = """
 apiVersion: apps/v1
@@ -40,12 +44,6 @@ kind: Boat
 metadata: {name: ada}
 spec: {text: "a\\n---\\nb"}
 """
-
-
-@pytest.fixture(scope="module")
-def cluster():
-    with Cluster() as running:
-        yield running
 
 
 def test_a_deployment_from_a_file_becomes_available(cluster: BlockingCluster, tmp_path: Path) -> None:

@@ -4,19 +4,20 @@ import json
 import ssl
 import urllib.error
 import urllib.request
-from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
 
 import pytest
 
-from k8sfromscratch import Cluster
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.embedded.python_api import BlockingCluster
+from tests.support.cluster.embedded.time import TOKEN, cluster, namespace
 from tests.support.effort import choose
 
-TOKEN = "administrator"
+__all__ = ["cluster", "namespace"]
+
+
 DEPLOYMENT = """
 apiVersion: apps/v1
 kind: Deployment
@@ -28,21 +29,6 @@ spec:
     metadata: {labels: {app: web}}
     spec: {containers: [{name: web, image: nginx}]}
 """
-
-
-@pytest.fixture(scope="module")
-def cluster() -> Iterator[BlockingCluster]:
-    with Cluster(nodes=3, token=TOKEN) as running:
-        for number in (1, 2, 3):
-            running.wait_for(f"node/node-{number}", "Ready")
-        yield running
-
-
-@pytest.fixture
-def namespace(cluster: BlockingCluster) -> Iterator[str]:
-    (made,) = cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"generateName": "time-"}})
-    yield made["metadata"]["name"]
-    cluster.delete(f"namespace/{made['metadata']['name']}")
 
 
 def read(cluster: BlockingCluster, path: str, *, token: str = TOKEN, body: Any = None) -> Any:

@@ -18,6 +18,9 @@ from k8sfromscratch.provisioning.providers.vagrant.hypervisor import check_virtu
 from k8sfromscratch.provisioning.providers.vagrant.provider import VagrantProvider
 from k8sfromscratch.provisioning.providers.vagrant.settings import build_settings, main
 from tests.support.programs.in_process import run_main
+from tests.support.provisioner.providers.vagrant_settings import _no_machines
+
+__all__ = ["_no_machines"]
 
 
 def run_settings(**variables: str) -> subprocess.CompletedProcess[str]:
@@ -30,11 +33,6 @@ def run_settings(**variables: str) -> subprocess.CompletedProcess[str]:
             sys.exit(str(error))
 
     return run_main(run_program, kept | variables, cwd=Path.cwd())
-
-
-@pytest.fixture(autouse=True)
-def _no_machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("VAGRANT_DOTFILE_PATH", str(tmp_path))
 
 
 def build(spec: ClusterSpec, has_kvm: bool) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import uvloop
 
-from tests.fast.cluster.component_base.http.test_listening import _respond
+from tests.support.cluster.component_base.listening import _respond
 from tests.support.fakes.tls_server import tls_server
 from tests.support.slow_clients.cases import build_client_hello
 

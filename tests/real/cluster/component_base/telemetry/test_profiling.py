@@ -6,7 +6,7 @@ import pytest
 
 from k8sfromscratch.api.errors import TooManyRequests
 from k8sfromscratch.component_base.telemetry.profiling import Profiling
-from tests.fast.cluster.component_base.telemetry.test_profiling import ask, play
+from tests.support.cluster.component_base.profiling import ask, play
 
 
 def test_a_second_profile_at_the_same_time_is_rejected() -> None:

@@ -18,7 +18,7 @@ import yaml
 from jinja2 import Template
 
 from k8sfromscratch.components.pki.app import ensure
-from tests.fast.cluster.components.apiserver.test_hardened_process import SPEC
+from tests.support.cluster.apiserver.hardened_process import SPEC
 from tests.support.programs.etcd_process import EtcdProcess
 from tests.support.programs.ports import free_port
 

@@ -1,5 +1,5 @@
 """The fixtures of the same folder in tests/fast."""
 
-from tests.fast.cluster.components.controller_manager.conftest import make_workload, play
+from tests.support.cluster.controller_manager.fixtures import make_workload, play
 
 __all__ = ["make_workload", "play"]

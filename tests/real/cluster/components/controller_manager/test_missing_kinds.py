@@ -4,7 +4,7 @@ from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.registry import DEPLOYMENTS, DEVICE_TAINT_RULES
 from k8sfromscratch.component_base.http.messages import json_response
 from k8sfromscratch.components.apiserver.server import ApiServer
-from tests.fast.cluster.components.controller_manager.test_missing_kinds import GROUP, refuse
+from tests.support.cluster.controller_manager.missing_kinds import GROUP, refuse
 
 
 def test_pods_run_without_device_taint_rules(play, make_workload, monkeypatch):

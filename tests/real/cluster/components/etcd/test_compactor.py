@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.fast.cluster.components.etcd.test_compactor import compacted
+from tests.support.cluster.etcd.compactor import compacted
 
 
 def test_long_retention_is_compacted_every_hour() -> None:

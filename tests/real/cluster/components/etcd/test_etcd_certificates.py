@@ -12,7 +12,7 @@ from cryptography import x509
 from k8sfromscratch.component_base.tls.contexts import client_context
 from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp
 from k8sfromscratch.storage.remote import RemoteStorage
-from tests.fast.cluster.components.etcd.test_etcd_certificates import Issuer
+from tests.support.cluster.etcd.certificates import Issuer
 from tests.support.programs.ports import free_port
 
 

@@ -4,12 +4,12 @@ import os
 import subprocess
 from collections.abc import Callable
 
-from tests.fast.cluster.components.etcd import test_etcd_tls as fast_tests
-from tests.fast.cluster.components.etcd.test_etcd_tls import Certificates
+from tests.support.cluster.etcd import tls
+from tests.support.cluster.etcd.tls import Certificates
 from tests.support.programs.etcd_process import ETCDCTL, WITHIN_S
 
-certificates = fast_tests.certificates
-endpoint = fast_tests.endpoint
+certificates = tls.certificates
+endpoint = tls.endpoint
 
 
 def test_curl_gets_pages_and_the_gateway(endpoint: str, certificates: Certificates, needs: Callable[..., None]) -> None:

@@ -6,7 +6,6 @@ The scenarios are those of the conformance tests of the Gateway API.
 import asyncio
 import socket
 import ssl
-import subprocess
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,7 +14,8 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.fast.cluster.components.ingress.gateways import Applications, Gateways, gateway, path, route, rule
+from tests.support.cluster.ingress.gateway_routing import make_certificate
+from tests.support.cluster.ingress.gateways import Applications, Gateways, gateway, path, route, rule
 
 
 @pytest.fixture(scope="module")
@@ -248,13 +248,3 @@ def test_tls_listeners(gateways, tmp_path: Path):
     assert send("one.test", "a.wild.test") == send("one.test", "other.test") == 421
     with pytest.raises(ssl.SSLError, match="UNRECOGNIZED_NAME"):
         send("other.test", "other.test")
-
-
-def make_certificate(directory: Path, name: str) -> dict[str, bytes]:
-    """Returns a certificate for a name and its subdomains."""
-    key, certificate = directory / f"{name}.key", directory / f"{name}.crt"
-    names = ["-subj", f"/CN={name}", "-addext", f"subjectAltName=DNS:{name},DNS:*.{name}"]
-    kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-    command = ["openssl", "req", "-x509", *kind, *names, "-keyout", str(key), "-out", str(certificate)]
-    subprocess.run(command, capture_output=True, check=True)
-    return {"tls.crt": certificate.read_bytes(), "tls.key": key.read_bytes()}

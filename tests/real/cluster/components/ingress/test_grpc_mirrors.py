@@ -10,7 +10,7 @@ from typing import Any
 import grpc
 import pytest
 
-from tests.fast.cluster.components.ingress.gateways import Applications, Gateways, Table, gateway, route, rule
+from tests.support.cluster.ingress.gateways import Applications, Gateways, Table, gateway, route, rule
 
 METHOD = "/test.Echo/Send"
 

@@ -40,7 +40,7 @@ from k8sfromscratch.components.ingress.gateway_api import HTTP_ROUTES, GatewayAp
 from k8sfromscratch.components.ingress.nginx import Nginx
 from k8sfromscratch.core.identity.access import LOOPBACK
 from k8sfromscratch.core.network.ingress.references import GATEWAY_CLASSES, GATEWAYS
-from tests.fast.cluster.components.ingress.permissions import connect_controller
+from tests.support.cluster.ingress.permissions import connect_controller
 from tests.support.programs.ports import free_port
 
 ADDRESS = "192.0.2.200"

@@ -20,7 +20,7 @@ from k8sfromscratch.components.ingress.decisions.ingresses.nginx_config import N
 from k8sfromscratch.components.ingress.decisions.ingresses.routes import build_routing
 from k8sfromscratch.components.ingress.nginx import Nginx
 from k8sfromscratch.components.ingress.secrets import decode_secret
-from tests.fast.cluster.components.ingress.test_nginx_routing import ingress
+from tests.support.cluster.ingress.nginx_routing import ingress
 from tests.support.programs.ports import free_port
 
 SERVICES = ("web", "api", "canary", "empty")

@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.fast.cluster.components.ingress.gateways import Applications, Gateways, gateway, route, rule
-from tests.real.cluster.components.ingress.test_gateway_routing import make_certificate
+from tests.support.cluster.ingress.gateway_routing import make_certificate
+from tests.support.cluster.ingress.gateways import Applications, Gateways, gateway, route, rule
 
 Table = dict[str, Any]
 NAMES = ("front.test", "web.test", "api.test")

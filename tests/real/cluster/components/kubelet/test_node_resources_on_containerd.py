@@ -12,7 +12,7 @@ from k8sfromscratch.components.kubelet.node_resources.settings import ManagerSet
 from k8sfromscratch.components.kubelet.pods import node_workers
 from k8sfromscratch.core.node_resources.cpu_lists import format_cpu_list
 from k8sfromscratch.linux.cpu_topology import read_usable_cpus
-from tests.real.cluster.components.kubelet.devices.test_device_plugins_on_containerd import call_pod_resources
+from tests.support.cluster.kubelet.device_plugins_on_containerd import call_pod_resources
 
 ALL = read_usable_cpus()
 MIB = 1 << 20

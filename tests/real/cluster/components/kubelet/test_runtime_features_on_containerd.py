@@ -13,7 +13,7 @@ import pytest
 from k8sfromscratch.api.registry import NODES, SECRETS
 from k8sfromscratch.core.containers.runtime_features import HandlerFeatures
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
-from tests.real.cluster.components.kubelet.conftest import NODE, Cluster
+from tests.support.cluster.kubelet.fixtures import NODE, Cluster
 from tests.support.runtimes.busybox_image import make_busybox_layer
 
 

@@ -3,12 +3,12 @@
 import os
 import signal
 
-from tests.fast.cluster.components.log_collector import test_log_collector as fast_tests
-from tests.fast.cluster.components.log_collector.test_log_collector import STAMP, Loki, Node
+from tests.support.cluster.log_collector import log_collector
+from tests.support.cluster.log_collector.log_collector import STAMP, Loki, Node
 from tests.support.programs.etcd_cluster import until
 
-loki = fast_tests.loki
-node = fast_tests.node
+loki = log_collector.loki
+node = log_collector.node
 
 
 def test_no_line_is_lost_if_everything_restarts(loki: Loki, node: Node) -> None:

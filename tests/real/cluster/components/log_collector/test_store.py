@@ -1,7 +1,7 @@
 """Requests to the store of the logs."""
 
 from k8sfromscratch.component_base.http.messages import Response
-from tests.fast.cluster.components.log_collector.test_store import send
+from tests.support.cluster.log_collector.store import send
 
 
 def test_many_refused_records_do_not_affect_the_others() -> None:

@@ -12,7 +12,7 @@ from k8sfromscratch.core.network.families import get_version
 from k8sfromscratch.core.network.nft_table import create_transaction
 from k8sfromscratch.core.network.overlay_entries import build_masquerade_rules
 from k8sfromscratch.core.network.service_ports import build_service_ports
-from tests.fast.cluster.components.proxy.test_dual_stack import (
+from tests.support.cluster.proxy.dual_stack import (
     BALANCER_IPS,
     CLIENT,
     CLUSTER_IPS,

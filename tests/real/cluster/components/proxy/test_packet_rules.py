@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
-from tests.fast.cluster.components.proxy.test_packet_rules import FLAGS, NODE_IPS, Objects, build_service, build_slice
+from tests.support.cluster.proxy.packet_rules import FLAGS, NODE_IPS, Objects, build_service, build_slice
 from tests.support.runtimes.nft_listing import normalize_listing
 from tests.support.runtimes.pod_networks import built, entered, run_in
 

@@ -9,7 +9,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.scheduler.decisions import nominations
 from k8sfromscratch.components.scheduler.decisions.algorithm import schedule
 from k8sfromscratch.components.scheduler.decisions.queue import MAX_UNSCHEDULABLE_S
-from tests.fast.cluster.components.scheduler.test_preemption import a_pod, full_cluster
+from tests.support.cluster.scheduler.preemption import a_pod, full_cluster
 from tests.support.faults.virtual import run_virtual
 
 

@@ -13,8 +13,8 @@ import orjson
 import pytest
 
 from k8sfromscratch.components.pki.app import ensure
-from tests.fast.cluster.embedded.control_plane.test_one_process import SPEC, USERS, write_kubeconfig
 from tests.support.checks.metric_series import check_series
+from tests.support.cluster.embedded.one_process import SPEC, USERS, write_kubeconfig
 from tests.support.programs.etcd_cluster import until
 from tests.support.programs.etcd_process import EtcdProcess
 from tests.support.programs.ports import free_port

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Callable
 
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.fast.cluster.embedded.python_api import test_cluster as fast_tests
+from tests.support.cluster.embedded import cluster as cluster_helpers
 
 
 def test_a_start_prints_no_warnings() -> None:
@@ -16,7 +16,7 @@ def test_a_start_prints_no_warnings() -> None:
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 
 
-cluster = fast_tests.cluster
+cluster = cluster_helpers.cluster
 
 
 def test_kubectl_uses_the_kubeconfig(cluster: BlockingCluster, needs: Callable[..., None]) -> None:

@@ -8,10 +8,10 @@ from k8sfromscratch import Cluster
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.embedded.python_api import BlockingCluster
-from tests.fast.cluster.embedded.python_api import test_time as fast_tests
+from tests.support.cluster.embedded import time
 
-cluster = fast_tests.cluster
-namespace = fast_tests.namespace
+cluster = time.cluster
+namespace = time.namespace
 CRON_JOB = """
 apiVersion: batch/v1
 kind: CronJob

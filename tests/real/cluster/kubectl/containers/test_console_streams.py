@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from playwright.sync_api import expect
 
-from tests.real.cluster.kubectl.containers.conftest import Containers
+from tests.support.cluster.kubectl.containers_fixtures import Containers
 from tests.support.programs.console_page import go, open_page, run_chromium, run_console
 
 COUNT = "i=0; while sleep 0.1; do i=$((i+1)); echo line $i; done"

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.cluster.kubectl.containers.conftest import Containers
+from tests.support.cluster.kubectl.containers_fixtures import Containers
 
 READ = ("sh", "-c", "until [ -s /tmp/me ]; do sleep 0.1; done; cat /tmp/me")
 """Waits until the container has written the file, and prints it."""

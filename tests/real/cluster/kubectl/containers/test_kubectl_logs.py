@@ -2,7 +2,7 @@
 
 import re
 
-from tests.real.cluster.kubectl.containers.conftest import Containers
+from tests.support.cluster.kubectl.containers_fixtures import Containers
 
 FOREVER = "trap 'exit 0' TERM; sleep 1000 & wait"
 

@@ -5,7 +5,7 @@ import re
 import socket
 import urllib.request
 
-from tests.real.cluster.kubectl.containers.conftest import Containers
+from tests.support.cluster.kubectl.containers_fixtures import Containers
 
 SERVE = "mkdir /www; echo hello > /www/index.html; httpd -f -p 8080 -h /www"
 FORWARDING = re.compile(r"Forwarding from 127\.0\.0\.1:(\d+) -> (\d+)")

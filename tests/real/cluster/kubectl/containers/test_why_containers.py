@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from k8sfromscratch.cli.main import main
-from tests.real.cluster.kubectl.containers.conftest import FOREVER, Containers
+from tests.support.cluster.kubectl.containers_fixtures import FOREVER, Containers
 
 Why = Callable[[str], list[str]]
 

@@ -11,7 +11,7 @@ from k8sfromscratch.native_runtime.image_archive import read_images
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
 from k8sfromscratch.provisioning.images.transfer import DockerImages, send_images
-from tests.real.cluster.node_interfaces.cri.test_cri_containerd import against, running, sandbox, start
+from tests.support.cluster.node_interfaces.cri_containerd import against, running, sandbox, start
 from tests.support.runtimes.busybox_image import make_busybox_layer
 from tests.support.runtimes.private_containerd import PrivateContainerd
 

@@ -15,7 +15,7 @@ from k8sfromscratch.native_runtime.tasks import read_running
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
 from k8sfromscratch.node_interfaces.cri.streaming import OUTPUT_BYTES_MAX
-from tests.real.cluster.node_interfaces.cri.test_cri_containerd import FOREVER, against, ended, running, sandbox, start
+from tests.support.cluster.node_interfaces.cri_containerd import FOREVER, against, ended, running, sandbox, start
 from tests.support.runtimes.private_containerd import PrivateContainerd
 
 __all__ = ["sandbox"]

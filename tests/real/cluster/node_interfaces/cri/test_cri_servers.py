@@ -12,7 +12,7 @@ import pytest
 from k8sfromscratch.node_interfaces.cri.cdi_files import CDI_DIRECTORIES
 from k8sfromscratch.node_interfaces.cri.cri import CriRuntime
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeFailure
-from tests.real.cluster.node_interfaces.cri.test_cri_containerd import (
+from tests.support.cluster.node_interfaces.cri_containerd import (
     against,
     running,
     sandbox,

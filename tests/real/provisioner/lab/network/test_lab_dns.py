@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import idle
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import idle
 
 pytestmark = pytest.mark.machine
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import yaml
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace, accepts, in_url, is_routed
-from tests.real.provisioner.lab.workloads import service, web
+from tests.support.provisioner.lab.fixtures import Lab, Namespace, accepts, in_url, is_routed
+from tests.support.provisioner.lab.workloads import service, web
 
 HOST = "web.example"
 PAGE = Path(__file__).parents[5] / "docs/howto/network/gateway_api.md"

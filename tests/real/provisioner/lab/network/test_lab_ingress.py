@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace, accepts, in_url, is_routed
-from tests.real.provisioner.lab.workloads import service, web
+from tests.support.provisioner.lab.fixtures import Lab, Namespace, accepts, in_url, is_routed
+from tests.support.provisioner.lab.workloads import service, web
 
 HOST = "web.example"
 REQUESTS = 2000

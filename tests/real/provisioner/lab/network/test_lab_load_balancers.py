@@ -1,6 +1,5 @@
 """Services of type LoadBalancer: this host reaches them, and another node takes the address of a lost one."""
 
-import http.client
 import json
 import subprocess
 import threading
@@ -14,19 +13,11 @@ from itertools import pairwise
 import pytest
 
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
-from tests.real.provisioner.lab.conftest import Lab, Namespace, in_url
-from tests.real.provisioner.lab.workloads import service, web
+from tests.support.provisioner.lab.fixtures import Lab, Namespace, in_url
+from tests.support.provisioner.lab.load_balancers import fetch
+from tests.support.provisioner.lab.workloads import service, web
 
 REQUESTS_PER_S = 50
-
-
-def fetch(address: str, timeout_s: float = 1.0) -> str | None:
-    """Returns the body, or None if the server does not answer."""
-    try:
-        with urllib.request.urlopen(f"http://{in_url(address)}/", timeout=timeout_s) as answer:
-            return answer.read().decode().strip()
-    except (OSError, http.client.HTTPException):
-        return None
 
 
 def address_of(namespace: Namespace, name: str, timeout_s: float = 50) -> str:

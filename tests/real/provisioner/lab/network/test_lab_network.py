@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace, in_url
-from tests.real.provisioner.lab.workloads import PORT, idle, service, web
+from tests.support.provisioner.lab.fixtures import Lab, Namespace, in_url
+from tests.support.provisioner.lab.workloads import PORT, idle, service, web
 
 pytestmark = pytest.mark.machine
 

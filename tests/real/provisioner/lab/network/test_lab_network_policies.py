@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace, in_url
-from tests.real.provisioner.lab.workloads import PORT, idle, service, web
+from tests.support.provisioner.lab.fixtures import Lab, Namespace, in_url
+from tests.support.provisioner.lab.workloads import PORT, idle, service, web
 
 
 def policy(name: str, app: str, **spec: Any) -> dict[str, Any]:

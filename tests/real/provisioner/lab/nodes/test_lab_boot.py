@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab
+from tests.support.provisioner.lab.fixtures import Lab
 
 NEEDED = {"journald", "journal-flush", "logind", "networkd", "sysctl", "user-sessions"}
 NEEDED |= {"tmpfiles-setup", "tmpfiles-setup-dev", "tmpfiles-clean"}

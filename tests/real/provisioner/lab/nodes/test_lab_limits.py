@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import idle
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import idle
 
 READ_LIMIT = "cd /sys/fs/cgroup; cat memory.max 2>/dev/null || cat memory/memory.limit_in_bytes"
 STATUS = "jsonpath={.status.containerStatuses[0]"

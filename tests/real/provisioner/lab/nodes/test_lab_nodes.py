@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch import KUBERNETES_VERSION
-from tests.real.provisioner.lab.conftest import Lab
+from tests.support.provisioner.lab.fixtures import Lab
 
 
 @pytest.mark.machine

@@ -10,10 +10,10 @@ from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.shell import run
-from tests.fast.provisioner.providers.vagrant import test_vagrant_settings as fast_tests
 from tests.support.programs.libvirt_hosts import run_host
+from tests.support.provisioner.providers import vagrant_settings
 
-_no_machines = fast_tests._no_machines
+_no_machines = vagrant_settings._no_machines
 
 
 @pytest.mark.timeout(600)

@@ -24,7 +24,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.decode import field_schema
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
-from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, ServeApi
 from tests.support.faults.odd_values import FULL_OBJECTS, MISSING, Change, changes
 from tests.support.faults.virtual import run_virtual
 

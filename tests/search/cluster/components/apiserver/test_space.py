@@ -4,7 +4,7 @@ import asyncio
 import itertools
 from pathlib import Path
 
-from tests.real.cluster.components.apiserver.test_space import QUOTA, connect, raise_alarm, run_with_api, wait_for_room
+from tests.support.cluster.apiserver.real_etcd import QUOTA, connect, raise_alarm, run_with_api, wait_for_room
 from tests.support.programs.etcd_cluster import EtcdCluster
 
 

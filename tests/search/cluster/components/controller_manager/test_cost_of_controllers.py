@@ -19,7 +19,7 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.store import Store
 from k8sfromscratch.components.controller_manager.options import Options
-from tests.fast.cluster.components.controller_manager.conftest import workload
+from tests.support.cluster.controller_manager.fixtures import workload
 
 pytestmark = pytest.mark.default_objects
 

@@ -17,7 +17,7 @@ from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.components.kubelet.simulated.kubelet import run_simulated_nodes
 from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.core.identity.access import LOOPBACK
-from tests.fast.cluster.components.scheduler.test_preemption import a_pod, running
+from tests.support.cluster.scheduler.preemption import a_pod, running
 from tests.support.faults.virtual import run_virtual
 
 REQUEST_S, NODE_COUNT, POD_COUNT = 0.1, 160, 400

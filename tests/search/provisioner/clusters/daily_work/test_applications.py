@@ -16,12 +16,12 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.release.applications.application import EXAMPLES
-from tests.release.applications.images import save_image
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
-from tests.search.provisioner.clusters.load import NODE_PORT, deploy_application
-from tests.search.provisioner.clusters.versions import NEXT, using_version
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.applications.application import EXAMPLES
+from tests.support.applications.images import save_image
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.clusters.load import NODE_PORT, deploy_application
+from tests.support.provisioner.clusters.versions import NEXT, using_version
+from tests.support.provisioner.clusters.waiting import wait_until
 
 WORKERS = ("worker-1", "worker-2", "worker-3")
 DATABASE_PORT = 30432

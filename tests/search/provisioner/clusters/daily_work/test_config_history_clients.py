@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.search.provisioner.clusters.waiting import wait_until
 from tests.support.programs.kfs_process import Up, kfs_up
+from tests.support.provisioner.clusters.waiting import wait_until
 
 MANIFEST = (ROOT / "examples/config_history/web.yaml").read_text()
 

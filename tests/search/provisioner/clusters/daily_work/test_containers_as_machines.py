@@ -19,16 +19,16 @@ import pytest
 from k8sfromscratch.linux.network_namespaces import entered
 from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.paths import CACHE_DIR, ROOT
-from tests.real.docs.pages import blocks_of
-from tests.real.provisioner.lab.workloads import idle, service, web
-from tests.search.provisioner.clusters import prepared
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, build_environment, run
-from tests.search.provisioner.clusters.test_docker import NODE_PORT, NUMBER, use_host
-from tests.search.provisioner.clusters.waiting import wait_until
 from tests.support import without_linux
 from tests.support.docker_host import DockerHost
+from tests.support.docs_pages import blocks_of
 from tests.support.greeting_server import GREETING, greeting_server
 from tests.support.programs import clients
+from tests.support.provisioner.clusters import prepared
+from tests.support.provisioner.clusters.docker import NODE_PORT, NUMBER, use_host
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, build_environment, run
+from tests.support.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.lab.workloads import idle, service, web
 
 READ_BOOT = "cat /proc/sys/kernel/random/boot_id"
 STORAGE = '[storage]\ndriver = "overlay"\ngraphroot = "{0}/data"\nrunroot = "/run/kfspodman"\n'

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.guides import Guide
-from tests.search.provisioner.clusters.test_backup import write_inventory
-from tests.search.provisioner.clusters.test_upgrade import read_dns_image
-from tests.search.provisioner.clusters.versions import create_with_last_release
+from tests.support.provisioner.clusters.backup import write_inventory
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
+from tests.support.provisioner.clusters.guides import Guide
+from tests.support.provisioner.clusters.upgrade import read_dns_image
+from tests.support.provisioner.clusters.versions import create_with_last_release
 
 DATABASE = """
 apiVersion: apps/v1

@@ -13,9 +13,9 @@ import pytest
 from k8sfromscratch.native_runtime.images import ImageStore
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, write_archive
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.real.provisioner.lab.workloads import IMAGE
-from tests.search.provisioner.clusters.conftest import Clusters, run
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.clusters.fixtures import Clusters, run
+from tests.support.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.lab.workloads import IMAGE
 from tests.support.runtimes.busybox_image import make_busybox_layer
 
 Run = Callable[..., str]

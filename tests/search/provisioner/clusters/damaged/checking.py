@@ -5,8 +5,8 @@ import re
 import time
 from typing import Any
 
-from tests.search.provisioner.clusters.conftest import Cluster
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.clusters.fixtures import Cluster
+from tests.support.provisioner.clusters.waiting import wait_until
 
 
 def check(cluster: Cluster, *words: str) -> dict[str, Any]:

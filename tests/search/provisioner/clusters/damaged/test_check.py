@@ -13,10 +13,10 @@ from junitparser import JUnitXml
 from k8sfromscratch.components.backup.archive import create_identity
 from k8sfromscratch.machine_tool.layout import VOLUMES
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
 from tests.search.provisioner.clusters.damaged.checking import check, require_causes
-from tests.search.provisioner.clusters.damaged.test_dead_machines import REPLICATED, VOLUME, list_places
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.clusters.dead_machines import REPLICATED, VOLUME, list_places
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.clusters.waiting import wait_until
 
 FAULTS = yaml.safe_load(Path(__file__).with_name("faults.yaml").read_text())
 DROP = 'drop() { hook=$1; shift; nft "table inet fault { chain c { type filter hook $hook priority -150; $*; }; }"; }'

@@ -7,36 +7,12 @@ import subprocess
 import time
 
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
-from tests.search.provisioner.clusters.test_members import is_accepted, list_nodes, read_members
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.clusters.dead_machines import REPLICATED, VOLUME, list_places
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.clusters.members import is_accepted, list_nodes, read_members
+from tests.support.provisioner.clusters.waiting import wait_until
 
-REPLICATED = ("k8s-app=kube-dns", "app.kubernetes.io/name=ingress-nginx")
 RESTORE = ("restore", "saved.age", "--yes")
-VOLUME = """
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata: {name: precious}
-spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: holder}
-spec:
-  terminationGracePeriodSeconds: 1
-  containers: [{name: main, image: busybox, imagePullPolicy: Never, command: [sleep, "9999"]}]
-  volumes: [{name: data, persistentVolumeClaim: {claimName: precious}}]
-"""
-
-
-def list_places(cluster: Cluster, selector: str) -> list[str]:
-    """Returns the nodes of an add-on's ready pods."""
-    return [
-        pod["spec"]["nodeName"]
-        for pod in cluster.get("pods", "--namespace=kube-system", f"--selector={selector}")["items"]
-        if "deletionTimestamp" not in pod["metadata"]
-        and any(each["type"] == "Ready" and each["status"] == "True" for each in pod["status"].get("conditions", ()))
-    ]
 
 
 def start_ingress_controller(cluster: Cluster) -> None:

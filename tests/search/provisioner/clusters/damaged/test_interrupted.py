@@ -9,10 +9,10 @@ import pytest
 
 from k8sfromscratch import __version__
 from k8sfromscratch.machine_tool.layout import ETCD_DATA, UNITS
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
 from tests.search.provisioner.clusters.damaged.checking import check, require_causes, wait_until_healthy
-from tests.search.provisioner.clusters.test_upgrade import VERSION
-from tests.search.provisioner.clusters.versions import NEXT, using_version
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
+from tests.support.provisioner.clusters.upgrade import VERSION
+from tests.support.provisioner.clusters.versions import NEXT, using_version
 
 
 @pytest.fixture(scope="module")

@@ -1,8 +1,8 @@
 """Three masters of the provider `ssh`, of which the first dies, and then a second one. They stay dead."""
 
-from tests.search.provisioner.clusters.conftest import Clusters
 from tests.search.provisioner.clusters.damaged.checking import check, require_causes
-from tests.search.provisioner.clusters.test_members import list_nodes
+from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.provisioner.clusters.members import list_nodes
 
 
 def test_the_first_master_dies_and_then_the_quorum(clusters: Clusters) -> None:

@@ -15,11 +15,11 @@ from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, Machines
 from tests.search.provisioner.clusters.damaged.checking import check, require_causes, wait_until_healthy
-from tests.search.provisioner.clusters.damaged.test_dead_machines import VOLUME
-from tests.search.provisioner.clusters.test_members import list_nodes
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.clusters.dead_machines import VOLUME
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, Machines
+from tests.support.provisioner.clusters.members import list_nodes
+from tests.support.provisioner.clusters.waiting import wait_until
 
 SECOND_RUNTIME = """
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.second]

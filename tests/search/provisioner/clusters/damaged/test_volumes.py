@@ -15,8 +15,8 @@ from k8sfromscratch.provisioning.artifacts import oci
 from k8sfromscratch.provisioning.artifacts.debian import Archive
 from k8sfromscratch.provisioning.artifacts.images import Recipe, build_base
 from k8sfromscratch.provisioning.paths import CACHE_DIR
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
+from tests.support.provisioner.clusters.waiting import wait_until
 
 RECIPE = Recipe(
     reference="localhost/postgres:test",

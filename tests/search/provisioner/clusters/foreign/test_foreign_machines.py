@@ -11,11 +11,11 @@ import yaml
 from k8sfromscratch.provisioning.artifacts import build
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners.lab_steps import CI_LAB_TESTS
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, Machines, run
-from tests.search.provisioner.clusters.machine_state import compare, read_state
-from tests.search.provisioner.clusters.pods import run_pod, start_pod
-from tests.search.provisioner.clusters.versions import NEXT, using_version
 from tests.support.programs.lab_commands import UP, build_lab_command
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, Machines, run
+from tests.support.provisioner.clusters.machine_state import compare, read_state
+from tests.support.provisioner.clusters.pods import run_pod, start_pod
+from tests.support.provisioner.clusters.versions import NEXT, using_version
 
 SCRIPTS = yaml.safe_load(Path(__file__).with_name("foreign_machines.yaml").read_text())
 BEGIN = "export DEBIAN_FRONTEND=noninteractive PATH=/usr/sbin:/usr/bin; umask 022"

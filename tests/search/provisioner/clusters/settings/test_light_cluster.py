@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from tests.search.provisioner.clusters.conftest import Clusters
-from tests.search.provisioner.clusters.waiting import let_pass
+from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.provisioner.clusters.waiting import let_pass
 
 COUNT_A_MINUTE = """
 files=$(pgrep -x 'kubelet|kube-proxy|flanneld' | sed 's|.*|/proc/&/status|')

@@ -7,18 +7,18 @@ import json
 import shlex
 import threading
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import ThreadingHTTPServer
 from ipaddress import IPv4Address
 from typing import Any
 
 import pytest
 import yaml
 
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, run
-from tests.search.provisioner.clusters.waiting import wait_until
 from tests.support.programs import clients
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.clusters.settings import PASSWORD, Proxy
+from tests.support.provisioner.clusters.waiting import wait_until
 
-PASSWORD = "pass%24word"
 ODD_VALUE = "a b$HOME%h\"'\\"
 HOOK = """
 from pyinfra.operations import files
@@ -76,23 +76,6 @@ FILES = {
     "shop/templates/all.yaml": CHART,
 }
 SHOP = {"chart": "shop", "release": "shop", "namespace": "shop", "values": {"greeting": "hello"}, "wait": True}
-
-
-class Proxy(BaseHTTPRequestHandler):
-    """Records the requests that have credentials, and rejects all."""
-
-    requests: list[str] = []
-
-    def do_GET(self) -> None:
-        if self.headers["Proxy-Authorization"]:
-            self.requests.append(f"{self.command} {self.path}")
-        self.send_error(403)
-
-    def do_CONNECT(self) -> None:
-        self.do_GET()
-
-    def log_message(self, *_arguments: Any, **_keywords: Any) -> None:
-        """Prints nothing."""
 
 
 @pytest.fixture(scope="module")

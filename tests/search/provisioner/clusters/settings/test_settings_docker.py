@@ -6,10 +6,10 @@ from http.server import ThreadingHTTPServer
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from tests.search.provisioner.clusters.conftest import Clusters
-from tests.search.provisioner.clusters.settings.test_settings import PASSWORD, Proxy
-from tests.search.provisioner.clusters.waiting import wait_until
 from tests.support.programs.chart_repository import VERSIONS, serve_charts
+from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.provisioner.clusters.settings import PASSWORD, Proxy
+from tests.support.provisioner.clusters.waiting import wait_until
 
 
 def test_docker_pulls_through_the_proxy_and_a_chart_comes_from_a_repository(clusters: Clusters, tmp_path: Path) -> None:

@@ -12,8 +12,8 @@ from itertools import pairwise
 
 import pytest
 
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters
-from tests.search.provisioner.clusters.waiting import wait_until
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
+from tests.support.provisioner.clusters.waiting import wait_until
 
 MASTERS = ("master-1", "master-2", "master-3")
 PLUGIN = """

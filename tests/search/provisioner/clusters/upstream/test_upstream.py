@@ -14,11 +14,11 @@ import yaml
 
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.provisioning.model.sections.programs import FLAG_SETTINGS
-from tests.search.provisioner.clusters.conftest import Cluster, Clusters, Machines, run
-from tests.search.provisioner.clusters.guides import Guide
-from tests.search.provisioner.clusters.waiting import wait_until
 from tests.support.programs import clients, conda
 from tests.support.programs.upstream_kubelet import PREPARE_CONTAINER
+from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, Machines, run
+from tests.support.provisioner.clusters.guides import Guide
+from tests.support.provisioner.clusters.waiting import wait_until
 
 PACKAGES = ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3")
 INSTALL_KUBELET = """

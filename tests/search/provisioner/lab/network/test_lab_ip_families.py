@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.provisioning.model.ip_families import list_versions
-from tests.real.provisioner.lab.conftest import Lab, Namespace, in_url
-from tests.real.provisioner.lab.network.test_lab_load_balancers import fetch
-from tests.real.provisioner.lab.workloads import PORT, idle, service, web
+from tests.support.provisioner.lab.fixtures import Lab, Namespace, in_url
+from tests.support.provisioner.lab.load_balancers import fetch
+from tests.support.provisioner.lab.workloads import PORT, idle, service, web
 
 
 @pytest.fixture(scope="module")

@@ -5,9 +5,9 @@ from shlex import quote
 from typing import Any
 
 from k8sfromscratch.components.flannel.config import FlannelFlags
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import idle
-from tests.search.provisioner.clusters.waiting import let_pass
+from tests.support.provisioner.clusters.waiting import let_pass
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import idle
 
 
 def start(namespace: Namespace, pod: dict[str, Any]) -> None:

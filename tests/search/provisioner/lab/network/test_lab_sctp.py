@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.machine_tool.layout import PYTHON
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import IMAGE
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import IMAGE
 
 PORT = 9999
 FIND_SCTP = "modprobe sctp 2>/dev/null; grep --silent ^SCTP /proc/net/protocols && echo yes || true"

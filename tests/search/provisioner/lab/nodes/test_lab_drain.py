@@ -7,8 +7,8 @@ import pytest
 from k8sfromscratch.machine_tool.nodes import CORDONED
 from k8sfromscratch.provisioning.disruption.drain import DRAIN_TIMEOUT_S
 from k8sfromscratch.provisioning.errors import StepFailed
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import web
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import web
 
 
 def drain(lab: Lab, name: str, timeout_s: float) -> str:

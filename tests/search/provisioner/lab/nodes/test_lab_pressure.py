@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import IMAGE, idle
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import IMAGE, idle
 
 MI = 1 << 20
 DROP_IN = "/run/systemd/system/kubelet.service.d/pressure.conf"

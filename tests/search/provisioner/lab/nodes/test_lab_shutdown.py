@@ -1,7 +1,7 @@
 """A worker that is shut down ends its pods first, if the kubelet has a grace period for this."""
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import IMAGE
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import IMAGE
 
 DROP_IN = "/run/systemd/system/kubelet.service.d/shutdown.conf"
 """systemd forgets it when the machine stops."""

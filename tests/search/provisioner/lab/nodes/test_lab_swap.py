@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import IMAGE
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import IMAGE
 
 FILE = "/var/swap-of-a-test"
 LIMIT_MIB = 16

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.storage.test_lab_volumes import database
-from tests.real.provisioner.lab.workloads import IMAGE
-from tests.search.provisioner.lab.csi_example import DRIVER, STORAGE, installed_driver, wait_for_registration
+from tests.support.provisioner.lab.csi_example import DRIVER, STORAGE, installed_driver, wait_for_registration
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.volumes import database
+from tests.support.provisioner.lab.workloads import IMAGE
 
 
 @pytest.fixture(scope="module")

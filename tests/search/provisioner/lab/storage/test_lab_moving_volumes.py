@@ -19,10 +19,10 @@ import pytest
 from k8sfromscratch.linux import kernel_tables
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.record import LabRecord
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.storage.test_lab_volumes import database
-from tests.search.provisioner.lab.csi_example import installed_driver
 from tests.support.checks.mount_checker import Mount, MountChecker
+from tests.support.provisioner.lab.csi_example import installed_driver
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.volumes import database
 
 ROUNDS = int(os.environ["KFS_POWER_OFFS"])
 SEED = 1

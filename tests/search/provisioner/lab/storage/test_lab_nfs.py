@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.real.provisioner.lab.conftest import Lab, Namespace
-from tests.real.provisioner.lab.workloads import IMAGE
+from tests.support.provisioner.lab.fixtures import Lab, Namespace
+from tests.support.provisioner.lab.workloads import IMAGE
 
 EXPORTED = "/srv/nfs"
 INSTALL = "export DEBIAN_FRONTEND=noninteractive; apt-get update && apt-get install --yes --no-install-recommends"

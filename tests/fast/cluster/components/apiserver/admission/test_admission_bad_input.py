@@ -5,7 +5,7 @@ Admission runs before validation, and missing fields must not cause internal err
 
 import pytest
 
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 DEFAULT = "/api/v1/namespaces/default"
 

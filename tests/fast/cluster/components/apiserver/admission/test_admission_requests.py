@@ -1,6 +1,6 @@
 """Tests the effects of admission plugins on requests: changed objects, warnings and rejected requests."""
 
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 NAMESPACES, PODS = "/api/v1/namespaces", "/api/v1/namespaces/default/pods"
 ENFORCE, WARN = "pod-security.kubernetes.io/enforce", "pod-security.kubernetes.io/warn"

@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.core.identity.access import UserInfo
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 ANN = UserInfo("ann", ("system:authenticated",))
 REGISTRATION = "/apis/admissionregistration.k8s.io/v1"

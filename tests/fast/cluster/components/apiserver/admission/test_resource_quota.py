@@ -7,7 +7,7 @@ import pytest
 from k8sfromscratch.api import errors
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.objects import Store
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi, ServeApi
 from tests.support.faults.virtual import run_virtual
 
 QUOTAS, PODS = "/api/v1/namespaces/default/resourcequotas", "/api/v1/namespaces/default/pods"

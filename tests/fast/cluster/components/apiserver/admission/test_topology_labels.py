@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.api.objects import Object
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 DEFAULT = "/api/v1/namespaces/default"
 ZONE = "topology.kubernetes.io/zone"

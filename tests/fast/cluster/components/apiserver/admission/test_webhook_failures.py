@@ -9,10 +9,10 @@ import orjson
 import pytest
 
 from k8sfromscratch.component_base.http.messages import Request, Response
-from tests.fast.cluster.components.apiserver.admission import test_webhooks
-from tests.fast.cluster.components.apiserver.admission.test_webhooks import Setting, patching
+from tests.support.cluster.apiserver import webhooks as webhooks_helpers
+from tests.support.cluster.apiserver.webhooks import Setting, patching
 
-setting = test_webhooks.setting
+setting = webhooks_helpers.setting
 
 
 async def _hang(request: Request) -> Response:
@@ -201,7 +201,7 @@ def test_unknown_fields_of_a_patch_are_dropped_without_a_warning(setting: Any, f
     account, pods = "/api/v1/namespaces/default/serviceaccounts/default", "/api/v1/namespaces/default/pods"
     pod = {"metadata": {"name": "a"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     unknown = [{"op": "add", "path": f"{parent}/newer", "value": 1} for parent in ("", "/metadata", "/spec")]
-    rule = {**test_webhooks.EVERYTHING, "resources": ["pods", "pods/status", "serviceaccounts/token"]}
+    rule = {**webhooks_helpers.EVERYTHING, "resources": ["pods", "pods/status", "serviceaccounts/token"]}
 
     async def test(s: Setting) -> None:
         await s.configure("mutating", "m", s.webhook("new", lambda request: patching(*unknown), rules=[rule]))

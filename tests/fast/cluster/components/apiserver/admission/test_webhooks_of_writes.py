@@ -15,7 +15,7 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env, SystemClock
 from k8sfromscratch.component_base.http.messages import Request, Response
-from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, ServeApi
 from tests.support.fakes.tls_server import tls_server
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"

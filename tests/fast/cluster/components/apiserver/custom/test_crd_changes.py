@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
-from tests.fast.cluster.components.apiserver.custom.conftest import CRONTABS, DEFINITIONS, NAME
+from tests.support.cluster.apiserver.custom_fixtures import CRONTABS, DEFINITIONS, NAME
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 
 async def change_definition(api: Api, short_name: str = "other") -> None:

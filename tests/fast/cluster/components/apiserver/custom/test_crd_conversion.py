@@ -17,7 +17,7 @@ from k8sfromscratch.component_base.clock import Env, SystemClock
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.core.protocols.etcd.types import RangeOp
-from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, ServeApi
 from tests.support.fakes.tls_server import TlsServer, tls_server
 
 GROUP = "stable.example.com"

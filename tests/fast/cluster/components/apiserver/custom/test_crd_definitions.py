@@ -9,7 +9,7 @@ import orjson
 import pytest
 
 from k8sfromscratch.component_base.tls import pki
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 Run = Callable[..., None]
 Make = Callable[..., Any]

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.openapi import documents as openapi
-from tests.fast.cluster.components.apiserver.conftest import Api
+from tests.support.cluster.apiserver.fixtures import Api
 
 Run = Callable[..., None]
 Make = Callable[..., Any]

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 from k8sfromscratch.core.protocols.etcd.types import RangeOp, prefix_end
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 CRONTABS = "/apis/stable.example.com/v1/namespaces/default/crontabs"

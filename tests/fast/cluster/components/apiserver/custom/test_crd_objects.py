@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE
-from tests.fast.cluster.components.apiserver.conftest import Api
+from tests.support.cluster.apiserver.fixtures import Api
 
 Run = Callable[..., None]
 Make = Callable[..., Any]

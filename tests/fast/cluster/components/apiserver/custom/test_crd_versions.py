@@ -10,7 +10,7 @@ import orjson
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.core.protocols.etcd.types import RangeOp
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi, ServeApi
 from tests.support.faults.virtual import run_virtual
 
 Run = Callable[..., None]

@@ -2,9 +2,8 @@
 
 import asyncio
 import base64
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 import pytest
 from cryptography import x509
@@ -18,9 +17,8 @@ from k8sfromscratch.components.apiserver.identity.client_certificates import Cli
 from k8sfromscratch.components.apiserver.identity.shared_secrets import TokenFileError, read_token_file
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.core.identity.access import UserInfo
+from tests.support.cluster.apiserver.authenticators import CA, NOW, PROXY_CA, bootstrap_secret
 from tests.support.fakes.views import MemoryView
-
-NOW = datetime(2026, 1, 1, tzinfo=UTC)
 
 
 class FixedClock:
@@ -35,16 +33,6 @@ class FixedClock:
 
     def boottime(self) -> float:
         return self.monotonic()
-
-
-def make_ca(name: str) -> pki.Authority:
-    key = pki.make_key()
-    return pki.Authority(
-        pki.issue(pki.Spec(name, usages=(), ca=True, validity=timedelta(days=3650)), key, None, NOW), key
-    )
-
-
-CA, PROXY_CA = make_ca("ca"), make_ca("front-proxy-ca")
 
 
 def certificate(name: str, *groups: str, ca: pki.Authority = CA) -> x509.Certificate:
@@ -164,26 +152,6 @@ def test_token_files_are_parsed(tmp_path: Path) -> None:
         read_token_file(str(file))
     with pytest.raises(TokenFileError, match="cannot be read"):
         read_token_file(str(tmp_path / "none"))
-
-
-def bootstrap_secret(**changes: str) -> dict[str, Any]:
-    fields = {
-        "token-id": "07401b",
-        "token-secret": "f395accd246ae52d",
-        "usage-bootstrap-authentication": "true",
-        "auth-extra-groups": "system:bootstrappers:workers",
-        "expiration": "2026-01-02T00:00:00Z",
-        **{key.replace("_", "-"): value for key, value in changes.items()},
-    }
-    data = {key: base64.b64encode(value.encode()).decode() for key, value in fields.items() if value}
-    metadata = {"name": "bootstrap-token-07401b", "namespace": "kube-system"}
-    return {
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": metadata,
-        "type": "bootstrap.kubernetes.io/token",
-        "data": data,
-    }
 
 
 def test_a_bootstrap_token_identifies_its_groups() -> None:

@@ -4,7 +4,7 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.core.identity.access import UserInfo
-from tests.fast.cluster.components.apiserver.conftest import ServeApi
+from tests.support.cluster.apiserver.fixtures import ServeApi
 from tests.support.faults.virtual import run_virtual
 
 NODE = UserInfo("system:node:a", ("system:nodes", "system:authenticated"))

@@ -5,7 +5,7 @@ import yaml
 
 from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE as PROTOBUF
 from k8sfromscratch.components.apiserver.requests.accept import parse
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 JSON, YAML = "application/json", "application/yaml"
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"

@@ -7,22 +7,20 @@ import asyncio
 import gzip
 import json
 from collections.abc import Awaitable, Callable
-from typing import cast
 
 import pytest
 from wsproto.frame_protocol import FrameProtocol
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.component_base.http import budget
-from k8sfromscratch.component_base.http.connection import HttpConnection
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.http.shared import Shared
 from k8sfromscratch.components.apiserver.nodes.kubelet import Endpoint
 from k8sfromscratch.components.apiserver.nodes.proxy import forward
 from k8sfromscratch.core.identity.access import UserInfo
-from tests.fast.cluster.component_base.http.test_http_connection import Wire
-from tests.fast.cluster.components.apiserver.conftest import ServeApi
+from tests.support.cluster.apiserver.bytes_in_flight import Peer
+from tests.support.cluster.apiserver.fixtures import ServeApi
 from tests.support.faults.virtual import run_virtual
 from tests.support.growth.cycles import find_cycles
 
@@ -44,27 +42,6 @@ LARGE = {
     "later events": (f"GET {MAPS}?watch=1&resourceVersion=BEFORE", "\r\n"),
     "patch": (f"PATCH {MAPS}/large", "Content-Type: application/merge-patch+json\r\nContent-Length: 2\r\n\r\n{}"),
 }
-
-
-class Peer(Wire):
-    """A client. If it does not read, the server's buffer is full after the first kilobytes."""
-
-    def __init__(self, shared: Shared, sent: str, *, reads: bool) -> None:
-        super().__init__()
-        self.connection, self.reads = HttpConnection(shared), reads
-        self.connection.connection_made(self)
-        self.connection.data_received(sent.encode())
-
-    def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
-        self.protocol = cast("asyncio.Protocol", protocol)
-
-    def is_closing(self) -> bool:
-        return self.closed
-
-    def write(self, data: bytes | bytearray | memoryview) -> None:
-        super().write(data)
-        if not self.reads and len(self.sent) > 2000:
-            self.connection.pause_writing()
 
 
 @pytest.fixture

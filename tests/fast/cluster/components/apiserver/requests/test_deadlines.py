@@ -8,7 +8,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.published.paths import Paths
 from k8sfromscratch.components.apiserver.requests.deadlines import Deadlines
 from k8sfromscratch.components.apiserver.requests.terminations import TimeLimitExceeded
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 from tests.support.faults.virtual import run_virtual
 
 

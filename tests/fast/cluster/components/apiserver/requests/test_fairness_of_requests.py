@@ -7,7 +7,7 @@ import pytest
 
 from k8sfromscratch.components.apiserver.requests import flow_control, inflight
 from k8sfromscratch.core.identity.access import UserInfo
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 pytestmark = pytest.mark.default_objects
 

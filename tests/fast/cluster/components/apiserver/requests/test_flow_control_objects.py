@@ -7,7 +7,7 @@ from k8sfromscratch.api.registry import find_kind
 from k8sfromscratch.components.apiserver.bootstrap.flowcontrol import AUTOUPDATE, ensure_flow_control, reconcile
 from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.provisioning.files import render
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 pytestmark = pytest.mark.default_objects
 

@@ -15,7 +15,7 @@ from k8sfromscratch.components.apiserver.config import ApiServerFlags
 from k8sfromscratch.components.apiserver.nodes.tunnel import report_errors
 from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi, ServeApi
 from tests.support.effort import choose
 from tests.support.growth.cycles import find_cycles
 

@@ -26,10 +26,10 @@ from k8sfromscratch.components.apiserver.identity.token_keys import SigningKey, 
 from k8sfromscratch.components.apiserver.requests import info as request_info
 from k8sfromscratch.components.apiserver.requests.front_proxy import FrontProxy
 from k8sfromscratch.core.identity.access import UserInfo
-from tests.fast.cluster.component_base.http.http2_peer import Answer, Http2Peer
-from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
-from tests.fast.cluster.components.apiserver.identity.test_authenticators import CA, PROXY_CA, bootstrap_secret
-from tests.fast.cluster.components.apiserver.requests.test_bytes_in_flight import Peer
+from tests.support.cluster.apiserver.authenticators import CA, PROXY_CA, bootstrap_secret
+from tests.support.cluster.apiserver.bytes_in_flight import Peer
+from tests.support.cluster.apiserver.fixtures import Api, ServeApi
+from tests.support.cluster.component_base.http2_peer import Answer, Http2Peer
 from tests.support.fakes.extension_server import GROUP, VERSION, MetricsServer, api_service
 from tests.support.faults.virtual import run_virtual
 

@@ -11,7 +11,7 @@ from k8sfromscratch.component_base.http.messages import Request
 from k8sfromscratch.components.apiserver.requests import request_metrics
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo, parse
 from k8sfromscratch.components.apiserver.requests.request_metrics import RequestMetrics, build_kind
-from tests.fast.cluster.components.apiserver.conftest import Api
+from tests.support.cluster.apiserver.fixtures import Api
 
 RunWithApi = Callable[[Callable[[Api], Awaitable[None]]], None]
 PODS = "/api/v1/namespaces/default/pods"

@@ -3,7 +3,7 @@
 import orjson
 import pytest
 
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 NAMESPACE = "/api/v1/namespaces/default"
 

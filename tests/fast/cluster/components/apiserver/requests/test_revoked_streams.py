@@ -16,7 +16,7 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.component_base.tls.contexts import TlsFiles, client_context
 from k8sfromscratch.embedded.keys import Keys
-from tests.fast.cluster.components.apiserver.conftest import ServeApi
+from tests.support.cluster.apiserver.fixtures import ServeApi
 
 WATCH = "/api/v1/namespaces/kube-public/services?watch=1"
 

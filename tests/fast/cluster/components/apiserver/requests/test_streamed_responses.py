@@ -30,8 +30,8 @@ from k8sfromscratch.components.apiserver.store import entries, snapshot
 from k8sfromscratch.components.apiserver.verbs.deletes import Deletes
 from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.protocols.etcd.types import RangeOp, RangeResult
-from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
-from tests.fast.cluster.components.apiserver.requests.test_bytes_in_flight import Peer
+from tests.support.cluster.apiserver.bytes_in_flight import Peer
+from tests.support.cluster.apiserver.fixtures import Api, ServeApi
 from tests.support.faults.virtual import run_virtual
 
 MAPS = "/api/v1/namespaces/default/configmaps"

@@ -19,7 +19,7 @@ from k8sfromscratch.components.apiserver.requests.tracer import RequestTracer
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.telemetry.tracing.configuration import TracingConfiguration
 from k8sfromscratch.core.telemetry.tracing.server_timing import parse_server_timing
-from tests.fast.cluster.components.apiserver.conftest import Api
+from tests.support.cluster.apiserver.fixtures import Api
 
 RunWithApi = Callable[[Callable[[Api], Awaitable[None]]], None]
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"

@@ -1,6 +1,6 @@
 """Tests Warning headers, which kubectl prints as `Warning: …`."""
 
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 MERGE = {"content-type": "application/merge-patch+json"}

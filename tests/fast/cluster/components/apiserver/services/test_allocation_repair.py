@@ -15,7 +15,7 @@ from k8sfromscratch.components.apiserver.services.decisions.allocation_repair im
     find_port_problems,
 )
 from k8sfromscratch.core.protocols.etcd.types import DeleteOp, PutOp
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi, ServeApi
 from tests.support.faults.virtual import run_virtual
 
 SERVICES, ADDRESSES = "/api/v1/namespaces/default/services", "/apis/networking.k8s.io/v1/ipaddresses"

@@ -10,7 +10,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.services.allocation import Ranges
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.core.protocols.etcd.types import DeleteOp, prefix_end
-from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, ServeApi
 from tests.support.faults.virtual import run_virtual
 
 SERVICES = "/api/v1/namespaces/default/services"

@@ -8,7 +8,7 @@ import pytest
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.services.allocation import Ranges, parse_networks
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi, ServeApi
 from tests.support.faults.virtual import run_virtual
 
 SERVICES = "/api/v1/namespaces/default/services"

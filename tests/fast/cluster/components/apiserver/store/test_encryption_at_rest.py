@@ -1,13 +1,11 @@
 """Tests encryption at rest: stored values, reads by clients, and changes of keys."""
 
 import asyncio
-import base64
 import itertools
 from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.encryption.kms import KmsProvider
@@ -15,7 +13,8 @@ from k8sfromscratch.components.apiserver.encryption.service import EncryptionSer
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp
 from k8sfromscratch.storage.interface import KeyUnavailable
-from tests.fast.cluster.components.apiserver.conftest import ServeApi
+from tests.support.cluster.apiserver.encryption_at_rest import keys, secret, write
+from tests.support.cluster.apiserver.fixtures import ServeApi
 from tests.support.fakes.kms_plugin import KmsPluginForTests, serving_kms
 from tests.support.faults.virtual import run_virtual
 
@@ -23,25 +22,6 @@ SECRETS = "/api/v1/namespaces/default/secrets"
 WIDGETS = "/apis/example.com/v1/namespaces/default/widgets"
 IDENTITY: dict[str, Any] = {"identity": {}}
 CLEAR = b'{"apiVersion":"v1","kind":"Secret","metadata":{"name":"old","namespace":"default","uid":"u"},"data":{"a":"Yg=="},"type":"Opaque"}'
-
-
-def keys(scheme: str, *names: str) -> dict[str, Any]:
-    secret = {name: base64.b64encode(name.encode().ljust(32, b".")).decode() for name in names}
-    return {scheme: {"keys": [{"name": name, "secret": secret[name]} for name in names]}}
-
-
-def write(path: Path, *providers: dict[str, Any], resources: tuple[str, ...] = ("secrets",)) -> str:
-    entry = {"resources": list(resources), "providers": list(providers)}
-    path.write_text(
-        yaml.safe_dump(
-            {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": [entry]}
-        )
-    )
-    return str(path)
-
-
-def secret(name: str, value: str = "c2VjcmV0") -> dict[str, Any]:
-    return {"metadata": {"name": name, "namespace": "default"}, "data": {"password": value}}
 
 
 async def stored(storage: LocalStorage, key: str) -> bytes:

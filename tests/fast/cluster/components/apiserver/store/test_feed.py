@@ -14,7 +14,7 @@ from k8sfromscratch.components.apiserver.store.feed import Feed
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp, RangeResult
 from k8sfromscratch.storage.interface import Compacted, Unavailable
-from tests.fast.cluster.components.apiserver.conftest import ServeApi
+from tests.support.cluster.apiserver.fixtures import ServeApi
 from tests.support.faults.virtual import run_virtual
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"

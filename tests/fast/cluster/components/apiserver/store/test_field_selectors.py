@@ -1,6 +1,6 @@
 """Tests the additional fields in field selectors of some kinds."""
 
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 EVENTS = "/apis/events.k8s.io/v1/namespaces/default/events"
 SLICES = "/apis/resource.k8s.io/v1/resourceslices"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.component_base.clock import Env, SystemClock
-from tests.fast.cluster.components.apiserver.conftest import ServeApi
+from tests.support.cluster.apiserver.fixtures import ServeApi
 from tests.support.programs.etcd_task import run_etcd
 
 MAPS = "/api/v1/namespaces/default/configmaps"

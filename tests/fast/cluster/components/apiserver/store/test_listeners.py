@@ -9,7 +9,7 @@ import pytest
 
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.cache import WINDOW_EVENTS, ResourceCache
-from tests.fast.cluster.components.apiserver.conftest import Events, ServeApi
+from tests.support.cluster.apiserver.fixtures import Events, ServeApi
 from tests.support.effort import choose
 from tests.support.faults.virtual import run_virtual
 

@@ -18,7 +18,7 @@ from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.client import Client
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.provisioning.files import render
-from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, ServeApi
 from tests.support.faults.virtual import run_virtual
 from tests.support.seeds import list_seeds
 

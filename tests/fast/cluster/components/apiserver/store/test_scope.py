@@ -11,7 +11,7 @@ from k8sfromscratch.components.apiserver.requests.call import Call
 from k8sfromscratch.components.apiserver.requests.selection import Selection
 from k8sfromscratch.components.apiserver.store.scope import OutOfScope, Scope
 from k8sfromscratch.components.apiserver.verbs import deletes, reads, watches
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 OWN = "/api/v1/namespaces/kube-public/secrets"
 

@@ -17,26 +17,27 @@ from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.protocols.etcd.types import DeleteOp, PutOp, RangeOp
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
 from k8sfromscratch.provisioning.commands.check.api_reader import read_api
-from tests.fast.cluster.components.apiserver.conftest import Api, serving
+from tests.support.cluster.apiserver.fixtures import Api, serving
+from tests.support.cluster.apiserver.space import (
+    CORE,
+    LARGE,
+    MAPS,
+    MERGE,
+    NEIGHBOR,
+    TENANT,
+    build_map,
+    patch_label,
+    require_room,
+)
 from tests.support.faults.virtual import run_virtual
 
 QUOTA_BYTES = 1_500_000
-LARGE = "x" * 50_000
 WRITES = 45
 """Enough large writes to fill the quota one and a half times."""
-CORE = "/api/v1/namespaces/default"
-MAPS = f"{CORE}/configmaps"
 PODS = f"{CORE}/pods"
-MERGE = {"content-type": "application/merge-patch+json"}
-TENANT = UserInfo("tenant", ("system:masters",))
-NEIGHBOR = UserInfo("neighbor", ("system:masters",))
 CONTROLLER = UserInfo("system:serviceaccount:kube-system:replicaset-controller", ("system:masters",))
 
 Load = Callable[[Api, int], Awaitable[Response]]
-
-
-def build_map(name: str, text: str = LARGE, **metadata: Any) -> dict[str, Any]:
-    return {"metadata": {"name": name, **metadata}, "data": {"a": text}}
 
 
 def build_pod(name: str, **spec: Any) -> dict[str, Any]:
@@ -55,10 +56,6 @@ async def serve(env: Env, count: int = 1) -> AsyncIterator[Sequence[Api]]:
         await apis[0].json("POST", PODS, build_pod("large", nodeName="n"), status=201)
         await asyncio.sleep(1)
         yield apis
-
-
-def patch_label(api: Api, number: int, user: UserInfo = TENANT) -> Awaitable[Response]:
-    return api.request("PATCH", f"{MAPS}/large", {"metadata": {"labels": {"a": str(number)}}}, user=user, headers=MERGE)
 
 
 def patch_as_another_account(api: Api, number: int) -> Awaitable[Response]:
@@ -99,10 +96,6 @@ async def fill(api: Api, load: Load = create) -> int:
             assert (response.status, response.headers.get("Retry-After")) == (429, "1"), response.body
             return number
     raise AssertionError("no write was rejected")
-
-
-async def require_room(api: Api, name: str = "small") -> None:
-    await api.json("POST", MAPS, build_map(name, "x"), user=NEIGHBOR, status=201)
 
 
 @pytest.mark.parametrize(

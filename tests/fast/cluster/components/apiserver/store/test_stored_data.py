@@ -10,7 +10,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.core.protocols.etcd.types import DeleteOp, PutOp
 from k8sfromscratch.storage.interface import Unavailable
-from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, ServeApi
 from tests.support.faults.virtual import run_virtual
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

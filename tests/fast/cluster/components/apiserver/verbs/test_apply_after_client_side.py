@@ -5,7 +5,7 @@ Fields of the same user cause no conflicts.
 
 import json
 
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 APPLY = {"content-type": "application/apply-patch+yaml"}

@@ -11,7 +11,7 @@ from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.apiserver.store.entries import encode, upgrade_stored
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
 from k8sfromscratch.core.protocols.etcd.types import PutOp, RangeOp
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi, ServeApi
 from tests.support.faults.virtual import run_virtual
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"

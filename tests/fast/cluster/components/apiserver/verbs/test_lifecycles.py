@@ -13,7 +13,7 @@ from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.api.schema.null_fields import drop_nulls
 from k8sfromscratch.component_base.tls import pki
-from tests.fast.cluster.components.apiserver.conftest import Api, Events, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, Events, RunWithApi
 
 Check = Callable[[Api, Resource], Awaitable[None]]
 MERGE = {"content-type": "application/merge-patch+json"}

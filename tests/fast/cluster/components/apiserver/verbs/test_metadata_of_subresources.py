@@ -3,7 +3,7 @@
 import pytest
 
 from k8sfromscratch.api.registry import RESOURCES
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 SENT = {"labels": {"set": "sent"}, "annotations": {"set": "sent"}, "finalizers": ["example.com/sent"]}
 TEMPLATE = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}

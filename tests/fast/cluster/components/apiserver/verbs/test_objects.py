@@ -3,7 +3,7 @@
 import asyncio
 import re
 
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 

@@ -7,7 +7,7 @@ import pytest
 
 from k8sfromscratch.api.schema import decode
 from k8sfromscratch.api.validation import pods
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"

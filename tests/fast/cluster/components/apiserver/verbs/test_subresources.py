@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from k8sfromscratch.components.apiserver.verbs.deletes import Deletes
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 PODS = "/api/v1/namespaces/default/pods"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"

@@ -8,7 +8,7 @@ from contextlib import aclosing
 import orjson
 import pytest
 
-from tests.fast.cluster.components.apiserver.conftest import Api, RunWithApi
+from tests.support.cluster.apiserver.fixtures import Api, RunWithApi
 
 GZIP = 16 + zlib.MAX_WBITS
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"

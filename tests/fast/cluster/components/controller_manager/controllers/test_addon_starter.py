@@ -12,36 +12,24 @@ from k8sfromscratch.api.registry import (
     INGRESSES,
     PERSISTENT_VOLUME_CLAIMS,
     PERSISTENT_VOLUMES,
-    PODS,
-    find_kind,
 )
 from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER, PROVISIONED_BY
 from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
 from k8sfromscratch.core.network.ingress.references import CONTROLLER, GATEWAY_CLASSES, GATEWAYS
-from k8sfromscratch.core.on_demand import WAITING, build_start, build_waiting
-from k8sfromscratch.machine_tool.api import read_manifests
-from k8sfromscratch.provisioning.files import render
+from k8sfromscratch.core.on_demand import WAITING, build_start
 from k8sfromscratch.roles.addons import build_gateway_class
-from tests.fast.cluster.components.controller_manager.conftest import Cluster, controller, ready, select_controllers
-from tests.fast.cluster.components.controller_manager.storage.test_local_path_provisioner import apply_pod, claim_spec
-from tests.support.effort import choose
-
-CONTROLLERS = select_controllers(
-    "addon-starter-controller", "deployment", "replicaset", "daemonset", "nodelifecycle", "persistentvolume-binder"
+from tests.support.cluster.controller_manager.addon_starter import (
+    BACKEND,
+    CONTROLLERS,
+    INGRESS,
+    PROVISIONER,
+    SETTLED_S,
+    install,
+    list_running,
 )
-INGRESS, PROVISIONER = "ingress-nginx-controller", "local-path-provisioner"
-BACKEND = {"defaultBackend": {"service": {"name": "web", "port": {"number": 80}}}}
-SETTLED_S = 5
-
-
-async def install(cluster: Cluster) -> None:
-    texts = [render(f"manifests/{name}.yaml.j2", image="i") for name in ("ingress", "local-path")]
-    for manifest in read_manifests("\n---\n".join((render("manifests/addon-starter.yaml"), *texts))):
-        resource = find_kind(manifest["apiVersion"], manifest["kind"])
-        if not manifest["metadata"]["name"].startswith(("ingress-nginx-", "local-path-provisioner-")):
-            await cluster.client.create(resource, build_waiting(manifest) if resource is DAEMON_SETS else manifest)
-        elif resource is DEPLOYMENTS:
-            await cluster.client.create(resource, build_waiting(manifest))
+from tests.support.cluster.controller_manager.fixtures import Cluster, controller
+from tests.support.cluster.controller_manager.local_path_provisioner import apply_pod, claim_spec
+from tests.support.effort import choose
 
 
 async def define_gateways(cluster: Cluster) -> None:
@@ -56,13 +44,6 @@ async def install_with_class(cluster: Cluster) -> None:
     created = await cluster.client.create(GATEWAY_CLASSES, manifest := build_gateway_class())
     await cluster.client.update(GATEWAY_CLASSES, created | {"status": manifest["status"]}, subresource="status")
     await install(cluster)
-
-
-async def list_running(cluster: Cluster, name: str = "") -> list[str]:
-    """Returns the nodes of the ready pods."""
-    await asyncio.sleep(SETTLED_S)
-    pods = await cluster.every(PODS, "kube-system")
-    return sorted(pod["spec"]["nodeName"] for pod in pods if ready(pod) and pod["metadata"]["name"].startswith(name))
 
 
 async def create_gateway(cluster: Cluster, class_name: str) -> None:

@@ -5,10 +5,8 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.conditions import conditions_of
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.registry import (
-    API_SERVICES,
     CUSTOM_RESOURCE_DEFINITIONS,
     DEPLOYMENTS,
     HORIZONTAL_POD_AUTOSCALERS,
@@ -18,34 +16,9 @@ from k8sfromscratch.client import Client, DirectTransport
 from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.components.controller_manager.metric_reader import read_metrics
 from k8sfromscratch.core.identity.access import LOOPBACK
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.autoscaling import LOAD, OPTIONS, WEB, busy, reasons, serve_metrics
 
 FARMS = Resource("example.com", "v1", "Farm", "farms")
-LOAD = "k8sfromscratch.io/simulated-load-cpu"
-OPTIONS = select_controllers("horizontalpodautoscaling", "deployment", "replicaset", "nodelifecycle")
-WEB = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
-
-
-async def serve_metrics(cluster: Any, group: str = "metrics.k8s.io", version: str = "v1beta1") -> None:
-    """Registers a group that the apiserver answers itself."""
-    spec = {
-        "group": group,
-        "version": version,
-        "groupPriorityMinimum": 100,
-        "versionPriority": 100,
-        "service": {"name": "kubernetes", "namespace": "default"},
-    }
-    await cluster.apply(API_SERVICES, f"{version}.{group}", spec)
-
-
-def busy(make_workload: Any, **spec: Any) -> dict[str, Any]:
-    container = {"name": "c", "image": "i", "resources": {"requests": {"cpu": "100m"}}}
-    return make_workload(pod_spec={"containers": [container]}, **spec)
-
-
-async def reasons(cluster: Any, name: str = "web") -> dict[str, str]:
-    autoscaler = await cluster.get(HORIZONTAL_POD_AUTOSCALERS, name)
-    return {condition["type"]: condition["reason"] for condition in conditions_of(autoscaler)}
 
 
 def test_a_custom_resource_is_scaled(play: Any, make_workload: Any) -> None:

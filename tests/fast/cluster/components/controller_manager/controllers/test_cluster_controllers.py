@@ -21,7 +21,7 @@ from k8sfromscratch.api.registry import (
     SERVICES,
 )
 from k8sfromscratch.components.controller_manager.decisions.nodes.node_ipam import Pool
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 from tests.support.effort import choose
 
 PORTS = [{"name": "http", "port": 80, "targetPort": 8080}]

@@ -1,7 +1,7 @@
 """Services of type LoadBalancer get addresses from the ConfigMap with the pools. With the controller's permissions."""
 
 from k8sfromscratch.api.registry import CONFIG_MAPS, EVENTS, SERVICES
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 CONTROLLERS = select_controllers("service-lb-controller")
 BALANCED = {"type": "LoadBalancer", "ports": [{"port": 80}]}

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from k8sfromscratch.api.registry import CONFIG_MAPS, PERSISTENT_VOLUMES, PRIORITY_CLASSES
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 CONTROLLERS = select_controllers("garbagecollector", "pv-protection")
 SETTLE_S = 10

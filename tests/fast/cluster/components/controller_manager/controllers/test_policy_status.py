@@ -2,7 +2,7 @@
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.registry import CUSTOM_RESOURCE_DEFINITIONS, VALIDATING_ADMISSION_POLICIES
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 CONTROLLERS = select_controllers("validatingadmissionpolicy-status-controller")
 NAMES = {"plural": "widgets", "kind": "Widget"}

@@ -6,7 +6,7 @@ import pytest
 
 from k8sfromscratch.api.errors import Forbidden
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PODS, RESOURCE_CLAIMS, RESOURCE_QUOTAS
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 OPTIONS = select_controllers("resourcequota")
 GOLD = "gold.deviceclass.resource.k8s.io/devices"

@@ -20,7 +20,7 @@ from k8sfromscratch.components.scheduler.app import run_scheduler
 from k8sfromscratch.components.scheduler.loop import SchedulerOptions
 from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.scheduling.profile import Profile
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 CONTROLLERS = select_controllers("resourceclaim-controller", "device-taint-eviction-controller", "nodelifecycle")
 CLAIM = {"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu.example.com"}}]}}

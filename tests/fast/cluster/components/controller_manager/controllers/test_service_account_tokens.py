@@ -5,7 +5,7 @@ import base64
 import pytest
 
 from k8sfromscratch.api.registry import SECRETS, SERVICE_ACCOUNTS, TOKEN_REVIEWS
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 CONTROLLERS = select_controllers("serviceaccount-token")
 TYPE = "kubernetes.io/service-account-token"

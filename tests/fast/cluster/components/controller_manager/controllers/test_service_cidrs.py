@@ -4,7 +4,7 @@ import asyncio
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.registry import SERVICE_CIDRS, SERVICES
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 CONTROLLERS = select_controllers("service-cidr-controller")
 

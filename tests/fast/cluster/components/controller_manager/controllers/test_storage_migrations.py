@@ -3,7 +3,7 @@
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.registry import CONFIG_MAPS, CUSTOM_RESOURCE_DEFINITIONS, STORAGE_VERSION_MIGRATIONS
 from k8sfromscratch.api.resource import Resource
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 CONTROLLERS = select_controllers("storage-version-migrator-controller")
 WIDGETS = Resource("example.com", "v1", "Widget", "widgets", True, "widget")

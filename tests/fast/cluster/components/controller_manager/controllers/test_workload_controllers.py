@@ -13,17 +13,9 @@ from k8sfromscratch.api.registry import (
     REPLICATION_CONTROLLERS,
     STATEFUL_SETS,
 )
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
+from tests.support.cluster.controller_manager.workload_controllers import CONTROLLERS, rolled_out
 from tests.support.effort import choose
-
-CONTROLLERS = select_controllers("deployment", "replicaset", "nodelifecycle")
-
-
-async def rolled_out(cluster, name="web"):
-    d = await cluster.get(DEPLOYMENTS, name)
-    status, wanted = d["status"], d["spec"]["replicas"]
-    done = all(status.get(field, 0) == wanted for field in ("replicas", "updatedReplicas", "availableReplicas"))
-    return d if done and status.get("observedGeneration") == d["metadata"]["generation"] else None
 
 
 def test_a_deployment_creates_its_pods_and_reports_them(play, make_workload):

@@ -11,8 +11,8 @@ from k8sfromscratch.api.registry import (
     VOLUME_ATTACHMENTS,
 )
 from k8sfromscratch.core.volumes.csi import MANAGED_ATTACHMENT, attachment_name
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
-from tests.fast.cluster.components.controller_manager.storage.test_storage_controllers import claim_spec
+from tests.support.cluster.controller_manager.fixtures import select_controllers
+from tests.support.cluster.controller_manager.storage_controllers import claim_spec
 
 CONTROLLERS = select_controllers(
     "persistentvolume-binder", "pvc-protection", "pv-protection", "attachdetach", "nodelifecycle"

@@ -4,7 +4,7 @@ from k8sfromscratch.api.registry import CSI_NODES, CSI_STORAGE_CAPACITIES, NODES
 from k8sfromscratch.components.csi_sidecar.app import run_jobs
 from k8sfromscratch.components.csi_sidecar.context import read_features
 from k8sfromscratch.node_interfaces.csi.messages import messages
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 from tests.support.fakes.direct_driver import DirectDriver
 
 CONTROLLERS = select_controllers("nodelifecycle")

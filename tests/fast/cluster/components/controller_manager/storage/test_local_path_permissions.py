@@ -17,13 +17,8 @@ from k8sfromscratch.components.local_volumes.provisioner import Provisioner
 from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.volumes.provisioning import build_annotations, build_node_affinity, build_volume, volume_name
 from k8sfromscratch.provisioning.files import render
-from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS
-from tests.fast.cluster.components.controller_manager.storage.test_local_path_provisioner import (
-    apply_pod,
-    claim_spec,
-    is_empty,
-    running,
-)
+from tests.support.cluster.controller_manager.fixtures import VOLUME_CONTROLLERS
+from tests.support.cluster.controller_manager.local_path_provisioner import apply_pod, claim_spec, is_empty, running
 
 OWN, OTHER = "n1-1", "n2-1"
 ROOT = "/var/lib/k8sfromscratch/volumes"

@@ -27,7 +27,7 @@ from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.components.controller_manager.signer import Signer
 from k8sfromscratch.core.identity.access import UserInfo
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 
 def test_a_drain_respects_the_disruption_budget(play, make_workload):

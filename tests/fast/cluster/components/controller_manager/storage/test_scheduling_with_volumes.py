@@ -4,57 +4,23 @@ the scheduler chooses the volume together with the node, with the real apiserver
 """
 
 from k8sfromscratch.api.registry import (
-    EVENTS,
     NODES,
     PERSISTENT_VOLUME_CLAIMS,
     PERSISTENT_VOLUMES,
     PODS,
-    STORAGE_CLASSES,
 )
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
-
-CONTROLLERS = select_controllers("persistentvolume-binder", "pvc-protection", "pv-protection", "nodelifecycle")
-SELECTED_NODE = "volume.kubernetes.io/selected-node"
-PROVISIONER = "example.com/disks"
-
-
-def claim_spec(storage_class="late"):
-    return {
-        "accessModes": ["ReadWriteOnce"],
-        "resources": {"requests": {"storage": "1Gi"}},
-        "storageClassName": storage_class,
-    }
-
-
-def volume_on(node, **spec):
-    expression = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
-    return {
-        "accessModes": ["ReadWriteOnce"],
-        "capacity": {"storage": "1Gi"},
-        "storageClassName": "late",
-        "local": {"path": "/disks/1"},
-        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}},
-        **spec,
-    }
-
-
-async def apply_pod(cluster, name, claim):
-    volume = {"name": "data", "persistentVolumeClaim": {"claimName": claim}}
-    await cluster.apply(PODS, name, {"containers": [{"name": "c", "image": "i"}], "volumes": [volume]})
-
-
-async def apply_class(cluster, provisioner):
-    await cluster.apply(STORAGE_CLASSES, "late", provisioner=provisioner, volumeBindingMode="WaitForFirstConsumer")
-
-
-async def running(cluster, name):
-    pod = await cluster.get(PODS, name)
-    return pod if pod["status"]["phase"] == "Running" else None
-
-
-async def messages(cluster, name):
-    events = await cluster.every(EVENTS)
-    return [e["message"] for e in events if e["involvedObject"]["name"] == name and e["reason"] == "FailedScheduling"]
+from tests.support.cluster.controller_manager.scheduling_with_volumes import (
+    CONTROLLERS,
+    PROVISIONER,
+    SELECTED_NODE,
+    apply_class,
+    apply_pod,
+    claim_spec,
+    messages,
+    requested,
+    running,
+    volume_on,
+)
 
 
 def test_each_pod_gets_a_local_volume_and_its_node(play):
@@ -113,10 +79,3 @@ def test_a_deleted_pod_no_longer_waits_for_its_volume(play):
         await cluster.until(lambda: running(cluster, "second"))
 
     play(story, options=CONTROLLERS)
-
-
-async def requested(cluster, name):
-    """Returns the claim if the scheduler has selected a node and the binder has named the provisioner."""
-    claim = await cluster.get(PERSISTENT_VOLUME_CLAIMS, name)
-    annotations = claim["metadata"].get("annotations", {})
-    return claim if {SELECTED_NODE, "volume.kubernetes.io/storage-provisioner"} <= annotations.keys() else None

@@ -8,14 +8,11 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
     STORAGE_CLASSES,
 )
-from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS, select_controllers
+from tests.support.cluster.controller_manager.fixtures import VOLUME_CONTROLLERS, select_controllers
+from tests.support.cluster.controller_manager.storage_controllers import claim_spec
 from tests.support.effort import choose
 
 DEFAULT = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
-
-
-def claim_spec(size="1Gi", **spec):
-    return {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}, **spec}
 
 
 def volume_spec(size="1Gi", **spec):

@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -28,26 +27,10 @@ from k8sfromscratch.components.etcd.mvcc.errors import LeaseNotFound
 from k8sfromscratch.components.etcd.raft.types import ConfChangeType, ConfChangeV2, Message, MessageType
 from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.storage.interface import Unavailable
+from tests.support.cluster.etcd.group import put_somehow, run
 from tests.support.faults.engine_group import EngineGroup, eventually, get, info, one_change, put
 
 ADD, LEARN, REMOVE = ConfChangeType.ADD_NODE, ConfChangeType.ADD_LEARNER_NODE, ConfChangeType.REMOVE_NODE
-
-
-def run(scenario: Callable[[], Awaitable[None]]) -> None:
-    async def main() -> None:
-        async with asyncio.timeout(120):
-            await scenario()
-
-    asyncio.run(main())
-
-
-async def put_somehow(group: EngineGroup, key: bytes, value: bytes) -> None:
-    """Repeats a write until it is acknowledged."""
-    while True:
-        with suppress(Unavailable):
-            leader = await group.leader()
-            await put(leader, key, value)
-            return
 
 
 def test_write_through_any_member_is_replicated(tmp_path: Path) -> None:

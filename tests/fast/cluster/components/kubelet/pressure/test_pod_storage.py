@@ -7,11 +7,7 @@ from pathlib import Path
 from k8sfromscratch.components.kubelet.log_files import delete_logs
 from k8sfromscratch.components.kubelet.pressure.pod_storage import measure_storage
 from k8sfromscratch.node_interfaces.cri.container_usage import measure
-
-
-class RuntimeWithoutContainers:
-    async def usage(self) -> list:
-        return []
+from tests.support.cluster.kubelet.pod_storage import RuntimeWithoutContainers
 
 
 def test_a_pod_whose_name_is_too_long_for_a_directory_does_not_prevent_the_measurement(tmp_path: Path) -> None:

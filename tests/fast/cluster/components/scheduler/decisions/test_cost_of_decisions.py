@@ -9,8 +9,8 @@ from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
 from k8sfromscratch.components.scheduler.decisions.nominations import Nominations, Refused
 from k8sfromscratch.components.scheduler.decisions.queue import Queue
 from k8sfromscratch.components.scheduler.decisions.topology_spread import default_constraints
-from tests.fast.cluster.components.scheduler.decisions.conftest import Objects
 from tests.support.checks.instructions import count_instructions
+from tests.support.cluster.scheduler.objects import Objects
 from tests.support.effort import choose
 
 FEW = choose(200, search=500)

@@ -3,7 +3,7 @@
 from k8sfromscratch.api.pods.label_keys import apply_label_keys, read_selector
 from k8sfromscratch.components.scheduler.decisions import topology_spread
 from k8sfromscratch.components.scheduler.decisions.algorithm import diagnose, feasible_rows
-from tests.fast.cluster.components.scheduler.decisions.conftest import Objects
+from tests.support.cluster.scheduler.objects import Objects
 
 
 def two_zones(objects: Objects):

@@ -2,7 +2,7 @@
 
 from k8sfromscratch.components.scheduler.decisions.algorithm import Placed
 from k8sfromscratch.components.scheduler.decisions.nominations import Nominations, Refused
-from tests.fast.cluster.components.scheduler.decisions.conftest import Objects
+from tests.support.cluster.scheduler.objects import Objects
 
 
 def first(count: int) -> int:

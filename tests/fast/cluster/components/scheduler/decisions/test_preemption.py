@@ -7,7 +7,7 @@ from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
 from k8sfromscratch.components.scheduler.decisions.disruption_budgets import read_budget
 from k8sfromscratch.components.scheduler.decisions.preemption import NOT_STARTED, Eviction, preempt
 from k8sfromscratch.core.scheduling.pod import PodInfo
-from tests.fast.cluster.components.scheduler.decisions.conftest import Objects
+from tests.support.cluster.scheduler.objects import Objects
 
 
 def evict(cluster: ClusterState, pod: PodInfo, started: Mapping[str, str] | None = None) -> Eviction:

@@ -11,7 +11,7 @@ from k8sfromscratch.components.scheduler.decisions import ranking, scores
 from k8sfromscratch.components.scheduler.decisions.algorithm import Placed, compare_all_nodes, node_rows, schedule
 from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
 from k8sfromscratch.components.scheduler.decisions.topology_spread import default_constraints
-from tests.fast.cluster.components.scheduler.decisions.conftest import Objects
+from tests.support.cluster.scheduler.objects import Objects
 from tests.support.effort import choose
 
 ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"

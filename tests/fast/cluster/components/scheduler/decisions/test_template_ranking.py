@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from k8sfromscratch.components.scheduler.decisions.algorithm import Placed, Unschedulable, schedule
 from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
 from k8sfromscratch.components.scheduler.decisions.topology_spread import default_constraints
-from tests.fast.cluster.components.scheduler.decisions.conftest import Objects
+from tests.support.cluster.scheduler.objects import Objects
 from tests.support.effort import choose
 
 KINDS = ("plain", "large", "selective", "affine", "apart", "spread", "soft", "port", "dearest")

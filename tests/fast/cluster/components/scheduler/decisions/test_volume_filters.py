@@ -11,7 +11,7 @@ from k8sfromscratch.components.scheduler.decisions.algorithm import Placed, sche
 from k8sfromscratch.components.scheduler.decisions.preemption import preempt
 from k8sfromscratch.components.scheduler.decisions.volume_filters import reserve_volumes
 from k8sfromscratch.core.scheduling.profile import Profile
-from tests.fast.cluster.components.scheduler.decisions.conftest import Objects
+from tests.support.cluster.scheduler.objects import Objects
 from tests.support.effort import choose
 
 NODES = ("a", "b", "c")

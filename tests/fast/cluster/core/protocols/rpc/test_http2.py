@@ -11,6 +11,7 @@ from k8sfromscratch.core.protocols.rpc import frames, grpc, http2
 from k8sfromscratch.core.protocols.rpc.frames import PREFACE, frame
 from k8sfromscratch.core.protocols.rpc.headers import encode_headers, header
 from k8sfromscratch.core.protocols.rpc.http2 import Http2Connection, Limits
+from tests.support.cluster.core.http2 import read_frames
 
 REQUEST = encode_headers(
     [(":method", "POST"), (":path", "/s/M"), (":scheme", "http"), ("content-type", "application/grpc")]
@@ -22,16 +23,6 @@ def server(limits: Limits = Limits()) -> Http2Connection:
     connection.receive(PREFACE + frame(frames.SETTINGS, 0, 0))
     connection.take_output()
     return connection
-
-
-def read_frames(data: bytes) -> list[tuple[int, int, int, bytes]]:
-    found, at = [], 0
-    while at < len(data):
-        high, low, kind, flags, stream = struct.unpack_from("!HBBBL", data, at)
-        size = (high << 8) | low
-        found.append((kind, flags, stream, data[at + 9 : at + 9 + size]))
-        at += 9 + size
-    return found
 
 
 def test_received_bytes_may_be_split_anywhere() -> None:

@@ -11,7 +11,7 @@ import termios
 import pytest
 
 from k8sfromscratch.components.apiserver.nodes import proxy as streaming_proxy
-from tests.real.cluster.components.apiserver.nodes.conftest import NODE, KubectlVariant, Lab, RunStory
+from tests.support.cluster.apiserver.nodes_fixtures import NODE, KubectlVariant, Lab, RunStory
 
 PORT = re.compile(rb"Forwarding from 127\.0\.0\.1:(\d+)")
 FOREVER = "trap 'exit 0' TERM; sleep 1000 & wait"

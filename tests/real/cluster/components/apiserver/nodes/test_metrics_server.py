@@ -28,7 +28,7 @@ from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.embedded.keys import Keys
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.paths import ROOT
-from tests.fast.cluster.components.apiserver.conftest import Api, ServeApi
+from tests.support.cluster.apiserver.fixtures import Api, ServeApi
 
 
 def test_the_server_imports_no_package_that_the_image_lacks() -> None:

@@ -4,14 +4,8 @@ from k8sfromscratch.api.registry import (
     DEPLOYMENTS,
     INGRESSES,
 )
-from tests.fast.cluster.components.controller_manager.conftest import Cluster
-from tests.fast.cluster.components.controller_manager.controllers.test_addon_starter import (
-    BACKEND,
-    CONTROLLERS,
-    INGRESS,
-    install,
-    list_running,
-)
+from tests.support.cluster.controller_manager.addon_starter import BACKEND, CONTROLLERS, INGRESS, install, list_running
+from tests.support.cluster.controller_manager.fixtures import Cluster
 
 
 def test_the_users_replicas_remain_before_and_after_the_start(play) -> None:

@@ -4,14 +4,7 @@ import asyncio
 from typing import Any
 
 from k8sfromscratch.api.registry import DEPLOYMENTS, HORIZONTAL_POD_AUTOSCALERS
-from tests.fast.cluster.components.controller_manager.controllers.test_autoscaling import (
-    LOAD,
-    OPTIONS,
-    WEB,
-    busy,
-    reasons,
-    serve_metrics,
-)
+from tests.support.cluster.controller_manager.autoscaling import LOAD, OPTIONS, WEB, busy, reasons, serve_metrics
 
 
 def test_two_autoscalers_do_not_fight_for_the_same_pods(play: Any, make_workload: Any) -> None:

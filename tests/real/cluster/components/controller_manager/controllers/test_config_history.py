@@ -18,8 +18,7 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.components.controller_manager.app import run_controllers
 from k8sfromscratch.components.controller_manager.options import Options
 from k8sfromscratch.core.pods.config_copies import COPY_FOR
-from tests.fast.cluster.components.controller_manager.conftest import Cluster, select_controllers, workload
-from tests.fast.cluster.components.controller_manager.controllers.test_config_history import (
+from tests.support.cluster.controller_manager.config_history import (
     ALL_KINDS,
     CONTROLLERS,
     ENABLED,
@@ -33,14 +32,9 @@ from tests.fast.cluster.components.controller_manager.controllers.test_config_hi
     start,
     undo,
 )
-from tests.fast.cluster.components.controller_manager.controllers.test_service_sla import (
-    OPTIONS,
-    STATUS,
-    agree,
-    has_requests,
-    install,
-)
-from tests.fast.cluster.components.controller_manager.controllers.test_start_order import wait_for_event
+from tests.support.cluster.controller_manager.fixtures import Cluster, select_controllers, workload
+from tests.support.cluster.controller_manager.service_sla import OPTIONS, STATUS, agree, has_requests, install
+from tests.support.cluster.controller_manager.start_order import wait_for_event
 
 
 def test_missing_sources_and_deleted_copies(play):

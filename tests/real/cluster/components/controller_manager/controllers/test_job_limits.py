@@ -5,7 +5,7 @@ import pytest
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.registry import JOBS
 from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 CONTROLLERS = select_controllers("job", "nodelifecycle")
 

@@ -6,7 +6,7 @@ import pytest
 
 from k8sfromscratch.api.registry import CONTROLLER_REVISIONS, DAEMON_SETS, PODS, STATEFUL_SETS
 from k8sfromscratch.core import objects
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
+from tests.support.cluster.controller_manager.fixtures import select_controllers
 from tests.support.effort import choose
 
 CONTROLLERS = select_controllers("statefulset", "daemonset", "nodelifecycle", "garbagecollector")

@@ -8,8 +8,8 @@ from k8sfromscratch.api.registry import (
     EVENTS,
 )
 from k8sfromscratch.core.sla.terms import SERVICE_SLAS
-from tests.fast.cluster.components.controller_manager.controllers.test_autoscaling import LOAD, serve_metrics
-from tests.fast.cluster.components.controller_manager.controllers.test_service_sla import (
+from tests.support.cluster.controller_manager.autoscaling import LOAD, serve_metrics
+from tests.support.cluster.controller_manager.service_sla import (
     LATENCY,
     OPTIONS,
     STATUS,

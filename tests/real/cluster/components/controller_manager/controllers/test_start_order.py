@@ -12,8 +12,8 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.components.kubelet.simulated.decisions.behavior import PREFIX
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers, workload
-from tests.fast.cluster.components.controller_manager.controllers.test_start_order import (
+from tests.support.cluster.controller_manager.fixtures import select_controllers, workload
+from tests.support.cluster.controller_manager.start_order import (
     CONTROLLERS,
     add_pod,
     add_service,

@@ -13,11 +13,8 @@ from k8sfromscratch.api.registry import (
     NODES,
     PODS,
 )
-from tests.fast.cluster.components.controller_manager.conftest import select_controllers
-from tests.fast.cluster.components.controller_manager.controllers.test_workload_controllers import (
-    CONTROLLERS,
-    rolled_out,
-)
+from tests.support.cluster.controller_manager.fixtures import select_controllers
+from tests.support.cluster.controller_manager.workload_controllers import CONTROLLERS, rolled_out
 
 
 def test_a_deleted_pod_is_replaced_and_a_relabeled_one_is_released(play, make_workload):

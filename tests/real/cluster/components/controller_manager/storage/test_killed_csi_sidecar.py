@@ -6,8 +6,8 @@ The cluster runs on virtual time. The driver is the controller of the example, w
 from k8sfromscratch.api.registry import (
     PERSISTENT_VOLUME_CLAIMS,
 )
-from tests.fast.cluster.components.controller_manager.storage import test_killed_csi_sidecar as fast_tests
-from tests.fast.cluster.components.controller_manager.storage.test_killed_csi_sidecar import (
+from tests.support.cluster.controller_manager import killed_csi_sidecar
+from tests.support.cluster.controller_manager.killed_csi_sidecar import (
     CONTROLLERS,
     apply_kinds,
     build_services,
@@ -20,7 +20,7 @@ from tests.fast.cluster.components.controller_manager.storage.test_killed_csi_si
 )
 from tests.support.fakes.direct_driver import DirectDriver
 
-storage = fast_tests.storage
+storage = killed_csi_sidecar.storage
 
 
 def test_a_killed_sidecar_leaves_no_volume(play, storage):

@@ -17,9 +17,9 @@ from k8sfromscratch.api.registry import (
     STATEFUL_SETS,
 )
 from k8sfromscratch.components.local_volumes.backend import Directories
-from tests.fast.cluster.components.controller_manager.conftest import VOLUME_CONTROLLERS
-from tests.fast.cluster.components.controller_manager.storage import test_local_path_provisioner as fast_tests
-from tests.fast.cluster.components.controller_manager.storage.test_local_path_provisioner import (
+from tests.support.cluster.controller_manager import local_path_provisioner
+from tests.support.cluster.controller_manager.fixtures import VOLUME_CONTROLLERS
+from tests.support.cluster.controller_manager.local_path_provisioner import (
     CONTROLLERS,
     apply_class,
     apply_pod,
@@ -31,7 +31,7 @@ from tests.fast.cluster.components.controller_manager.storage.test_local_path_pr
 )
 from tests.support.faults.killer import Killer
 
-backends = fast_tests.backends
+backends = local_path_provisioner.backends
 
 
 def test_a_stateful_set_gets_new_volumes_and_finds_them_again(play, make_workload, backends):

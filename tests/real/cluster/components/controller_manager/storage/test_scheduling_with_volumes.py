@@ -10,7 +10,7 @@ from k8sfromscratch.api.registry import (
     PERSISTENT_VOLUMES,
     PODS,
 )
-from tests.fast.cluster.components.controller_manager.storage.test_scheduling_with_volumes import (
+from tests.support.cluster.controller_manager.scheduling_with_volumes import (
     CONTROLLERS,
     PROVISIONER,
     SELECTED_NODE,

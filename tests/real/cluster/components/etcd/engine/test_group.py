@@ -6,7 +6,7 @@ import pytest
 
 from k8sfromscratch.components.etcd.engine.group import RequestTimedOut
 from k8sfromscratch.storage.interface import Unavailable
-from tests.fast.cluster.components.etcd.engine.test_group import put_somehow, run
+from tests.support.cluster.etcd.group import put_somehow, run
 from tests.support.faults.engine_group import EngineGroup, put
 
 

@@ -3,11 +3,11 @@
 import asyncio
 from pathlib import Path
 
-from tests.fast.cluster.components.etcd.engine import test_lessor as fast_tests
-from tests.fast.cluster.components.etcd.engine.test_lessor import TTL_S, granted, marks
+from tests.support.cluster.etcd import lessor
+from tests.support.cluster.etcd.lessor import TTL_S, granted, marks
 from tests.support.faults.engine_group import EngineGroup, put
 
-_often = fast_tests._often
+_often = lessor._often
 
 
 def test_without_checkpoints_a_new_leader_restarts_the_time(tmp_path: Path) -> None:

@@ -8,9 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.api.registry import NODES
-from k8sfromscratch.component_base.grpc.client import SocketChannel
-from k8sfromscratch.node_interfaces.device_plugins.messages import resource_messages
-from tests.real.cluster.components.kubelet.conftest import NODE, TIMEOUT_S, Cluster
+from tests.support.cluster.kubelet.device_plugins_on_containerd import call_pod_resources
+from tests.support.cluster.kubelet.fixtures import NODE, Cluster
 from tests.support.fakes import device_plugin
 
 RESOURCE = "example.com/null"
@@ -37,16 +36,6 @@ async def wait_for_devices(cluster: Cluster, capacity: str, allocatable: str) ->
         return (status["capacity"].get(RESOURCE), status["allocatable"].get(RESOURCE)) == (capacity, allocatable)
 
     await cluster.until(look)
-
-
-async def call_pod_resources(cluster: Cluster, method: str, kind: str, version: str = "v1", **fields: Any) -> Any:
-    channel = SocketChannel(str(cluster.options.root / "pod-resources/kubelet.sock"))
-    request = getattr(resource_messages, f"{kind}Request")(**fields)
-    response = getattr(resource_messages, f"{kind}Response")
-    try:
-        return await channel.call(f"/{version}.PodResourcesLister/{method}", request, response, TIMEOUT_S)
-    finally:
-        await channel.close()
 
 
 def test_devices(run_story, tmp_path):

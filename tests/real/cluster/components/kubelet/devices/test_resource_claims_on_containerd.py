@@ -9,8 +9,8 @@ from k8sfromscratch.api.registry import PODS, RESOURCE_CLAIMS, RESOURCE_SLICES
 from k8sfromscratch.components.kubelet.dra import drivers
 from k8sfromscratch.node_interfaces.dra.messages import health_messages
 from k8sfromscratch.node_interfaces.dra.server import DriverError, serve_driver
-from tests.real.cluster.components.kubelet.conftest import NODE, Cluster
-from tests.real.cluster.components.kubelet.devices.test_device_plugins_on_containerd import call_pod_resources
+from tests.support.cluster.kubelet.device_plugins_on_containerd import call_pod_resources
+from tests.support.cluster.kubelet.fixtures import NODE, Cluster
 
 EXAMPLE = Path(__file__).parents[6] / "examples/dra_driver/driver.py"
 CDI = Path("/var/run/cdi")

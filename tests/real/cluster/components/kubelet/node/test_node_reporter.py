@@ -6,7 +6,7 @@ from dataclasses import replace
 from k8sfromscratch.api.registry import NODES
 from k8sfromscratch.components.kubelet.node.registration import NodeReporter
 from k8sfromscratch.node_interfaces.cri.interface import RuntimeReadiness
-from tests.fast.cluster.components.kubelet.node.test_node_reporter import NO_NETWORK, SETTINGS, reported
+from tests.support.cluster.kubelet.node_reporter import NO_NETWORK, SETTINGS, reported
 
 
 def test_extended_resources_of_the_capacity_become_allocatable(tmp_path):

@@ -9,7 +9,7 @@ from k8sfromscratch.components.kubelet.images.decisions.garbage import GarbageLi
 from k8sfromscratch.components.kubelet.pressure import eviction
 from k8sfromscratch.components.kubelet.pressure.eviction import EvictionSettings
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
-from tests.real.cluster.components.kubelet.conftest import FOREVER
+from tests.support.cluster.kubelet.fixtures import FOREVER
 from tests.support.runtimes.image_registry import serve_image
 from tests.support.runtimes.private_containerd import BUSYBOX
 

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from k8sfromscratch.components.kubelet.pressure.pod_storage import measure_storage
-from tests.fast.cluster.components.kubelet.pressure.test_pod_storage import RuntimeWithoutContainers
+from tests.support.cluster.kubelet.pod_storage import RuntimeWithoutContainers
 
 
 def test_files_on_an_overlay_count_and_mounts_in_a_volume_do_not(tmp_path: Path, needs: Callable[..., None]) -> None:

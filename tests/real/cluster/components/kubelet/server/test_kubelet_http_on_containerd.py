@@ -27,17 +27,8 @@ from k8sfromscratch.components.kubelet.node.certificates import rotated_client
 from k8sfromscratch.components.kubelet.volumes import volume_stats
 from k8sfromscratch.core.telemetry.metrics.exposition import parse
 from k8sfromscratch.node_interfaces.csi.messages import messages
-from tests.real.cluster.components.kubelet.volumes.test_csi_on_containerd import (
-    apply_claim,
-    create_csi_driver,
-    registered,
-)
-from tests.real.cluster.components.kubelet.volumes.test_persistent_volumes_on_containerd import (
-    apply_bound_claim,
-    hostname,
-    on_node,
-    using,
-)
+from tests.support.cluster.kubelet.csi_on_containerd import apply_claim, create_csi_driver, registered
+from tests.support.cluster.kubelet.persistent_volumes_on_containerd import apply_bound_claim, hostname, on_node, using
 from tests.support.fakes.csi_driver import DirectoryDriver
 from tests.support.fakes.views import MemoryView
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
 import pytest
@@ -23,41 +22,19 @@ from k8sfromscratch.components.kubelet.volumes import attachments, csi_drivers, 
 from k8sfromscratch.core.volumes.csi import attachment_name
 from k8sfromscratch.node_interfaces.csi.messages import messages
 from k8sfromscratch.node_interfaces.csi.server import Rejected, serve_driver, serve_registration
-from tests.real.cluster.components.kubelet.conftest import NODE
-from tests.real.cluster.components.kubelet.volumes.test_persistent_volumes_on_containerd import (
-    MOUNT,
-    apply_bound_claim,
-    using,
+from tests.support.cluster.kubelet.csi_on_containerd import (
+    NAME,
+    apply_claim,
+    create_csi_driver,
+    delete,
+    driver,
+    registered,
 )
-from tests.support.fakes.csi_driver import DirectoryDriver, registered_driver
+from tests.support.cluster.kubelet.fixtures import NODE
+from tests.support.cluster.kubelet.persistent_volumes_on_containerd import MOUNT, using
+from tests.support.fakes.csi_driver import DirectoryDriver
 
-NAME = "dir.example.com"
-
-
-@pytest.fixture
-def driver(tmp_path) -> DirectoryDriver:
-    (tmp_path / "d" / "v1").mkdir(parents=True)
-    return DirectoryDriver(tmp_path / "d", topology={"topology.example.com/zone": "a"}, volumes_max=7)
-
-
-async def create_csi_driver(cluster, **spec):
-    """Creates the CSIDriver object. By default, its volumes need no attachment."""
-    body = {"apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", "metadata": {"name": NAME}}
-    await cluster.client.create(CSI_DRIVERS, {**body, "spec": {"attachRequired": False, **spec}})
-
-
-@asynccontextmanager
-async def registered(cluster, *drivers):
-    """Registers the drivers, and deletes all pods at the end, while the drivers can still release their volumes."""
-    async with AsyncExitStack() as stack:
-        for driver in drivers:
-            await stack.enter_async_context(registered_driver(driver, cluster.options.root))
-        yield
-        await delete(cluster, *(pod["metadata"]["name"] for pod in (await cluster.client.list(PODS))["items"]))
-
-
-async def apply_claim(cluster, name="data", *, csi=None, **spec):
-    await apply_bound_claim(cluster, name, csi={"driver": NAME, "volumeHandle": "v1", **(csi or {})}, **spec)
+__all__ = ["driver"]
 
 
 async def drivers_of_node(cluster):
@@ -143,13 +120,6 @@ def test_the_number_of_volumes_is_updated(run_story, driver, monkeypatch):
 
 async def is_called(driver, method, count=1):
     return len(driver.requests(method)) >= count
-
-
-async def delete(cluster, *names):
-    for name in names:
-        await cluster.client.delete(PODS, name, "default")
-    for name in names:
-        await cluster.gone(name)
 
 
 async def apply_secret(cluster, name, **data):

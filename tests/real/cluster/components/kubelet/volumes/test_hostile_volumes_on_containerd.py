@@ -2,11 +2,7 @@
 
 from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.components.kubelet.pods import pod_worker
-
-
-def config_map(**data: str) -> dict:
-    meta = {"name": "cfg", "namespace": "default"}
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta, "data": data}
+from tests.support.cluster.kubelet.hostile_volumes_on_containerd import config_map
 
 
 def test_volumes_from_api_objects_are_mounted_read_only(run_story):

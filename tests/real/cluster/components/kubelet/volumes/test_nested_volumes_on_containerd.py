@@ -2,7 +2,7 @@
 
 from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.components.kubelet.pods import pod_worker
-from tests.real.cluster.components.kubelet.volumes.test_hostile_volumes_on_containerd import config_map
+from tests.support.cluster.kubelet.hostile_volumes_on_containerd import config_map
 
 
 def test_mounts_below_a_read_only_volume_survive_its_update(run_story, monkeypatch, tmp_path):

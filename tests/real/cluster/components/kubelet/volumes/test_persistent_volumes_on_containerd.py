@@ -4,44 +4,15 @@ import os
 
 import pytest
 
-from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS
+from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUME_CLAIMS, PODS
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import explain_missing_client
-from k8sfromscratch.core.volumes.binding import bind_claim, bind_volume
-
-
-async def apply_bound_claim(cluster, name, *, bound=True, **spec):
-    """Creates a claim and a volume, and binds them as the volume binder does."""
-    claim = {
-        "apiVersion": "v1",
-        "kind": "PersistentVolumeClaim",
-        "metadata": {"name": name, "namespace": "default"},
-        "spec": {
-            "accessModes": ["ReadWriteOnce"],
-            "resources": {"requests": {"storage": "1Gi"}},
-            "volumeMode": spec.get("volumeMode", "Filesystem"),
-        },
-    }
-    body = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, **spec}
-    volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": body}
-    claim = await cluster.client.create(PERSISTENT_VOLUME_CLAIMS, claim)
-    volume = await cluster.client.create(PERSISTENT_VOLUMES, volume)
-    if bound:
-        volume = await cluster.client.update(PERSISTENT_VOLUMES, bind_volume(volume, claim))
-        claim = await cluster.client.update(PERSISTENT_VOLUME_CLAIMS, bind_claim(claim, volume))
-        status = {"phase": "Bound"}
-        await cluster.client.update(PERSISTENT_VOLUME_CLAIMS, {**claim, "status": status}, subresource="status")
-
-
-def on_node(name):
-    expression = {"key": "kubernetes.io/hostname", "operator": "In", "values": [name]}
-    return {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}}
-
-
-def using(claim, **more):
-    return {"name": "data", "persistentVolumeClaim": {"claimName": claim, **more}}
-
-
-MOUNT = {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}
+from tests.support.cluster.kubelet.persistent_volumes_on_containerd import (
+    MOUNT,
+    apply_bound_claim,
+    hostname,
+    on_node,
+    using,
+)
 
 
 def test_data_outlives_the_pod(run_story, tmp_path):
@@ -90,11 +61,6 @@ def test_the_group_of_the_pod_can_write_and_others_are_unchanged(run_story, tmp_
         assert outside.stat().st_gid == 0 and outside.stat().st_mode & 0o777 == 0o644
 
     run_story(story)
-
-
-async def hostname(cluster):
-    (node,) = (await cluster.client.list(NODES))["items"]
-    return node["metadata"]["labels"]["kubernetes.io/hostname"]
 
 
 def test_a_read_only_claim(run_story, tmp_path):

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from k8sfromscratch.core.network.nft_table import create_transaction, update_transaction
-from tests.fast.cluster.components.proxy.decisions.test_proxy_rules import cases
+from tests.support.cluster.proxy.proxy_rules import cases
 from tests.support.runtimes.nft_listing import normalize_listing
 
 

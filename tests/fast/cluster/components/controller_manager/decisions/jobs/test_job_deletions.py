@@ -6,7 +6,7 @@ from k8sfromscratch.components.controller_manager.decisions.jobs import job, job
 from k8sfromscratch.components.controller_manager.decisions.jobs.job_backoff import find_end
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.plan import Patch
-from tests.fast.cluster.components.controller_manager.decisions.jobs.test_job_plan import World, a_job
+from tests.support.cluster.controller_manager.job_plan import World, a_job
 
 
 def start(make, **spec):

@@ -8,8 +8,8 @@ from k8sfromscratch.api.objects import annotations_of
 from k8sfromscratch.components.controller_manager.decisions.jobs import job_pods, job_policies
 from k8sfromscratch.components.controller_manager.decisions.jobs.job_indexes import Indexes
 from k8sfromscratch.core import objects
-from tests.fast.cluster.components.controller_manager.decisions.jobs.test_job_plan import World, a_job
 from tests.support.checks.instructions import count_instructions
+from tests.support.cluster.controller_manager.job_plan import World, a_job
 
 FAILURES = "batch.kubernetes.io/job-index-failure-count"
 

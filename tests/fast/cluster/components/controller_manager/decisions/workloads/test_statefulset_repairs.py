@@ -1,12 +1,7 @@
 """StatefulSets whose pods, claims or revisions are broken, changed by others, or made by an earlier release."""
 
 from k8sfromscratch.core import objects
-from tests.fast.cluster.components.controller_manager.decisions.workloads.test_statefulset_plan import (
-    World,
-    owners,
-    stateful_set,
-    with_claims,
-)
+from tests.support.cluster.controller_manager.statefulset_plan import World, owners, stateful_set, with_claims
 
 
 def settled(make, replicas, **spec):

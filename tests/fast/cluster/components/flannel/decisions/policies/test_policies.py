@@ -20,7 +20,7 @@ from k8sfromscratch.components.flannel.decisions.policies.tables import PolicyTa
 from k8sfromscratch.core.network.address_ranges import merge_ranges, read_block
 from k8sfromscratch.core.network.nft_table import IPV4, IPV6, Table, update_transaction
 from tests.fast.cluster.components.flannel.decisions.policies.nft_interpreter import Packet, is_accepted
-from tests.fast.cluster.components.flannel.decisions.policies.reference import World, may_connect, pod_addresses
+from tests.support.cluster.flannel.reference import World, may_connect, pod_addresses
 from tests.support.effort import choose
 
 NODES = {"a": "10.244.1.0/24", "b": "10.244.2.0/24"}

@@ -1,0 +1,6 @@
+"""Helpers that several tests share. Subject: kubelet, pod storage."""
+
+
+class RuntimeWithoutContainers:
+    async def usage(self) -> list:
+        return []
