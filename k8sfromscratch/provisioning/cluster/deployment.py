@@ -20,11 +20,11 @@ from k8sfromscratch.component_base.flags import Flags
 from k8sfromscratch.components.kubelet.decisions.thresholds import DEFAULT_HARD
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool.waiting import Clock
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
-from k8sfromscratch.provisioning.cluster.clock import Clock
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.pki import Pki

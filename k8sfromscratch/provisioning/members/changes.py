@@ -127,7 +127,7 @@ def _remove(deployment: Deployment) -> None:
     if not (cluster.plan.removals or (cluster.topology.may_prune and cluster.plan.kept)):
         return
     cluster = replace(cluster, moves=Placement({}, {}))  # a volume that is still on its node has not moved
-    for is_last in deployment.clock.repeat(SETTLE_S * deployment.data.timeout_factor, POLL_S):
+    for attempt in deployment.clock.repeat(SETTLE_S * deployment.data.timeout_factor, POLL_S):
         cluster = _read_nodes(cluster)
         if cluster.unfinished_moves:  # no apiserver has responded to the preflight
             raise StepFailed(
@@ -137,7 +137,7 @@ def _remove(deployment: Deployment) -> None:
         plan = plan_changes(cluster.topology)
         if not plan.problems and not cluster.topology.is_etcd_unknown:
             return node_steps.perform(cluster, plan.removals)
-        if is_last:
+        if attempt.is_last:
             raise StepFailed(
                 "\n".join(plan.problems) or Code.NO_QUORUM.mark("no machine is removed, because etcd has no quorum")
             )

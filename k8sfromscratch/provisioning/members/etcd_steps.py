@@ -58,11 +58,11 @@ def report_step(deployment: Deployment, step: Step) -> None:
 
 def _wait_for_plan(cluster: ObservedCluster, with_removals: bool) -> tuple[ObservedCluster, tuple[Step, ...]]:
     """Returns no steps if etcd has no quorum and no change depends on it, because a later restart may repair it."""
-    for is_last in cluster.deployment.clock.repeat(SETTLE_S * cluster.deployment.data.timeout_factor, POLL_S):
+    for attempt in cluster.deployment.clock.repeat(SETTLE_S * cluster.deployment.data.timeout_factor, POLL_S):
         present = cluster.read_again(with_nodes=False)
         try:
             plan = plan_members(present.topology)
-            if present.topology.etcd is not None or plan.joins or (is_last and not with_removals):
+            if present.topology.etcd is not None or plan.joins or (attempt.is_last and not with_removals):
                 return present, (*plan.joins, *(plan.removals if with_removals else ()))
             problem = Code.NO_QUORUM.mark("etcd has no quorum: start the other masters")
         except Refused as refused:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
 from k8sfromscratch.components.apiserver.decisions.authn.revocation import is_covered
-from k8sfromscratch.provisioning.cluster.clock import Clock
+from k8sfromscratch.machine_tool.waiting import Clock
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD, KUBELET
 from tests.support.fake_machines.applications import Applications
 from tests.support.fake_machines.host import Host

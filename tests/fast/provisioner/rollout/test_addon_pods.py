@@ -13,7 +13,7 @@ from k8sfromscratch.embedded.python_api import BlockingCluster
 from k8sfromscratch.machine_tool import nodes, objects
 from k8sfromscratch.machine_tool.api import Api, read_manifests
 from k8sfromscratch.machine_tool.errors import ToolError
-from k8sfromscratch.provisioning.cluster.clock import Clock
+from k8sfromscratch.machine_tool.waiting import Clock
 from k8sfromscratch.provisioning.cluster.report import Report
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed

@@ -19,7 +19,7 @@ from k8sfromscratch.components.backup.etcd_tool import EtcdError
 from k8sfromscratch.components.pki.app import ensure
 from k8sfromscratch.components.pki.config import PkiSpec
 from k8sfromscratch.machine_tool import members
-from k8sfromscratch.provisioning.cluster.clock import Clock
+from k8sfromscratch.machine_tool.waiting import Clock
 from k8sfromscratch.provisioning.connections.installation import parse_etcd
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.members import etcd_steps
