@@ -15,6 +15,7 @@
     pod_test         runs pods for a diagnosis
     cluster_state    collects objects for a bug report
     packages         lists the software of the machine and of its images
+    waiting          repeats an attempt until a deadline, also for the control host
 
 `packing` builds a zip application that contains all our modules that the tool imports. It therefore works with any
 installed release, and also while the installed code is being replaced.

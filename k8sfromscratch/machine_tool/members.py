@@ -4,7 +4,6 @@
 """
 
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -16,6 +15,7 @@ from k8sfromscratch.machine_tool import etcd_file, layout
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.layout import build_peer_url
 from k8sfromscratch.machine_tool.probe import read_log
+from k8sfromscratch.machine_tool.waiting import FOREVER, repeat
 
 LOCAL = "127.0.0.1"
 CERTIFICATES = Path(layout.PKI, "etcd")
@@ -62,17 +62,15 @@ def _change(method: str, request: Any, timeout_factor: float, *done: str, addres
     """Repeats a request while the cluster is not ready for it. The errors in `done` mean that an earlier attempt has
     succeeded.
     """
-    until_s = time.monotonic() + CHANGE_S * timeout_factor
-    while True:
+    for attempt in repeat(CHANGE_S * timeout_factor, POLL_S * timeout_factor):
         try:
             _call(method, request, m.MembersResponse, timeout_factor, address)
             return
         except EtcdError as error:
             if str(error).endswith(done):
                 return
-            if time.monotonic() > until_s:
+            if attempt.is_last:
                 raise ToolError(f"etcd rejects {method}: {error}") from error
-        time.sleep(POLL_S * timeout_factor)
 
 
 def describe(timeout_factor: float) -> dict[str, Any]:
@@ -168,8 +166,9 @@ def wait(timeout_factor: float, process: str = "") -> None:
     """Waits until this machine's member serves clients. Fails if its process ends, by default that of its unit."""
     show = ["systemctl", "show", "--value", "--property=MainPID", "etcd.service"]
     process = process or subprocess.run(show, capture_output=True, text=True, check=False).stdout.strip()
-    while _find_status(timeout_factor) is None:
+    for _ in repeat(FOREVER, POLL_S):
+        if _find_status(timeout_factor) is not None:
+            return
         if not Path("/proc", process, "exe").exists():
             problem = "the new member of etcd has ended before it had the cluster's data"
             raise ToolError(f"{problem}; end of its log:\n{read_log('etcd.service')}")
-        time.sleep(POLL_S)

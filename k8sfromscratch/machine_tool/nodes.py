@@ -17,6 +17,7 @@ from k8sfromscratch.core import backup_status
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 from k8sfromscratch.machine_tool.volumes import read_moves
+from k8sfromscratch.machine_tool.waiting import repeat
 
 CORDONED = "k8sfromscratch.io/cordoned"
 MASTER = "node-role.kubernetes.io/control-plane"
@@ -41,15 +42,14 @@ def repeated(change: Callable[Concatenate[Api, P], T]) -> Callable[P, T]:
 
     @wraps(change)
     def run(*arguments: P.args, **keywords: P.kwargs) -> T:
-        until_s = time.monotonic() + ANSWER_S
-        while True:
+        for attempt in repeat(ANSWER_S, POLL_S):
             try:
                 return change(connect(), *arguments, **keywords)
             except (ApiFailure, OSError) as error:
                 is_final = isinstance(error, ApiFailure) and error.code != 409 and error.code < 500
-                if is_final or time.monotonic() > until_s:
+                if is_final or attempt.is_last:
                     raise
-            time.sleep(POLL_S)
+        raise AssertionError("the last attempt returns or raises")
 
     return run
 
@@ -245,20 +245,16 @@ def drain(api: Api, names: Sequence[str], timeout_s: float, only: Sequence[str] 
     for name in names:
         _cordon(api, name)
     work = Drain(api, names, only)
-    until_s = time.monotonic() + timeout_s
-    while True:
+    for attempt in repeat(timeout_s, POLL_S):
         try:
             remaining = work.advance()
         except (ApiFailure, OSError) as error:
             remaining = [str(error)]
-        is_late = time.monotonic() > until_s
-        if not remaining and (is_late or not work.is_waiting):
+        if not remaining and (attempt.is_last or not work.is_waiting):
             return
-        if is_late:
-            for name in names:
-                uncordon(name)
-            raise ToolError("; ".join(remaining))
-        time.sleep(POLL_S)
+    for name in names:
+        uncordon(name)
+    raise ToolError("; ".join(remaining))
 
 
 def _read_revocations(api: Api) -> dict[str, str]:

@@ -12,7 +12,6 @@ The branches run at the same time, and the failure of one does not end the other
 import json
 import secrets
 import signal
-import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache, partial
@@ -30,6 +29,7 @@ from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.pod_program import DNS_PORT, PORT
 from k8sfromscratch.machine_tool.pod_test_namespace import NAMESPACES
 from k8sfromscratch.machine_tool.pod_test_objects import LABEL, NAME, ORDINARY, PROGRAM, WRITER
+from k8sfromscratch.machine_tool.waiting import repeat
 
 INGRESS = "ingress-nginx-controller"
 START_S = 60.0
@@ -139,12 +139,12 @@ class PodTest:
         return self._submit(subject, post)
 
     def _wait(self, within_s: float, find_problem: Callable[[], str]) -> str:
-        until_s = time.monotonic() + within_s * self._timeout_factor
-        while True:
-            asked_s = time.monotonic()
-            if not (problem := _attempt(find_problem)) or (now_s := time.monotonic()) >= until_s:
-                return problem
-            time.sleep(min(pace_s(POLL_S * self._timeout_factor, now_s - asked_s), POLL_S * self._timeout_factor**2))
+        factor = self._timeout_factor
+        for attempt in repeat(within_s * factor, POLL_S * factor):
+            if not (problem := _attempt(find_problem)):
+                break
+            attempt.pause_s = min(pace_s(attempt.pause_s, attempt.took_s), attempt.pause_s * factor)
+        return problem
 
     def _list_warnings(self) -> list[Object]:
         return self._api.list_items(f"{self._root}/events?fieldSelector=type%3DWarning")

@@ -17,6 +17,7 @@ from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.machine_tool.api import TIMEOUT_FACTOR, Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.pod_test_objects import LABEL, NAME
+from k8sfromscratch.machine_tool.waiting import repeat
 
 NAMESPACES = "/api/v1/namespaces"
 VOLUMES = "/api/v1/persistentvolumes"
@@ -65,15 +66,13 @@ def remove(name: str) -> None:
 
 def delete(api: Api, name: str, timeout_factor: float) -> bool:
     """Deletes the namespace and the volume of its claim. Returns true if both are gone in time."""
-    until_s = time.monotonic() + DELETE_S * timeout_factor
     volumes: list[str] = []
-    while time.monotonic() < until_s:
+    for _ in repeat(DELETE_S * timeout_factor, POLL_S * timeout_factor):
         with suppress(ToolError, OSError):
             if namespace := api.request("GET", f"{NAMESPACES}/{name}"):
                 volumes += _continue_deletion(api, namespace)
             elif not any(api.request("GET", volume) for volume in volumes):
                 return True
-        time.sleep(POLL_S * timeout_factor)
     return False
 
 

@@ -25,6 +25,7 @@ from urllib.parse import urlsplit
 from k8sfromscratch.core.backoff import pace_s
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.errors import ToolError
+from k8sfromscratch.machine_tool.waiting import repeat
 
 TIMED_OUT = "is not healthy after"
 """Marks the error of a wait that has reached its time limit."""
@@ -181,7 +182,7 @@ def _repeat(words: str, until_s: float, every_s: float, timeout_factor: float, b
     kind, *arguments = shlex.split(words)
     create = KINDS[kind]
     check = None
-    while True:
+    for attempt in repeat(until_s - every_s - time.monotonic(), every_s, progress=between):
         used_s = time.thread_time()
         try:
             check = check or create(*arguments)
@@ -190,11 +191,9 @@ def _repeat(words: str, until_s: float, every_s: float, timeout_factor: float, b
             why = "the response is wrong"
         except Exception as error:
             why = f"{type(error).__name__}: {error}"
-        if time.monotonic() + every_s > until_s:
-            return why
-        between()
-        # A handshake costs the server as much as this client.
-        time.sleep(pace_s(every_s, 2 * (time.thread_time() - used_s)) if timeout_factor > 1 else every_s)
+        if timeout_factor > 1:  # a handshake costs the server as much as this client
+            attempt.pause_s = pace_s(every_s, 2 * (time.thread_time() - used_s))
+    return why
 
 
 def explain(words: str, timeout_factor: float) -> str:

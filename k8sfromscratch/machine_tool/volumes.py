@@ -10,13 +10,13 @@ import hashlib
 import json
 import os
 import stat
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ToolError
+from k8sfromscratch.machine_tool.waiting import repeat
 
 VOLUMES = "/api/v1/persistentvolumes"
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
@@ -68,15 +68,16 @@ def rebind(volume: Object, node: str) -> None:
             api.request(
                 "PATCH", claim_path, {"metadata": {"annotations": {"volume.kubernetes.io/selected-node": node}}}
             )
-    until_s = time.monotonic() + ANSWER_S
-    while (live := api.request("GET", path)) and live["metadata"]["uid"] == volume["metadata"]["uid"]:
-        if time.monotonic() > until_s:
+    for attempt in repeat(ANSWER_S, POLL_S):
+        live = api.request("GET", path)
+        if not live or live["metadata"]["uid"] != volume["metadata"]["uid"]:
+            break
+        if attempt.is_last:
             raise ToolError(f"the PersistentVolume {name} cannot be replaced, because a controller keeps it")
         # With the policy Delete, the provisioner would delete the files together with the object.
         api.request("PATCH", path, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
         api.request("DELETE", path)
         api.request("PATCH", path, {"metadata": {"finalizers": None}})
-        time.sleep(POLL_S)
     if live is None:
         kept = volume["metadata"].keys() & {"name", "labels", "annotations", "finalizers", "ownerReferences"}
         api.request(

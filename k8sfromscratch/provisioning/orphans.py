@@ -9,9 +9,10 @@ import os
 import signal
 import subprocess
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+
+from k8sfromscratch.machine_tool.waiting import FOREVER, wait_until
 
 PARENT_VARIABLE = "KFS_PARENT_PID"
 """Contains the ID of a parent without which `kfs cluster` must not continue. The Makefile sets it."""
@@ -37,8 +38,7 @@ def end_with_parent() -> None:
     """
 
     def wait(parent: str) -> None:
-        while str(os.getppid()) == parent:
-            time.sleep(POLL_S)
+        wait_until(lambda: str(os.getppid()) != parent, FOREVER, POLL_S)
         os.kill(os.getpid(), signal.SIGTERM)
 
     if parent := os.environ.pop(PARENT_VARIABLE, ""):

@@ -16,12 +16,12 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, Any
 
+from k8sfromscratch.machine_tool.waiting import repeat, wait_until
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
@@ -33,7 +33,7 @@ LOCK = "process.lock"
 NAME = re.compile(r"[a-z0-9][-a-z0-9]{0,31}")
 """The state directory contains a Unix socket, whose path has at most 107 bytes."""
 POLL_S = 0.02
-LOCK_ATTEMPTS_MAX = 25
+LOCK_S = 0.5
 """`is_running` of another command holds the lock for a moment."""
 STOP_TIMEOUT_S = 120
 """With the native runtime, the process first removes all containers."""
@@ -107,11 +107,7 @@ class ProcessCluster:
             )
         ensure_private_directory(self.state_directory.path)
         with self._lock.open("a") as lock:
-            for _ in range(LOCK_ATTEMPTS_MAX):
-                if _try_lock(lock, fcntl.LOCK_EX):
-                    break
-                time.sleep(POLL_S)
-            else:
+            if not wait_until(lambda: _try_lock(lock, fcntl.LOCK_EX), LOCK_S, POLL_S):
                 raise ProvisioningError(
                     f"the cluster {self.name} already runs: end it with `kfs cluster stop --name {self.name}`, or choose"
                     " another name",
@@ -147,17 +143,14 @@ class ProcessCluster:
 
     def stop(self) -> None:
         """Ends the process, and waits until it has stored its data. Does nothing if it does not run."""
-        deadline_s = time.monotonic() + STOP_TIMEOUT_S
         pid = ""
-        while self.is_running():
-            if time.monotonic() > deadline_s:
-                raise ProvisioningError(
-                    f"the cluster {self.name} has not ended in {STOP_TIMEOUT_S} s: run `kill -9 {pid}`"
-                )
+        for _ in repeat(STOP_TIMEOUT_S, POLL_S):
+            if not self.is_running():
+                return
             with suppress(ProcessLookupError, FileNotFoundError):
                 if not pid and (pid := self._lock.read_text().strip()):
                     os.kill(int(pid), signal.SIGTERM)
-            time.sleep(POLL_S)
+        raise ProvisioningError(f"the cluster {self.name} has not ended in {STOP_TIMEOUT_S} s: run `kill -9 {pid}`")
 
     def destroy(self) -> None:
         from k8sfromscratch.component_base.temporary_folder import has_mounts

@@ -18,6 +18,7 @@ from typing import Any
 import gevent
 from gevent import subprocess
 
+from k8sfromscratch.machine_tool.waiting import FOREVER, repeat
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.shell import attempt
 
@@ -154,12 +155,13 @@ class Connection:
         # A file, because a ProxyCommand can keep a pipe open after ssh has ended.
         with tempfile.TemporaryFile() as log:
             self._master = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=log)
-            while not Path(self._socket).exists():
+            for _ in repeat(FOREVER, POLL_S):  # ssh has its own time limit
+                if Path(self._socket).exists():
+                    return
                 if self._master.poll() is not None:
                     self.close()
                     log.seek(0)
                     raise SshError(_summarize(log.read().decode(errors="replace")))
-                gevent.sleep(POLL_S)
 
     def close(self) -> None:
         if self._master is not None:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.machine_tool.waiting import FOREVER
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, once, run_on_all
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine, read_known_machines
 from k8sfromscratch.provisioning.codes import Code
@@ -219,17 +220,18 @@ def _add_moves(cluster: ObservedCluster) -> ObservedCluster:
 
 def _judge(cluster: ObservedCluster) -> ObservedCluster:
     """Reads the masters again while a member that is starting could explain the problems."""
-    for remaining in reversed(range(READINGS)):
+    attempts = cluster.deployment.clock.repeat(FOREVER, PAUSE_S * cluster.deployment.data.timeout_factor)
+    for reading, _ in enumerate(attempts, start=1):
+        if reading > 1:
+            cluster = cluster.read_again(with_nodes=True)
         problems = tuple(find_problems(cluster.observations, cluster.control_host, cluster.plan))
         topology = cluster.topology
         is_settled = topology.etcd is not None and all(member.is_healthy for member in topology.etcd.members)
         is_started = any(machine.is_etcd_started for machine in topology.machines)
         is_plan_refused = bool(problems) and problems == cluster.plan.problems
         may_recover = is_plan_refused and is_started and not is_settled
-        if not may_recover or not remaining:
+        if not may_recover or reading == READINGS:
             break
-        cluster.deployment.clock.sleep(PAUSE_S * cluster.deployment.data.timeout_factor)
-        cluster = cluster.read_again(with_nodes=True)
     refuse(problems)
     return cluster
 

@@ -9,13 +9,13 @@ import shlex
 import socket
 import sys
 import threading
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
+from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.model.ip_families import select_versions
@@ -296,16 +296,17 @@ class Provider(ABC):
             booting.touch(0o600)
         is_booting = booting.exists()
         timeout_s = boot_timeout_s if is_booting else RESPONSE_S * self.timeout_factor
-        deadline_s = time.monotonic() + timeout_s
-        while not answers_ssh(access.address, access.port, self.timeout_factor):
+        pause_s = SSH_POLL_S * (self.spec.timeout_factor or 1)  # a slow host needs its time for the boot
+        for attempt in repeat(timeout_s, pause_s):
+            if answers_ssh(access.address, access.port, self.timeout_factor):
+                break
             if not self.is_running(name):
                 raise NotReady(f"machine {name} ended while it was booting; {self._describe_console(name)}")
-            if time.monotonic() > deadline_s:
+            if attempt.is_last:
                 hint = self._describe_console(name) if is_booting else "it runs, so stop it before you start it again"
                 raise NotReady(
                     f"machine {name} did not respond to SSH at {access.known_name} within {timeout_s} s; {hint}"
                 )
-            time.sleep(SSH_POLL_S * (self.spec.timeout_factor or 1))  # a slow host needs its time for the boot
         booting.unlink(missing_ok=True)
 
     @abstractmethod

@@ -11,13 +11,13 @@ import shutil
 import socket
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from functools import cache, cached_property
 from pathlib import Path
 
 from docker import DockerClient
 
+from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import MissingTool, SpecError
 from k8sfromscratch.provisioning.providers.base import MachineStore, Part
@@ -79,12 +79,12 @@ def _start_service() -> Path:
         command = ["sh", "-c", SERVE, f"unix://{path}"]
         service = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, stderr=log, start_new_session=True)
     atexit.register(service.communicate)
-    deadline_s = time.monotonic() + START_S
-    while not _is_listening(path):
-        if service.poll() is not None or time.monotonic() > deadline_s:
-            raise MissingTool(f"`podman system service` does not start: {(folder / 'log').read_text().strip()}")
-        time.sleep(POLL_S)
-    return path
+    for _ in repeat(START_S, POLL_S):
+        if _is_listening(path):
+            return path
+        if service.poll() is not None:
+            break
+    raise MissingTool(f"`podman system service` does not start: {(folder / 'log').read_text().strip()}")
 
 
 def _is_listening(path: Path) -> bool:

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from functools import cached_property
 from urllib.parse import urlsplit
 
+from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import created, fixed_fields, network, seed
@@ -217,12 +218,12 @@ class LibvirtProvider(Provider):
                 self._register(machine)  # its network may be stopped
                 domain.start()
             pressed_s = -math.inf
-            deadline_s = time.monotonic() + STOP_TIMEOUT_S + self.spec.shutdown_grace_s
-            while domain.read_state() == "running" and (now_s := time.monotonic()) < deadline_s:
-                if now_s > pressed_s + POWER_BUTTON_S:
+            for poll in repeat(STOP_TIMEOUT_S + self.spec.shutdown_grace_s, POLL_S):
+                if domain.read_state() != "running":
+                    break
+                if poll.waited_s > pressed_s + POWER_BUTTON_S:
+                    pressed_s = poll.waited_s
                     domain.shut_down()
-                    pressed_s = now_s
-                time.sleep(POLL_S)
         domain.power_off()
 
     def remove(self, name: str) -> None:
@@ -331,7 +332,7 @@ class LibvirtProvider(Provider):
         """Waits until cloud-init has finished. sshd responds much earlier, but cloud-init may restart it and hold apt's
         lock.
         """
-        while True:
+        for _ in repeat(deadline - time.monotonic(), POLL_S):
             result = attempt(
                 self.access(machine).argv("cloud-init status --wait --long"),
                 timeout_s=max(deadline - time.monotonic(), ANSWER_TIMEOUT_S),
@@ -346,12 +347,10 @@ class LibvirtProvider(Provider):
                 )
             if "connect" not in result.stderr.lower():
                 return  # it rejects the lab's keys, which the next connection reports
-            if time.monotonic() > deadline:
-                raise NotReady(
-                    f"machine {machine.name} did not respond to SSH at {machine.address} until cloud-init ended:"
-                    f" {result.stderr.strip()[-300:]}"
-                )
-            time.sleep(POLL_S)
+        raise NotReady(
+            f"machine {machine.name} did not respond to SSH at {machine.address} until cloud-init ended:"
+            f" {result.stderr.strip()[-300:]}"
+        )
 
     def _run(self, machine: MachineSpec, script: str) -> None:
         """Raises NotReady if the script fails or the machine rejects the lab's keys. A machine has the keys that it was

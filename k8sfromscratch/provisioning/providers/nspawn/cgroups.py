@@ -11,13 +11,14 @@ before it becomes systemd-nspawn. The root of the machine's cgroup namespace is:
 import os
 import re
 import signal
-import time
 from contextlib import suppress
 from pathlib import Path
 
 from k8sfromscratch.linux.cgroups import list_controllers, list_hierarchies, remove_group
+from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.errors import NotReady
 
+POLL_S = 0.05
 PROCESSOR_WEIGHTS = {"cpu.shares": 1024, "cpu.weight": 100}
 """Weight files of cgroup v1 and v2, with the default weight."""
 CONTROLLERS = ("cpu", "cpuset", "hugetlb", "io", "memory", "pids")
@@ -89,22 +90,18 @@ def processes(name: str) -> set[int]:
 
 def remove(name: str, *, timeout_s: float = 60) -> None:
     """Kills all processes in the cgroup, which belong to this lab, and removes it with its children."""
-    deadline = time.monotonic() + timeout_s
-    while remaining := processes(name):
+    for attempt in repeat(timeout_s, POLL_S):
+        remaining = processes(name)
         for pid in remaining:
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
-        if time.monotonic() > deadline:
-            raise NotReady(
-                f"processes {sorted(remaining)} of cgroup {name} were killed but do not end: /proc/PID/stack shows what they"
-                " wait for. Then run the command again"
-            )
-        time.sleep(0.05)
-    while True:
-        try:
-            return remove_group(name)
-        except OSError:
-            # The cgroup can be busy for a moment after its last process has ended.
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.05)
+        if not remaining:
+            try:
+                return remove_group(name)
+            except OSError:  # the cgroup can be busy for a moment after its last process has ended
+                if attempt.is_last:
+                    raise
+    raise NotReady(
+        f"processes {sorted(remaining)} of cgroup {name} were killed but do not end: /proc/PID/stack shows what they"
+        " wait for. Then run the command again"
+    )

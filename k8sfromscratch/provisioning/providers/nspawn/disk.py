@@ -10,10 +10,10 @@ the machine ends, even if it is killed.
 """
 
 import shutil
-import time
 from contextlib import suppress
 from pathlib import Path
 
+from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, NotReady
 from k8sfromscratch.provisioning.paths import CACHE_DIR
@@ -22,6 +22,7 @@ from k8sfromscratch.provisioning.shell import run
 FILE = "disk.img"
 MOUNT_POINT = "disk"
 DIRECTORIES = ("upper", "work", "containerd", "docker")
+POLL_S = 0.05
 RELEASE_TIMEOUT_S = 60
 COPY_S = 300
 TEMPLATES = CACHE_DIR / "disks"
@@ -98,14 +99,14 @@ def wait_released(machine: Path) -> None:
 
 
 def _wait_until_unused(image: Path) -> None:
-    deadline_s = time.monotonic() + RELEASE_TIMEOUT_S
     disk = str(image.resolve())
     for file in Path("/sys/block").glob("loop*/loop/backing_file"):
         with suppress(OSError):  # the file disappears when the device is released
-            while file.read_text().strip() == disk:
-                if time.monotonic() > deadline_s:
+            for attempt in repeat(RELEASE_TIMEOUT_S, POLL_S):
+                if file.read_text().strip() != disk:
+                    break
+                if attempt.is_last:
                     raise NotReady(f"{disk} is still in use as /dev/{file.parents[1].name}: unmount it")
-                time.sleep(0.05)
 
 
 def mount_words(machine: Path) -> list[str]:

@@ -23,13 +23,13 @@ import os
 import platform
 import shutil
 import signal
-import time
 import uuid
 from contextlib import suppress
 from pathlib import Path
 
 from k8sfromscratch.linux.cgroups import limit_memory
 from k8sfromscratch.linux.processes import ProcessId
+from k8sfromscratch.machine_tool.waiting import FOREVER, repeat, wait_until
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import MissingTool, ProvisioningError
@@ -153,11 +153,9 @@ class NspawnProvider(Provider):
 
     def _show_memory_limit(self, machine: MachineSpec) -> None:
         """Waits for the first steps of systemd-nspawn, long before the kubelet starts. `_wait_for_ssh` reports a failure."""
-        deadline_s = time.monotonic() + BOOT_TIMEOUT_S * self.timeout_factor
-        while not cgroups.show_memory_limit(self.qualify(machine.name)):
-            if not self.is_running(machine.name) or time.monotonic() > deadline_s:
+        for _ in repeat(BOOT_TIMEOUT_S * self.timeout_factor, POLL_S):
+            if cgroups.show_memory_limit(self.qualify(machine.name)) or not self.is_running(machine.name):
                 return
-            time.sleep(POLL_S)
 
     def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
         self._stop_machine(machine.name, power_off=power_off)
@@ -351,11 +349,9 @@ class NspawnProvider(Provider):
             # After SIGTERM, nspawn requests a shutdown from the machine's systemd. Removing the cgroup kills remaining
             # processes.
             os.kill(known.pid, signal.SIGKILL if power_off else signal.SIGTERM)
-            deadline = time.monotonic() + STOP_TIMEOUT_S + self.spec.shutdown_grace_s
-            while _is_alive(known):
-                if time.monotonic() > deadline:
-                    os.kill(known.pid, signal.SIGKILL)
-                time.sleep(POLL_S)
+            if not wait_until(lambda: not _is_alive(known), STOP_TIMEOUT_S + self.spec.shutdown_grace_s, POLL_S):
+                os.kill(known.pid, signal.SIGKILL)
+                wait_until(lambda: not _is_alive(known), FOREVER, POLL_S)
         if known.cgroup:
             cgroups.remove(known.cgroup)
         with LabRecord.locked(self.state_directory) as record:

@@ -8,11 +8,11 @@ A rebuilt machine has a new ID, and its key is accepted at the first connection.
 """
 
 import shlex
-import time
 from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 
+from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.errors import CommandFailed, NotReady
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
@@ -72,14 +72,13 @@ def query_vagrant(variables: Variables, *words: str) -> str:
     Even such a command locks the machines, and fails if another one has locked them. So this function tries again for
     LOCKED_MAX_S. Raises CommandFailed.
     """
-    ends_s = time.monotonic() + LOCKED_MAX_S
-    while True:
+    for attempt in repeat(LOCKED_MAX_S, LOCKED_POLL_S):
         try:
             return run(["vagrant", *words], cwd=ROOT, timeout_s=ASK_TIMEOUT_S, env=variables)
         except CommandFailed as error:
-            if _LOCKED not in str(error) or time.monotonic() > ends_s:
+            if _LOCKED not in str(error) or attempt.is_last:
                 raise
-            time.sleep(LOCKED_POLL_S)
+    raise AssertionError("the last attempt returns or raises")
 
 
 def machine_id(variables: Variables, name: str) -> str:

@@ -6,11 +6,11 @@ lab's machines, such as the end-to-end tests, also works with Vagrant's machines
 
 import os
 import sys
-import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.errors import NotReady, SpecError
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import IS_CHECKOUT, PACKAGE, ROOT
@@ -125,15 +125,13 @@ class VagrantProvider(Provider):
             return False
         self._start(machine.name)
         # `_wait_for_ssh` would ask Vagrant again and again, which locks the machines that other threads start.
-        deadline = time.monotonic() + BOOT_TIMEOUT_S
-        while not answers_ssh(str(machine.address), timeout_factor=self.timeout_factor):
-            if time.monotonic() > deadline:
-                raise NotReady(
-                    f"machine {machine.name} did not respond to SSH at {machine.address} within {BOOT_TIMEOUT_S} s;"
-                    f" {self._describe_console(machine.name)}"
-                )
-            time.sleep(POLL_S)
-        return True
+        for _ in repeat(BOOT_TIMEOUT_S, POLL_S):
+            if answers_ssh(str(machine.address), timeout_factor=self.timeout_factor):
+                return True
+        raise NotReady(
+            f"machine {machine.name} did not respond to SSH at {machine.address} within {BOOT_TIMEOUT_S} s;"
+            f" {self._describe_console(machine.name)}"
+        )
 
     def _describe_console(self, name: str) -> str:
         return f"see `vagrant ssh {name}`"

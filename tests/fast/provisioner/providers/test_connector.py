@@ -2,7 +2,6 @@
 command.
 """
 
-import itertools
 import socket
 from pathlib import Path
 from types import SimpleNamespace
@@ -11,6 +10,7 @@ import pytest
 from pyinfra.api import Config, Inventory, State
 from pyinfra.api.exceptions import ConnectError, InventoryError
 
+from k8sfromscratch.machine_tool import waiting
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import NotReady
 from k8sfromscratch.provisioning.model.state_directory import KEEPS_STOPPED, StateDirectory
@@ -90,7 +90,9 @@ def test_only_a_machine_that_boots_gets_the_time_of_a_boot(tmp_path: Path, monke
     provider.state_directory.known_hosts.parent.mkdir()
     monkeypatch.setattr(provider, "is_running", lambda name: True)
     monkeypatch.setattr(provider, "_describe_console", lambda name: "")
-    monkeypatch.setattr(base, "time", SimpleNamespace(monotonic=itertools.count().__next__, sleep=lambda _: None))
+    pauses: list[float] = []
+    clock = SimpleNamespace(monotonic=pauses.__len__, sleep=pauses.append)  # each pause takes a second
+    monkeypatch.setattr(waiting, "time", clock)
 
     def wait(silent_s: int, *, is_started: bool) -> None:
         answers = iter([*[False] * silent_s, True])
