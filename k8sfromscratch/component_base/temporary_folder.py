@@ -5,7 +5,6 @@
 A folder can contain the credentials of a cluster.
 """
 
-import fcntl
 import os
 import shutil
 import tempfile
@@ -14,6 +13,7 @@ from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 
+from k8sfromscratch.linux.file_locks import lock_file
 from k8sfromscratch.linux.kernel_tables import read_mounts
 
 PREFIX = "kfs-"
@@ -31,7 +31,7 @@ def temporary_folder() -> Iterator[Path]:
         folder = Path(name)
         new = folder / f".{LOCK}"
         with new.open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+            lock_file(lock)
             new.rename(folder / LOCK)  # other processes only look at locked files
             yield folder
 
@@ -58,8 +58,8 @@ def _delete_if_left(lock: Path) -> None:
     if status.st_uid != os.geteuid() or folder.is_symlink() or has_mounts(folder):
         return
     with lock.open() as file:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)  # raises BlockingIOError while the process runs
-        shutil.rmtree(folder)
+        if lock_file(file, wait=False):
+            shutil.rmtree(folder)
 
 
 def has_mounts(folder: Path) -> bool:

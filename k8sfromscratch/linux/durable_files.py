@@ -3,14 +3,18 @@
     write a draft next to the file ─► sync the draft ─► rename it ─► sync the directory
 
 Without the first sync, a power failure can leave an empty file. Without the second, it can bring back the old one.
+`draft_file`, `new_file` and `new_directory` only rename. They are for other programs' output and for caches.
 The machine tool contains this module, so it imports only the standard library.
 """
 
 import os
+import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import IO
+
+UNFINISHED = ".new"
 
 
 def replace_file(
@@ -41,27 +45,55 @@ def open_replacement(
     Without a `mode`, the umask applies. `owner` contains the IDs of a user and a group. If `durable` is false, a power
     failure can destroy the file. By default, each call has its own `draft`, so that several writers can replace one file.
     """
+    first_mode = 0o666 if mode is None else 0o600
+    with (
+        draft_file(path, draft) as draft,
+        open(draft, "xb", opener=lambda name, flags: os.open(name, flags, first_mode)) as stream,
+    ):
+        yield stream
+        stream.flush()
+        if owner is not None:
+            os.chown(draft, *owner)
+        if mode is not None:
+            draft.chmod(mode)
+        if durable:
+            os.fsync(stream.fileno())
+    if durable:
+        sync_folders(path.parent)
+
+
+@contextmanager
+def draft_file(path: Path, draft: Path | None = None) -> Iterator[Path]:
+    """Provides a free path. The file or link that the block creates there replaces `path`, unless the block fails."""
     if draft is None:  # a name has at most 255 bytes
         draft = path.with_name(f".{path.name[:100]}.{os.urandom(8).hex()}.partial")
     else:
         draft.unlink(missing_ok=True)  # that of a killed process
-    first_mode = 0o666 if mode is None else 0o600
     try:
-        with open(draft, "xb", opener=lambda name, flags: os.open(name, flags, first_mode)) as stream:
-            yield stream
-            stream.flush()
-            if owner is not None:
-                os.chown(draft, *owner)
-            if mode is not None:
-                draft.chmod(mode)
-            if durable:
-                os.fsync(stream.fileno())
+        yield draft
         draft.replace(path)
     except BaseException:
         draft.unlink(missing_ok=True)
         raise
-    if durable:
-        sync_folders(path.parent)
+
+
+def new_file(path: Path) -> AbstractContextManager[Path]:
+    """Creates the parents, and returns `draft_file` with a fixed name. The caller excludes other writers."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    return draft_file(path, path.with_name(path.name + UNFINISHED))
+
+
+@contextmanager
+def new_directory(path: Path) -> Iterator[Path]:
+    """Provides an empty directory, which becomes `path` if the block succeeds. The caller excludes other writers.
+
+    After a failure, the next call deletes the draft.
+    """
+    draft = path.with_name(path.name + UNFINISHED)
+    shutil.rmtree(draft, ignore_errors=True)
+    draft.mkdir(parents=True)
+    yield draft
+    draft.rename(path)
 
 
 def sync_folders(*folders: Path) -> None:

@@ -19,6 +19,7 @@ SHARED = (
     "core/protocols/etcd/messages.py",
     "core/protocols/rpc/protobuf.py",
     "linux/durable_files.py",
+    "linux/file_locks.py",
 )
 """Our other modules that the tool imports. The zip file hides the installed package."""
 MAIN = b"import sys\nfrom k8sfromscratch.machine_tool.main import main\nmain(sys.argv[1])\n"

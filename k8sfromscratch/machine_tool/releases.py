@@ -9,7 +9,6 @@
 Keys, certificates and data never go back. Each command can be repeated, and continues if the connection breaks.
 """
 
-import fcntl
 import json
 import os
 import re
@@ -22,6 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.linux.durable_files import replace_file
+from k8sfromscratch.linux.file_locks import lock_file
 from k8sfromscratch.machine_tool.errors import ToolError
 
 ROOT = Path("/")
@@ -268,7 +268,7 @@ def _changing() -> Iterator[None]:
     STATE.chmod(0o700)
     os.umask(0o077)
     with (STATE / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+        lock_file(lock)
         try:
             yield
         except OSError as error:

@@ -18,6 +18,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.linux.durable_files import sync_folders
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.volumes import read_attributes, read_data
@@ -138,7 +139,7 @@ def apply(name: str, steps: Sequence[Mapping[str, Any]], is_last: bool) -> None:
     root = incoming / f".{name}"
     if (incoming / name).is_dir():
         (incoming / name).rename(root)
-        _sync(incoming)
+        sync_folders(incoming)
     try:
         for step in steps:
             ACTIONS[step["action"]](root, _locate(root, step["name"]), step)
@@ -147,12 +148,7 @@ def apply(name: str, steps: Sequence[Mapping[str, Any]], is_last: bool) -> None:
     if is_last:
         os.sync()
         root.rename(incoming / name)
-        _sync(incoming)
-
-
-def _sync(folder: Path) -> None:
-    with _open(folder, "") as descriptor:
-        os.fsync(descriptor)
+        sync_folders(incoming)
 
 
 def _locate(root: Path, name: str) -> Path:

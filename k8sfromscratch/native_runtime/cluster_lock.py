@@ -1,9 +1,10 @@
 """The lock that a cluster of `kfs up --runtime native` holds, so that only one uses a directory of containers."""
 
-import fcntl
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+from k8sfromscratch.linux.file_locks import is_locked, lock_file
 
 LOCK = "cluster.lock"
 
@@ -16,20 +17,11 @@ class InUse(Exception):
 def hold_cluster_lock(root: Path) -> Iterator[None]:
     """Raises InUse."""
     with (root / LOCK).open("w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise InUse(f"another cluster runs its containers in {root}: stop it first") from None
+        if not lock_file(lock, wait=False):
+            raise InUse(f"another cluster runs its containers in {root}: stop it first")
         yield
 
 
 def has_cluster(root: Path) -> bool:
     """Returns whether a cluster runs its containers in the directory. Raises PermissionError without root."""
-    if not (root / LOCK).exists():
-        return False
-    with (root / LOCK).open() as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
-            return False
-        except BlockingIOError:
-            return True
+    return is_locked(root / LOCK)

@@ -9,7 +9,6 @@ The chain id of a layer is the digest of this layer and all layers below it. Eve
 directory, so a process that is killed leaves no damaged image. Several processes can use a store at the same time.
 """
 
-import fcntl
 import json
 import logging
 import os
@@ -25,6 +24,7 @@ from typing import IO, Any
 from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.durable_files import replace_file
+from k8sfromscratch.linux.file_locks import lock_file
 from k8sfromscratch.native_runtime.documents import (
     SIZE_BYTES_MAX,
     Digest,
@@ -194,7 +194,7 @@ class ImageStore:
             with self._locked():
                 claim = stack.enter_context(path.open("w"))
                 stack.callback(path.unlink)
-                fcntl.flock(claim, fcntl.LOCK_EX)
+                lock_file(claim)
                 print(*(each.name for each in (fresh, *paths)), file=claim, flush=True)
             yield fresh
 
@@ -202,12 +202,10 @@ class ImageStore:
         """Yields the names of the claimed layers. Deletes the claims of processes that were killed."""
         for path in self._images.glob(".*.claim"):
             with suppress(FileNotFoundError), path.open() as claim:
-                try:
-                    fcntl.flock(claim, fcntl.LOCK_SH | fcntl.LOCK_NB)
-                except BlockingIOError:
-                    yield from claim.read().split()
-                else:
+                if lock_file(claim, is_shared=True, wait=False):
                     path.unlink()
+                else:
+                    yield from claim.read().split()
 
     def _add_layer(self, path: Path, fresh: Path, layer: Layer, lower: Sequence[Path]) -> None:
         try:
@@ -265,7 +263,7 @@ class ImageStore:
     def _locked(self) -> Iterator[None]:
         """Waits until no other process changes the store."""
         with (self._images / ".lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+            lock_file(lock)
             yield
 
 

@@ -3,7 +3,6 @@
 The container ends with this process, and nothing of it remains. If this process is killed, the next one deletes its files.
 """
 
-import fcntl
 import json
 import os
 import secrets
@@ -19,6 +18,7 @@ from pathlib import Path
 
 from k8sfromscratch.core.containers.protected_paths import MASKED_PATHS, READONLY_PATHS
 from k8sfromscratch.linux.beneath import Directory
+from k8sfromscratch.linux.file_locks import hold_lock, lock_file
 from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.native_runtime.control_group import ControlGroup
 from k8sfromscratch.native_runtime.fork_server import request_connection, start_fork_server
@@ -137,14 +137,13 @@ def _own_directory(runs: Path) -> Iterator[Path]:
     runs.mkdir(parents=True, exist_ok=True, mode=0o700)
     name = secrets.token_hex(6)
     with Directory.at(runs) as parent, ExitStack() as stack:
-        fcntl.flock(parent.descriptor, fcntl.LOCK_EX)
-        for left in parent.entries():
-            with suppress(BlockingIOError), parent.open_directory(left) as directory:
-                fcntl.flock(directory.descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                _delete(parent, left)
-        own = stack.enter_context(parent.make_directory(name, 0o700))
-        fcntl.flock(own.descriptor, fcntl.LOCK_EX)
-        fcntl.flock(parent.descriptor, fcntl.LOCK_UN)
+        with hold_lock(parent.descriptor):
+            for left in parent.entries():
+                with parent.open_directory(left) as directory:
+                    if lock_file(directory.descriptor, wait=False):
+                        _delete(parent, left)
+            own = stack.enter_context(parent.make_directory(name, 0o700))
+            lock_file(own.descriptor)
         try:
             yield runs / name
         finally:

@@ -10,6 +10,8 @@ from typing import Any
 import grpc
 import grpc.aio
 
+from k8sfromscratch.linux.durable_files import draft_file
+
 
 class Rejected(Exception):
     """A method raises this to answer with an error code."""
@@ -33,7 +35,6 @@ async def serve_socket(socket: Path, services: Mapping[str, Mapping[str, Method]
     That process may still be ending, and would then delete the new socket. grpc also deletes the path that a server was
     created with. The server is therefore created at a hidden path, and each process deletes only its own socket.
     """
-    hidden = socket.with_name(f".{token_hex(4)}")
     server = grpc.aio.server()
     server.add_generic_rpc_handlers(
         [
@@ -43,10 +44,10 @@ async def serve_socket(socket: Path, services: Mapping[str, Mapping[str, Method]
             for service, methods in services.items()
         ]
     )
-    server.add_insecure_port(f"unix:{hidden}")
-    await server.start()
-    inode = hidden.stat().st_ino
-    hidden.replace(socket)
+    with draft_file(socket, socket.with_name(f".{token_hex(4)}")) as hidden:
+        server.add_insecure_port(f"unix:{hidden}")
+        await server.start()
+        inode = hidden.stat().st_ino
     try:
         yield
     finally:

@@ -8,7 +8,6 @@ The key of a CA or of a key pair is never replaced. If it does not match its pub
 """
 
 import base64
-import fcntl
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -21,6 +20,7 @@ from cryptography import x509
 from k8sfromscratch.component_base.tls import pki
 from k8sfromscratch.components.pki.config import AuthoritySpec, CertificateSpec, KeyPairSpec, PkiSpec, RandomKeySpec
 from k8sfromscratch.core.lifecycle.renewal import CLOCK_SKEW
+from k8sfromscratch.linux.file_locks import hold_lock
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,8 +189,7 @@ def lock_directory(directory: Path, *, dry_run: bool = False) -> Iterator[None]:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     handle = os.open(directory, os.O_RDONLY)
     try:
-        fcntl.flock(handle, fcntl.LOCK_EX)
-        yield
+        with hold_lock(handle):  # in a deployment, gevent postpones `close`
+            yield
     finally:
-        fcntl.flock(handle, fcntl.LOCK_UN)  # in a deployment, gevent postpones `close`
         os.close(handle)

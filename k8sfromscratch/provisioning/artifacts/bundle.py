@@ -18,8 +18,9 @@ from typing import Annotated, Literal
 from pydantic import BaseModel, Field, ValidationError
 
 from k8sfromscratch import __version__
+from k8sfromscratch.linux.durable_files import new_directory, new_file
 from k8sfromscratch.provisioning.artifacts.build import OPTIONAL_IMAGES, Artifacts
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory, new_file
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.oci import add_file

@@ -14,8 +14,9 @@ from collections.abc import Iterable, Sequence
 from functools import cache
 from pathlib import Path
 
+from k8sfromscratch.linux.durable_files import new_directory
 from k8sfromscratch.provisioning.artifacts import debian
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.tree import Tree, make_file
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES, NODE_PYTHON
 from k8sfromscratch.provisioning.errors import ProvisioningError

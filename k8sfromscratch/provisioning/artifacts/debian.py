@@ -20,9 +20,10 @@ from email.utils import parsedate_to_datetime
 from pathlib import Path
 from weakref import WeakValueDictionary
 
+from k8sfromscratch.linux.durable_files import new_file
 from k8sfromscratch.machine_tool.packages import DebianPackage
 from k8sfromscratch.provisioning.artifacts import signatures
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.debian_formats import (
     Fields,
     Index,

@@ -26,10 +26,11 @@ from pathlib import Path
 from isal import igzip
 
 from k8sfromscratch import __version__
+from k8sfromscratch.linux.durable_files import UNFINISHED, new_directory, new_file
 from k8sfromscratch.machine_tool.layout import MASTER_PACKAGES, PROGRAM_NAMES, VENV
 from k8sfromscratch.provisioning.artifacts import elf, layers, node_bundle
 from k8sfromscratch.provisioning.artifacts.bytecode import OPTIONS, Compiler, compile_files, find_compiler
-from k8sfromscratch.provisioning.artifacts.cache_lock import UNFINISHED, cache_lock, new_directory, new_file
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.project import Project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON, Wheelhouse

@@ -7,13 +7,14 @@ these machines. If the target of a link no longer exists, the link is ignored, s
 Several versions of the project can share a cache. A deployment therefore holds a shared lock on each of its parts.
 """
 
-import fcntl
 import hashlib
 import os
 import shutil
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
+
+from k8sfromscratch.linux.file_locks import lock_file
 
 USERS = ".users"
 
@@ -35,18 +36,17 @@ def is_used(tree: Path) -> bool:
 def hold(parts: Iterable[Path]) -> None:
     """Protects files and trees from removal until this process ends. The caller has their `cache_lock`."""
     for part in parts:
-        fcntl.flock(os.open(part, os.O_RDONLY), fcntl.LOCK_SH)
+        lock_file(os.open(part, os.O_RDONLY), is_shared=True)
 
 
 def _is_held(part: Path) -> bool:
     descriptor = os.open(part, os.O_RDONLY)
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        return not lock_file(descriptor, wait=False)
     except OSError:
         return True
     finally:
         os.close(descriptor)
-    return False
 
 
 def prune_files(keep: Path, pattern: str) -> None:

@@ -19,11 +19,12 @@ from isal import igzip
 from pydantic import BaseModel, ConfigDict, TypeAdapter
 
 from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.linux.durable_files import new_directory, new_file
 from k8sfromscratch.machine_tool.layout import LAYER_CERTIFICATES, LAYER_CONTENTS, LAYER_STAMP, LAYERS
 from k8sfromscratch.machine_tool.packages import DebianPackage
 from k8sfromscratch.provisioning.artifacts import debian_lock, layers, relocation
 from k8sfromscratch.provisioning.artifacts.bytecode import OPTIONS, add_bytecode, find_compiler
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory, new_file
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.debian import SUITE, Archive, open_archive
 from k8sfromscratch.provisioning.artifacts.tree import Tree, make_file, make_link
 from k8sfromscratch.provisioning.artifacts.wheelhouse import MACHINES

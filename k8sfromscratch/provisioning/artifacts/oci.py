@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from k8sfromscratch.linux.durable_files import new_file
 from k8sfromscratch.native_runtime.image_archive import Blob
-from k8sfromscratch.provisioning.artifacts.cache_lock import new_file
 from k8sfromscratch.provisioning.artifacts.tree import Tree
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"

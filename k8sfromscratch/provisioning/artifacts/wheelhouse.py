@@ -18,7 +18,8 @@ from pathlib import Path
 from packaging.requirements import Requirement
 from packaging.utils import parse_wheel_filename
 
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
+from k8sfromscratch.linux.durable_files import new_directory
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE

@@ -8,7 +8,6 @@
 `kfs up` imports this module at its start, so the module uses only the standard library.
 """
 
-import fcntl
 import json
 import os
 import re
@@ -19,8 +18,9 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import IO, Any
+from typing import Any
 
+from k8sfromscratch.linux.file_locks import is_locked, lock_file
 from k8sfromscratch.machine_tool.waiting import repeat, wait_until
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.codes import Code
@@ -107,7 +107,7 @@ class ProcessCluster:
             )
         ensure_private_directory(self.state_directory.path)
         with self._lock.open("a") as lock:
-            if not wait_until(lambda: _try_lock(lock, fcntl.LOCK_EX), LOCK_S, POLL_S):
+            if not wait_until(lambda: lock_file(lock, wait=False), LOCK_S, POLL_S):
                 raise ProvisioningError(
                     f"the cluster {self.name} already runs: end it with `kfs cluster stop --name {self.name}`, or choose"
                     " another name",
@@ -124,11 +124,7 @@ class ProcessCluster:
         self._lock.write_text(f"{os.getpid()}\n")
 
     def is_running(self) -> bool:
-        try:
-            with self._lock.open() as lock:
-                return not _try_lock(lock, fcntl.LOCK_SH)
-        except FileNotFoundError:
-            return False
+        return is_locked(self._lock)
 
     def start(self) -> None:
         """Runs the cluster in the background with the flags of its last start. Does nothing if it runs."""
@@ -162,11 +158,3 @@ class ProcessCluster:
                 f" start --name {self.name}`, then this command again"
             )
         shutil.rmtree(self.state_directory.path)
-
-
-def _try_lock(file: IO[str], kind: int) -> bool:
-    try:
-        fcntl.flock(file, kind | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True

@@ -9,7 +9,6 @@ Its default place is CLUSTERS_DIR/NAME. A directory in another place, such as `.
 there. `kfs --help` imports this module, so it loads no library at first.
 """
 
-import fcntl
 import os
 import shutil
 from collections.abc import Iterator, Mapping
@@ -17,6 +16,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from k8sfromscratch.linux.file_locks import lock_file
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
@@ -141,12 +141,10 @@ class StateDirectory:
         """
         self.create_for_lab()
         with (self.path / _MARK).open("w") as handle:
-            try:
-                fcntl.flock(handle, (fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX) | fcntl.LOCK_NB)
-            except BlockingIOError:
+            if not lock_file(handle, is_shared=is_shared, wait=False):
                 raise ProvisioningError(
                     "another command is running for this lab: wait until it has ended", code=Code.COMMAND_RUNNING
-                ) from None
+                )
             yield
 
 

@@ -13,6 +13,7 @@ import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from k8sfromscratch.linux.durable_files import draft_file
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR
@@ -121,6 +122,5 @@ def copy_to(store: Path, destination: Path) -> None:
     run(["cp", "--archive", *(["--link"] if linked else ["--reflink=auto"]), f"{store}/.", destination], timeout_s=300)
     if linked:
         for file in sorted(destination.glob(DATABASES)):
-            private_copy = file.with_name(file.name + ".own")
-            shutil.copy2(file, private_copy)
-            private_copy.replace(file)
+            with draft_file(file) as private_copy:
+                shutil.copy2(file, private_copy)

@@ -13,6 +13,7 @@ import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from k8sfromscratch.linux.durable_files import new_directory
 from k8sfromscratch.machine_tool.layout import PYTHON, RUNTIME, SYSTEM
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
@@ -133,9 +134,8 @@ def ensure(debian: str, runtime: str) -> Path:
     image = path(debian, runtime)
     with cache_lock("node-image"):
         if not image.exists():
-            building = image.with_suffix(".building")
-            _build(debian, runtime, building)
-            building.rename(image)
+            with new_directory(image) as building:
+                _build(debian, runtime, building)
             current = [path(release, other) for release in DOCKER_PACKAGES for other in ("containerd", "docker")]
             layers.prune(image.parent, current)
         layers.hold([image])  # no machine protects it before its creation

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pydantic import BaseModel, Field, ValidationError
 
 from k8sfromscratch.linux.durable_files import replace_file
+from k8sfromscratch.provisioning.artifacts.cache_lock import wait_for_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
@@ -96,11 +97,9 @@ class LabRecord(BaseModel, extra="forbid"):
         """Yields the record for reading and changing, and saves it when the block ends, also after an exception. Do no
         slow work in the block, because other processes wait for the lock.
         """
-        from filelock import lock_descriptor  # reading a record does not need the extra `provisioner`
-
         state_directory.create_for_lab()
         with _THREADS, open(state_directory.path / "lock", "w") as handle:
-            lock_descriptor(handle.fileno())
+            wait_for_lock(handle)
             record = cls.load(state_directory)
             try:
                 yield record

@@ -15,7 +15,8 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
+from k8sfromscratch.linux.durable_files import new_file
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.errors import MissingTool
 from k8sfromscratch.provisioning.kubectl import Program
 from k8sfromscratch.provisioning.paths import CACHE_DIR

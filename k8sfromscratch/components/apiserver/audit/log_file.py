@@ -8,7 +8,6 @@ sends the response. Several workers can share the file: each appends whole lines
 """
 
 import asyncio
-import fcntl
 import logging
 import os
 import re
@@ -18,6 +17,7 @@ from pathlib import Path
 
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.component_base.errors import Fatal
+from k8sfromscratch.linux.file_locks import hold_lock
 
 log = logging.getLogger(__name__)
 
@@ -100,12 +100,9 @@ class LogFile:
     def _rotate(self, path: Path) -> None:
         now = self._clock.now().astimezone(UTC)
         backup = path.with_name(f"{path.stem}-{now.strftime(_STAMP)}.{now.microsecond // 1000:03d}{path.suffix}")
-        fcntl.flock(self._file, fcntl.LOCK_EX)
-        try:
+        with hold_lock(self._file):
             if self._measure(path) is not None:
                 path.rename(backup)
-        finally:
-            fcntl.flock(self._file, fcntl.LOCK_UN)
         full, self._file = self._file, self._open(path)
         os.close(full)
         self.prune()

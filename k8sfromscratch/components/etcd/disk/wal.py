@@ -14,7 +14,6 @@ The last segment ends with padding, which the next frames overwrite. Their syncs
 nor its blocks, so the file system need not write its journal too. On ext4, this saves a third of a sync's time.
 """
 
-import fcntl
 import os
 import shutil
 import struct
@@ -30,6 +29,7 @@ from k8sfromscratch.components.etcd.disk.frames import HEADER, RECORD, WalError
 from k8sfromscratch.components.etcd.disk.reserve import Reserve
 from k8sfromscratch.components.etcd.raft.types import Entry, EntryType, HardState
 from k8sfromscratch.linux.durable_files import sync_folders
+from k8sfromscratch.linux.file_locks import lock_file
 
 __all__ = ["Found", "Wal", "WalError"]
 
@@ -91,12 +91,10 @@ class Wal:
         """Locks the log until `close`, because two writing processes would destroy it. Raises WalError."""
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._lock = os.open(self._folder, os.O_RDONLY)
-        try:
-            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError as error:
+        if not lock_file(self._lock, wait=False):
             raise WalError(
                 f"{self._folder}: another process uses this log: is etcd already running with this data directory?"
-            ) from error
+            )
 
     @property
     def folder(self) -> Path:

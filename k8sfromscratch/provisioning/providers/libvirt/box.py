@@ -21,8 +21,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from k8sfromscratch.linux.durable_files import new_directory
 from k8sfromscratch.provisioning.artifacts import layers
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_directory
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.project import read_project
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR, PACKAGE

@@ -15,7 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
+from k8sfromscratch.linux.durable_files import new_file
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.downloads import open_download
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.long_steps import track

@@ -13,7 +13,8 @@ import logging
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path, PurePosixPath
 
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
+from k8sfromscratch.linux.durable_files import new_file
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.providers.base import MemoryStore, Part
 from k8sfromscratch.provisioning.providers.libvirt.domain import Domain, hash_definition

@@ -13,8 +13,9 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
+from k8sfromscratch.linux.durable_files import new_file
 from k8sfromscratch.machine_tool.waiting import repeat
-from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock, new_file
+from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, NotReady
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.shell import run

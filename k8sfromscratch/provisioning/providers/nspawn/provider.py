@@ -28,6 +28,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from k8sfromscratch.linux.cgroups import limit_memory
+from k8sfromscratch.linux.durable_files import new_directory
 from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.machine_tool.waiting import FOREVER, repeat, wait_until
 from k8sfromscratch.provisioning.artifacts import layers
@@ -234,28 +235,26 @@ class NspawnProvider(Provider):
             *(list_machine_trees(environment, is_master=machine.role == "master") if self.is_prefilled else ()),
             image,
         ]
-        fresh = machine_directory.with_suffix(".new")
-        shutil.rmtree(fresh, ignore_errors=True)
-        for part in (*disk.DIRECTORIES, "root"):
-            (fresh / part).mkdir(parents=True)
-        (fresh / "upper").chmod(0o755)
-        # Docker stores its images itself, and the roles load them.
-        has_images = self.is_prefilled and self.spec.runtime == "containerd"
-        store = image_store.ensure(image, built_artifacts) if has_images else None
-        if store and not self.spec.disk_gb:
-            image_store.copy_to(store, fresh / "containerd")
-        for name, (mode, text) in self._own_files(machine).items():
-            file = fresh / "upper" / name
-            _make_directories_like(image, fresh / "upper", Path(name).parent)
-            file.write_text(text)
-            file.chmod(mode)
-        if self.spec.disk_gb:
-            disk.create(fresh, machine.disk_gb, store)
-            for part in disk.DIRECTORIES:
-                shutil.rmtree(fresh / part)
-        with LabRecord.locked(self.state_directory) as record:
-            record.machines[machine.name].layers = [str(tree) for tree in trees]
-        fresh.rename(machine_directory)
+        with new_directory(machine_directory) as fresh:
+            for part in (*disk.DIRECTORIES, "root"):
+                (fresh / part).mkdir(parents=True)
+            (fresh / "upper").chmod(0o755)
+            # Docker stores its images itself, and the roles load them.
+            has_images = self.is_prefilled and self.spec.runtime == "containerd"
+            store = image_store.ensure(image, built_artifacts) if has_images else None
+            if store and not self.spec.disk_gb:
+                image_store.copy_to(store, fresh / "containerd")
+            for name, (mode, text) in self._own_files(machine).items():
+                file = fresh / "upper" / name
+                _make_directories_like(image, fresh / "upper", Path(name).parent)
+                file.write_text(text)
+                file.chmod(mode)
+            if self.spec.disk_gb:
+                disk.create(fresh, machine.disk_gb, store)
+                for part in disk.DIRECTORIES:
+                    shutil.rmtree(fresh / part)
+            with LabRecord.locked(self.state_directory) as record:
+                record.machines[machine.name].layers = [str(tree) for tree in trees]
         for tree in trees:
             layers.mark_used(tree, machine_directory)
 

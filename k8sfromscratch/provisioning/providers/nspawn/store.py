@@ -16,6 +16,7 @@ import shutil
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from k8sfromscratch.linux.durable_files import new_directory
 from k8sfromscratch.provisioning.artifacts import layers
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.codes import Code
@@ -99,11 +100,8 @@ class NspawnStore(MachineStore):
         tree = IMPORTED / match["layer"]
         with cache_lock(IMPORTED.name):
             if not tree.exists():
-                fresh = tree.with_suffix(".new")
-                shutil.rmtree(fresh, ignore_errors=True)
-                fresh.mkdir(parents=True)
-                feed([*_TAR, "-xpf", "-", "-C", fresh], chunks)
-                fresh.rename(tree)
+                with new_directory(tree) as fresh:
+                    feed([*_TAR, "-xpf", "-", "-C", fresh], chunks)
             layers.mark_used(tree, directory)
 
     def delete(self, directory: Path) -> None:

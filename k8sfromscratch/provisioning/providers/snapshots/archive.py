@@ -7,7 +7,6 @@
 ZIP accepts members whose size is not known in advance, and has a checksum for each.
 """
 
-import os
 import zipfile
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
@@ -15,6 +14,7 @@ from pathlib import Path, PurePosixPath
 
 import zstandard
 
+from k8sfromscratch.linux.durable_files import open_replacement
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.providers.snapshots.catalog import (
@@ -37,24 +37,16 @@ SMALL_FILE_BYTES_MAX = 16 << 20
 def write(file: Path, snapshot: Snapshot, parts: Iterable[tuple[str, Iterable[bytes]]]) -> None:
     """Creates or replaces the file, which only its owner can read. It has another name until it is complete."""
     settings = zstandard.ZstdCompressionParameters.from_level(1, window_log=WINDOW_LOG, enable_ldm=True)
-    fresh = file.with_name(f".{file.name}.new")
-    fresh.unlink(missing_ok=True)
-    try:
-        with open(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
-            with zipfile.ZipFile(stream, "w") as archive:
-                for path in (snapshot.directory / DESCRIPTION, *sorted((snapshot.directory / STATE).rglob("*"))):
-                    if path.is_file():
-                        archive.writestr(str(path.relative_to(snapshot.directory)), path.read_bytes())
-                for name, chunks in parts:
-                    compressor = zstandard.ZstdCompressor(compression_params=settings).compressobj()
-                    with archive.open(f"{PARTS}/{name}{SUFFIX}", "w", force_zip64=True) as member:
-                        member.writelines(compressor.compress(chunk) for chunk in chunks)
-                        member.write(compressor.flush())
-            stream.flush()
-            os.fsync(stream.fileno())
-        fresh.replace(file)
-    finally:
-        fresh.unlink(missing_ok=True)
+    draft = file.with_name(f".{file.name}.new")
+    with open_replacement(file, 0o600, draft=draft) as stream, zipfile.ZipFile(stream, "w") as archive:
+        for path in (snapshot.directory / DESCRIPTION, *sorted((snapshot.directory / STATE).rglob("*"))):
+            if path.is_file():
+                archive.writestr(str(path.relative_to(snapshot.directory)), path.read_bytes())
+        for name, chunks in parts:
+            compressor = zstandard.ZstdCompressor(compression_params=settings).compressobj()
+            with archive.open(f"{PARTS}/{name}{SUFFIX}", "w", force_zip64=True) as member:
+                member.writelines(compressor.compress(chunk) for chunk in chunks)
+                member.write(compressor.flush())
 
 
 def read_description(file: Path) -> Description:

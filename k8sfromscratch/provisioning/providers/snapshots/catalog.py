@@ -16,7 +16,7 @@ from typing import Literal
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 
-from k8sfromscratch.linux.durable_files import replace_file
+from k8sfromscratch.linux.durable_files import draft_file, replace_file
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
@@ -106,10 +106,8 @@ class Catalog:
         return Snapshot(directory, description)
 
     def finish(self, snapshot: Snapshot, name: str) -> None:
-        fresh = self.directory / ".link"
-        fresh.unlink(missing_ok=True)
-        fresh.symlink_to(snapshot.directory.relative_to(self.directory))
-        fresh.replace(self.directory / name)
+        with draft_file(self.directory / name, self.directory / ".link") as link:
+            link.symlink_to(snapshot.directory.relative_to(self.directory))
 
     def forget(self, name: str) -> None:
         self.get(name)

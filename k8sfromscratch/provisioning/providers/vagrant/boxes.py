@@ -8,10 +8,10 @@ keeps its boxes. The kernel and the initrd therefore have copies beside libvirt'
 
 import json
 import os
-import shutil
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from k8sfromscratch.linux.durable_files import open_replacement
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -82,12 +82,10 @@ def _build(provider: VagrantProvider, vagrant_home: Path) -> None:
 def _copy(folder: Path, name: str, copy: Path) -> None:
     if (source := _find_file(folder, name)) is None:
         raise SpecError(f"box: {folder} was removed, but machines need it: `vagrant destroy` removes them")
-    unfinished = copy.with_name(f"{copy.name}.{os.getpid()}")
     try:
         copy.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copyfile(source, unfinished)
-        unfinished.chmod(0o644)
-        unfinished.replace(copy)
+        with open_replacement(copy, 0o644) as stream:
+            stream.write(source.read_bytes())
     except OSError as error:
         raise SpecError(
             f"box: the kernel cannot be copied to {copy.parent} ({error.strerror}): run the command as root, or set"

@@ -2,12 +2,13 @@
 
 import subprocess
 import sys
+import time
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from filelock import lock_descriptor
 
+from k8sfromscratch.machine_tool import waiting
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 
 HOLDER = """
@@ -40,7 +41,7 @@ def test_the_second_process_waits_until_the_part_is_built(tmp_path: Path, monkey
             waited.append(time_s)
             first.communicate("\n")
 
-        monkeypatch.setattr(f"{lock_descriptor.__module__}.time", SimpleNamespace(sleep=wait))
+        monkeypatch.setattr(waiting, "time", SimpleNamespace(monotonic=time.monotonic, sleep=wait))
         with cache_lock("another", tmp_path), cache_lock("image", tmp_path / "elsewhere"):
             assert waited == []
         with cache_lock("image", tmp_path):
