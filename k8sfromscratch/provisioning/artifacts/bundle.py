@@ -18,7 +18,7 @@ from typing import Annotated, Literal
 from pydantic import BaseModel, Field, ValidationError
 
 from k8sfromscratch import __version__
-from k8sfromscratch.linux.durable_files import new_directory, new_file
+from k8sfromscratch.linux.durable_files import UNFINISHED, new_directory, open_replacement
 from k8sfromscratch.provisioning.artifacts.build import OPTIONAL_IMAGES, Artifacts
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.images import Image
@@ -94,9 +94,10 @@ def write_bundle(file: Path, systems: Sequence[BundledSystem]) -> None:
         systems=[system.relocate(Path()) for system in systems],
         members={name: _hash_file(source) for name, source in sources.items()},
     )
-    with new_file(file) as fresh, tarfile.open(fresh, "w") as tar:
-        if systems[0].downloads:
-            fresh.chmod(0o600)  # they can contain Secrets
+    mode = 0o600 if systems[0].downloads else None  # they can contain Secrets
+    file.parent.mkdir(parents=True, exist_ok=True)
+    draft = file.with_name(file.name + UNFINISHED)
+    with open_replacement(file, mode, draft=draft) as output, tarfile.open(fileobj=output, mode="w") as tar:
         add_file(tar, MANIFEST, manifest.model_dump_json().encode())
         for name, source in sources.items():
             header = tarfile.TarInfo(name)
