@@ -56,6 +56,7 @@ def print_json(value: Any) -> None:
 
 
 def print_table(rows: Sequence[Mapping[str, Any]], columns: Sequence[str]) -> None:
+    """Does not use rich, because `kfs cluster list` works without the extra `provisioner`."""
     table = [[column.upper() for column in columns], *([str(row[column]) for column in columns] for row in rows)]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     for line in table:

@@ -45,7 +45,7 @@ def run(arguments: argparse.Namespace) -> int:
 
         nodes = targets.list_machines(cluster) if cluster else targets.find_targets(arguments.root)
         if arguments.action == "list":
-            return commands.show_list(nodes, Console())
+            return commands.show_list(nodes)
         return commands.load(arguments.names, nodes, Console(), arguments.tag)
     except ProvisioningError as error:
         print(f"kfs: {error}", file=sys.stderr)

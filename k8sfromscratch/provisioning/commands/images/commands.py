@@ -13,6 +13,7 @@ from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn
 
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage
 from k8sfromscratch.provisioning.commands.images.targets import Target, Targets
+from k8sfromscratch.provisioning.commands.selection import print_table
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.images.sources import find_images
 
@@ -73,7 +74,7 @@ def _show_progress(nodes: list[str], console: Console) -> Iterator[Callable[[str
         yield lambda node: lambda sent, total: progress.update(tasks[node], completed=sent, total=total)
 
 
-def show_list(nodes: Targets, console: Console) -> int:
+def show_list(nodes: Targets) -> int:
     """Prints the images with their size and their nodes."""
     with ThreadPoolExecutor(len(nodes)) as pool:
         found = dict(zip(nodes, pool.map(lambda target: target.list_images(), nodes.values()), strict=True))
@@ -83,13 +84,9 @@ def show_list(nodes: Targets, console: Console) -> int:
         for image in images:
             sizes[image.reference] = image.size
             places.setdefault(image.reference, []).append(node)
-    rows = [("IMAGE", "SIZE", "NODES")] + [
-        (reference, sizes[reference], "all" if len(places[reference]) == len(nodes) else ",".join(places[reference]))
-        for reference in sorted(sizes)
+    rows = [
+        {"image": image, "size": sizes[image], "nodes": "all" if len(names) == len(nodes) else ",".join(names)}
+        for image, names in sorted(places.items())
     ]
-    widths = [max(len(row[column]) for row in rows) for column in range(2)]
-    for reference, size, where in rows:
-        console.print(
-            f"{reference:<{widths[0]}}   {size:<{widths[1]}}   {where}", highlight=False, markup=False, soft_wrap=True
-        )
+    print_table(rows, ("image", "size", "nodes"))
     return 0

@@ -5,6 +5,7 @@ import io
 import os
 import subprocess
 import sys
+from contextlib import redirect_stdout
 
 import pytest
 from rich.console import Console
@@ -82,9 +83,9 @@ def test_the_commands_print_what_each_node_has(containerd, make_archive):
     assert image_commands.load([str(archive)], nodes, console) == 1
     assert "n1  received 1 layer, " in output.getvalue() and "no route to n2" in output.getvalue()
     assert "late:latest; set imagePullPolicy: IfNotPresent" in output.getvalue()
-    output.truncate(0)
-    assert image_commands.show_list({"n1": MachineTarget(command)}, console) == 0
-    lines = [line.split() for line in output.getvalue().strip("\0").splitlines()]
+    with redirect_stdout(io.StringIO()) as table:
+        assert image_commands.show_list({"n1": MachineTarget(command)}) == 0
+    lines = [line.split() for line in table.getvalue().splitlines()]
     assert lines[0] == ["IMAGE", "SIZE", "NODES"]
     assert [line[-1] for line in lines if line[0] == "docker.io/library/late:latest"] == ["all"]
 
