@@ -98,21 +98,29 @@ def write_archive(archive: Path, reference: str, image_layers: Sequence[Layer], 
     `reference` is the complete name (`docker.io/library/busybox:latest`).
     """
     manifest, image, *layers = list_blobs(image_layers, config)
-    # containerd uses the first annotation as the image's name, other tools the second.
-    names = {"io.containerd.image.name": reference, "org.opencontainers.image.ref.name": reference}
-    index = {"schemaVersion": 2, "manifests": [manifest.descriptor(annotations=names)]}
-    # Docker reads only its own list before release 25.
-    for_docker = {"Config": _blob_path(image), "RepoTags": [reference], "Layers": list(map(_blob_path, layers))}
     with new_file(archive) as fresh, tarfile.open(fresh, "w") as tar:
-        add_file(tar, "oci-layout", _json({"imageLayoutVersion": "1.0.0"}))
-        add_file(tar, "index.json", _json(index))
-        add_file(tar, "manifest.json", _json([for_docker]))
+        add_index(tar, [(reference, manifest, [blob.digest for blob in (image, *layers)])])
         for blob in {blob.digest: blob for blob in (image, manifest, *layers)}.values():
-            add_file(tar, _blob_path(blob), blob.content)
+            add_file(tar, locate_blob(blob.digest), blob.content)
 
 
-def _blob_path(blob: Blob) -> str:
-    return "blobs/" + blob.digest.replace(":", "/")
+def add_index(tar: tarfile.TarFile, images: Sequence[tuple[str, Blob, Sequence[str]]]) -> None:
+    """Begins an archive. Each image has its reference, its manifest, and the digests of its configuration and layers."""
+    # containerd uses the first annotation as the image's name, other tools the second.
+    names = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
+    manifests = [manifest.descriptor(annotations=dict.fromkeys(names, reference)) for reference, manifest, _ in images]
+    # Docker reads only its own list before release 25.
+    for_docker = [
+        {"Config": locate_blob(config), "RepoTags": [reference], "Layers": list(map(locate_blob, layers))}
+        for reference, _, (config, *layers) in images
+    ]
+    add_file(tar, "oci-layout", _json({"imageLayoutVersion": "1.0.0"}))
+    add_file(tar, "index.json", _json({"schemaVersion": 2, "manifests": manifests}))
+    add_file(tar, "manifest.json", _json(for_docker))
+
+
+def locate_blob(digest: str) -> str:
+    return "blobs/" + digest.replace(":", "/")
 
 
 def manifest_digest(archive: Path) -> str:

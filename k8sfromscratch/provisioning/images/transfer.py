@@ -17,7 +17,7 @@ from typing import IO, Protocol
 from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.machine_tool.layout import CTR
 from k8sfromscratch.native_runtime.image_archive import ArchivedImage, Part
-from k8sfromscratch.provisioning.artifacts.oci import add_file
+from k8sfromscratch.provisioning.artifacts.oci import add_file, add_index, locate_blob
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.shell import run
 
@@ -204,30 +204,14 @@ def write_images(
     stream: IO[bytes], images: Sequence[ArchivedImage], layers: Sequence[Part], on_read: Callable[[int], object]
 ) -> None:
     """Writes the archive. Calls `on_read` for each portion of a layer."""
-    names = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
-    index = {
-        "schemaVersion": 2,
-        "manifests": [image.manifest.descriptor(annotations=dict.fromkeys(names, image.reference)) for image in images],
-    }
-    docker = [
-        {
-            "Config": _path(image.config.digest),
-            "RepoTags": [image.reference],
-            "Layers": [_path(layer.digest) for layer in image.layers],
-        }
-        for image in images
+    index = [
+        (image.reference, image.manifest, [part.digest for part in (image.config, *image.layers)]) for image in images
     ]
     with tarfile.open(fileobj=stream, mode="w|") as tar:
-        add_file(tar, "oci-layout", json.dumps({"imageLayoutVersion": "1.0.0"}).encode())
-        add_file(tar, "index.json", json.dumps(index).encode())
-        add_file(tar, "manifest.json", json.dumps(docker).encode())
+        add_index(tar, index)
         for manifest in {image.manifest.digest: image.manifest for image in images}.values():
-            add_file(tar, _path(manifest.digest), manifest.content)
+            add_file(tar, locate_blob(manifest.digest), manifest.content)
         for config in {image.config.digest: image.config for image in images}.values():
-            config.copy_to(tar, _path(config.digest))
+            config.copy_to(tar, locate_blob(config.digest))
         for layer in layers:
-            layer.copy_to(tar, _path(layer.digest), on_read)
-
-
-def _path(digest: str) -> str:
-    return "blobs/" + digest.replace(":", "/")
+            layer.copy_to(tar, locate_blob(layer.digest), on_read)

@@ -86,7 +86,7 @@ def _run_inside(file: Path, point: Path, *command: str | Path) -> None:
             "this host cannot mount a file as a loop device, which the disks of the machines need. Set `disk_gb: 0`, so"
             f" that the machines share the host's disk: {error}"
         ) from error
-    _wait_until_unused(file)
+    wait_released(file)
 
 
 def has_disk(machine: Path) -> bool:
@@ -94,12 +94,8 @@ def has_disk(machine: Path) -> bool:
     return (machine / FILE).exists()
 
 
-def wait_released(machine: Path) -> None:
-    """Waits until the kernel has unmounted the disk of a stopped machine. Before that, a copy would lack data."""
-    _wait_until_unused(machine / FILE)
-
-
-def _wait_until_unused(image: Path) -> None:
+def wait_released(image: Path) -> None:
+    """Waits until the kernel has unmounted a disk that is no longer used. Before that, a copy would lack data."""
     disk = str(image.resolve())
     for file in Path("/sys/block").glob("loop*/loop/backing_file"):
         with suppress(OSError):  # the file disappears when the device is released

@@ -50,7 +50,7 @@ class NspawnStore(MachineStore):
     def save(self, machine: str, directory: Path) -> None:
         known = LabRecord.load(self._home).machines[machine]
         (directory / "machines").mkdir(exist_ok=True)
-        disk.wait_released(Path(known.root))
+        disk.wait_released(Path(known.root, disk.FILE))
         _copy(Path(known.root), directory / "machines" / machine)
         trees = {_identify(Path(tree)): tree for tree in known.layers}
         (directory / "machines" / f"{machine}.layers").write_text(json.dumps(trees))
