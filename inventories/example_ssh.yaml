@@ -1,6 +1,6 @@
 # Example for your own machines: copy and change this file, and set KFS_MACHINES to the copy.
 # docs/howto/clusters/machines.md describes all fields.
-cluster: example
+name: example
 masters:
   - {name: master-1, address: 192.0.2.11}
 workers:

@@ -17,6 +17,7 @@ from cryptography import x509
 from k8sfromscratch.core.lifecycle.keys import KeySet
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.migrations import rename_fields
 from k8sfromscratch.provisioning.model.decisions.machine_list import read_machine_list
 from k8sfromscratch.provisioning.model.decisions.revocations import list_removed_nodes
 from k8sfromscratch.provisioning.model.host_data import HostData
@@ -60,8 +61,9 @@ def _read_own_list(data: HostData, first_master: KnownMachine) -> list[KnownMach
             return []  # the file belongs to the keys of an earlier cluster
         if not file.exists():
             return list(_read_certificates(data.pki_directory, first_master)) if data.admin_kubeconfig.exists() else []
-        return [KnownMachine(**fields) for fields in json.loads(file.read_text())]
-    except (ValueError, TypeError) as error:
+        machines = [KnownMachine(**fields) for fields in json.loads(file.read_text())]
+        return [replace(machine, access=rename_fields(machine.access)) for machine in machines]
+    except (ValueError, TypeError, AttributeError) as error:
         raise StepFailed(f"{file} is damaged ({error}): delete it") from None
     except OSError as error:
         raise StepFailed(

@@ -20,7 +20,6 @@ from typing import Annotated, Any, Literal
 
 from pydantic import (
     AfterValidator,
-    AliasChoices,
     Field,
     ValidationInfo,
     WithJsonSchema,
@@ -96,7 +95,7 @@ class OwnMachine(NodeSettings):
 class OwnMachines(ClusterSettings):
     """The settings of every cluster, and the list of machines."""
 
-    name: Name = Field("own", validation_alias=AliasChoices("name", "cluster"), description="name of the cluster")
+    name: Name = Field("own", description="name of the cluster")
     provider: Literal["ssh"] = Field("ssh", description="the default if `masters` is a list")
     masters: list[OwnMachine] = Field(min_length=1, description="an odd number of machines")
     workers: list[OwnMachine] = Field(default_factory=list, description="the other machines")
@@ -107,7 +106,6 @@ class OwnMachines(ClusterSettings):
     timeout_factor: float = Field(
         1.0,
         gt=0,
-        validation_alias=AliasChoices("timeout_factor", "patience"),
         description="factor for the time limits of health checks, for slow machines",
     )
     directory: OptionalPath = Field(
@@ -208,8 +206,7 @@ def load_machines(environ: Mapping[str, str] = os.environ) -> OwnMachines:
             f"set {MACHINES_VARIABLE} to the file that lists your machines: docs/howto/clusters/machines.md contains an example"
         )
     file = ClusterFile.read(Path(environ[MACHINES_VARIABLE]).expanduser())
-    # Release 0.37.1 also accepts paths that are relative to the working directory.
-    machines = parse_machines(file, Path())
+    machines = parse_machines(file)
     if not file.is_copy:
         try:  # again, because a DNS name can stand for an address that collides
             machines.check_machines({entry.name: entry.resolve() for entry in (*machines.masters, *machines.workers)})
@@ -218,6 +215,6 @@ def load_machines(environ: Mapping[str, str] = os.environ) -> OwnMachines:
     return machines
 
 
-def parse_machines(file: ClusterFile, *more_directories: Path) -> OwnMachines:
+def parse_machines(file: ClusterFile) -> OwnMachines:
     """Validates the file. Raises SpecError with the line of each error."""
-    return file.parse(OwnMachines, [file.original.parent, *more_directories])
+    return file.parse(OwnMachines, [file.original.parent])

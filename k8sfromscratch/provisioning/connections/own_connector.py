@@ -31,7 +31,6 @@ from k8sfromscratch.provisioning.connections.openssh import (
     build_command,
     select_options,
 )
-from k8sfromscratch.provisioning.connections.shell import read_timeout_factor
 
 REMEDIES = (
     ("ssh is not installed", "install OpenSSH's client"),
@@ -121,7 +120,7 @@ class OwnConnector(BaseConnector):
         destination = self.host.data.get("ssh_hostname") or self.host.name.removeprefix("@own/")
         try:
             configuration = self.host.data.get("ssh_config_file") or ""
-            timeout_factor = read_timeout_factor(self.host.data)
+            timeout_factor = self.host.data.get("timeout_factor")
             factor = timeout_factor if isinstance(timeout_factor, int | float) else 1  # the data are checked later
             command = build_command(destination, self._list_options(), configuration, timeout_factor=factor)
             self._connection = Connection(destination, command)

@@ -110,12 +110,6 @@ def build_script(*names: str, **variables: str) -> str:
     return f"{layout.SET_PATH}\n{assignments}" + "".join(map(_read_script, names))
 
 
-def read_timeout_factor(data: Any) -> Any:
-    """Returns the unchecked value in a host's data, or None. Inventories and records of 0.37.1 name it `patience`."""
-    earlier = data.get("patience")
-    return data.get("timeout_factor") if earlier is None else earlier
-
-
 class Shell:
     """All methods raise StepFailed. `timeout_factor` multiplies their time limits. Secrets belong in `stdin`."""
 

@@ -26,6 +26,7 @@ from pydantic import BaseModel, ValidationError
 
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.provisioning.errors import SpecError, describe_os_error
+from k8sfromscratch.provisioning.migrations import RENAMED_FIELDS, migrate_cluster_file
 from k8sfromscratch.provisioning.model import yaml_12
 from k8sfromscratch.provisioning.model.sections.credentials import SECRET_ERROR, hide_password
 from k8sfromscratch.provisioning.model.sections.section import STORED
@@ -87,12 +88,6 @@ class ClusterFile:
             raise SpecError(f"{path}:1: must contain a mapping of fields to values")
         lines, word_lines = _index(yaml_limits.compose(text) if is_copy else yaml_12.compose(text))
         word_lines |= {str(key): lines[key,] for key in values if key != "name" and (key,) in lines}
-        if "cluster" in values:
-            line = lines.get(("cluster",), 1)
-            lines["name",] = line
-            if "name" in values:
-                raise SpecError(f"{path}:{line}: cluster: this is an earlier spelling of `name`: remove one of them")
-            values["name"] = values.pop("cluster")
         return cls(path, text, values, lines, word_lines, is_copy=is_copy)
 
     def validate(self, model: type[Model], directories: Iterable[Path]) -> Model:
@@ -130,9 +125,9 @@ class ClusterFile:
 
     @property
     def directories(self) -> list[Path]:
-        """The directories in which a relative path is searched."""
+        """The directories in which a relative path is searched. That of a variable can begin in the working directory."""
         directories = [self.original.parent]
-        if self.original.resolve() == LAB_FILE:
+        if self.is_copy and self.original.resolve() == LAB_FILE:  # stored paths can be relative to the checkout
             directories.append(ROOT)
         if self.origins:
             directories.append(Path())
@@ -221,11 +216,16 @@ class ClusterFile:
             hint += _describe_field(fields, problem["loc"])
         if problem["type"] == "extra_forbidden":
             *section, name = map(str, problem["loc"])
-            if close := get_close_matches(name, _find_fields(fields, section), 1, 0.75):
-                hint = f": do you mean {close[0]}?"
+            if close := suggest_field(name, _find_fields(fields, section)):
+                hint = f": do you mean {close}?"
             elif not section:
                 hint = ": this provider has no such field"
         return f"{self.locate(problem)}: {describe_problem(problem)}{hint}"
+
+
+def suggest_field(unknown: str, fields: Iterable[str]) -> str:
+    """Returns the field that the user has probably meant, or an empty string."""
+    return "".join(get_close_matches(RENAMED_FIELDS.get(unknown, unknown), list(fields), 1, 0.75))
 
 
 def describe_input(problem: Any) -> str:
@@ -274,10 +274,7 @@ def _build_link_path(path: Path) -> Path:
 
 def _load_copy(text: str) -> Any:
     values = yaml_limits.load(text)
-    for group in ("masters", "workers") if isinstance(values, dict) else ():
-        if isinstance(values.get(group), bool):  # earlier releases have read `yes` as one machine
-            values[group] = int(values[group])
-    return values
+    return migrate_cluster_file(values) if isinstance(values, dict) else values
 
 
 def _is_unambiguous(text: str) -> bool:

@@ -16,7 +16,9 @@ from typing import Any
 from pydantic import ValidationError
 
 from k8sfromscratch.common.bounded_cache import cached
+from k8sfromscratch.provisioning.migrations import RENAMED_FIELDS
 from k8sfromscratch.provisioning.model.cluster_file import describe_input
+from k8sfromscratch.provisioning.model.host_data import HostData
 from k8sfromscratch.provisioning.model.sections.section import STORED
 from k8sfromscratch.provisioning.model.settings import ClusterSettings, describe_problem
 
@@ -51,6 +53,8 @@ def check_names(data: Mapping[str, Any]) -> None:
 
 @cached()
 def _find_similar(name: str) -> str:
+    if (renamed := RENAMED_FIELDS.get(name)) in HostData.model_fields:
+        return str(renamed)
     return "".join(get_close_matches(name.lower().replace("-", "_"), ClusterSettings.model_fields, 1, TYPO_SIMILARITY))
 
 

@@ -22,7 +22,7 @@ from pyinfra.context import ctx_host, inventory
 from pyinfra.facts.server import Hostname
 
 from k8sfromscratch.core.network.families import is_ip
-from k8sfromscratch.provisioning.connections.shell import Presence, read_timeout_factor
+from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.dry_run import is_dry_run
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.model.host_data import HostData
@@ -47,10 +47,6 @@ def load_inventory(state: State) -> dict[Host, tuple[HostData, ClusterSettings]]
         if not _list_masters():
             raise ValueError('the group `masters` is missing: add a line such as masters = ["192.0.2.11"]')
         settings = {host: _read_settings(host) for host in state.inventory}
-        for host in settings:
-            timeout_factor = read_timeout_factor(host.data)
-            if timeout_factor is not None:
-                host.data.timeout_factor = timeout_factor
         _complete(settings)
         return {host: (_read_data(host), settings[host]) for host in settings}
     except (ValueError, OSError) as error:

@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.recording import record_cluster
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
-from k8sfromscratch.provisioning.connections.shell import Presence, Shell, read_timeout_factor
+from k8sfromscratch.provisioning.connections.shell import Presence, Shell
 from k8sfromscratch.provisioning.dry_run import CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.notices import report_fatal
@@ -69,7 +69,7 @@ class Session(BaseStateCallback):
 
     def _connect_former(self, machine: KnownMachine) -> Remote:
         host = build_former_host(machine, next(candidate for candidate in self._hosts if "masters" in candidate.groups))
-        return Remote(Shell(machine.name, HostConnection(host), read_timeout_factor(machine.access) or 1))
+        return Remote(Shell(machine.name, HostConnection(host), machine.access.get("timeout_factor") or 1))
 
     @contextmanager
     def ending_on_errors(self) -> Iterator[None]:

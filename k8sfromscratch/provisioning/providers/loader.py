@@ -23,7 +23,7 @@ from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
-from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE, OWN_PROVIDER, ClusterFile
+from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE, OWN_PROVIDER, ClusterFile, suggest_field
 from k8sfromscratch.provisioning.model.sections.section import parse_yaml
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.model.state_directory import LAB_VARIABLE, StateDirectory
@@ -177,8 +177,15 @@ def read_provider(file: ClusterFile) -> str:
 
 
 def read_name(file: ClusterFile) -> str:
-    """Returns the cluster's name, which is safe as the name of a folder."""
-    name = file.values.get("name", get_model(file).model_fields["name"].default)
+    """Returns the cluster's name, which is safe as the name of a folder.
+
+    Refuses a misspelled field `name`, because the default name can belong to another cluster.
+    """
+    fields = get_model(file).model_fields
+    for field in file.values.keys() - fields.keys() if "name" not in file.values else ():
+        if suggest_field(str(field), fields) == "name":
+            raise SpecError(f"{file.locate_field(field)}: {field}: Extra inputs are not permitted: do you mean name?")
+    name = file.values.get("name", fields["name"].default)
     if not isinstance(name, str) or not re.fullmatch(r"[a-z0-9][-a-z0-9]{0,62}", name):
         place = file.locate_field("name")
         raise SpecError(f"{place}: name: must be a text of lowercase letters and digits (got {name!r})")

@@ -5,17 +5,17 @@ but never an object without an entry. The record is `record.json` in the lab's s
 Only one process, thread or greenlet can change it at a time (`LabRecord.locked`).
 """
 
-import json
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from pydantic import BaseModel, Field, ValidationError
+from pydantic import BaseModel, Field, ValidationError, model_validator
 
 from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.provisioning.artifacts.cache_lock import wait_for_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.migrations import migrate_lab_record
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 
 _THREADS = threading.RLock()
@@ -62,8 +62,11 @@ class LabRecord(BaseModel, extra="forbid"):
     network: NetworkRecord | None = None
     libvirt: LibvirtRecord | None = None
     machines: dict[str, MachineRecord] = Field(default_factory=dict)
-    left: list[str] = Field(default_factory=list)
-    """Unused. Release 0.37.1 writes it."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _migrate(cls, fields: object) -> object:
+        return migrate_lab_record(fields) if isinstance(fields, dict) else fields
 
     @classmethod
     def load(cls, state_directory: StateDirectory) -> "LabRecord":
@@ -84,9 +87,7 @@ class LabRecord(BaseModel, extra="forbid"):
 
     def save(self, state_directory: StateDirectory) -> None:
         state_directory.create_for_lab()
-        # Release 0.37.1 rejects this field, but can manage a lab that does not use it.
-        unused = {"libvirt": set() if self.libvirt and self.libvirt.owner else {"owner"}}
-        text = json.dumps(self.model_dump(exclude=unused), indent=2) + "\n"
+        text = self.model_dump_json(indent=2) + "\n"
         replace_file(
             state_directory.path / "record.json", text.encode(), draft=state_directory.path / "record.json.new"
         )

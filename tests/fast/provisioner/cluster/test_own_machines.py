@@ -30,12 +30,6 @@ def loaded(tmp_path: Path, **changes: Any) -> Any:
     return load_machines({"KFS_MACHINES": str(file)})
 
 
-def test_the_timeout_factor_can_have_its_name_of_release_0_37_1(tmp_path: Path) -> None:
-    assert loaded(tmp_path, patience=3).timeout_factor == 3
-    with pytest.raises(SpecError, match="patience"):
-        loaded(tmp_path, patience=3, timeout_factor=2)
-
-
 def test_machines_become_hosts(tmp_path: Path) -> None:
     own = loaded(tmp_path)
     ((master, data),) = own.hosts(own.masters, {})

@@ -13,7 +13,7 @@ from k8sfromscratch.provisioning.commands.schema import build_schema
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE, ClusterFile
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.provisioning.providers.loader import load_file, load_spec, parse_file
+from k8sfromscratch.provisioning.providers.loader import find_state_directory, load_file, load_spec, parse_file
 from k8sfromscratch.provisioning.providers.traits import PROVIDERS
 
 OWN = "name: mine\nmasters:\n  - name: first\n    address: 192.0.2.1\n"
@@ -38,7 +38,8 @@ def parse(path: Path, text: str | bytes) -> Any:
         ("name: a\nssh: {}\n", ":2: ssh: Extra inputs are not permitted: this provider has no such field"),
         ("name: a\npod_cidr: 10.96.0.0/12\n", ":2: pod_cidr 10.96.0.0/12 and service_cidr 10.96.0.0/16 overlap"),
         ("workers: 1\nname: a\nworkers: 2\n", ":3: workers is already set in line 1"),
-        ("name: a\ncluster: b\n", ":2: cluster: this is an earlier spelling of `name`"),
+        ("workers: 1\ncluster: b\n", ":2: cluster: Extra inputs are not permitted: do you mean name?"),
+        (OWN + "patience: 3\n", ":5: patience: Extra inputs are not permitted: do you mean timeout_factor?"),
         ("name: a\n\tworkers: 1\n", ":2: this is not valid YAML"),
         ("name: a\n---\nname: b\n", ":2: this is not valid YAML"),
         ("name: !!int a\n", ":1: this is not valid YAML"),
@@ -74,15 +75,20 @@ def test_paths_are_relative_to_the_file_also_in_its_copy(tmp_path: Path) -> None
     assert parse_machines(ClusterFile.read(tmp_path / "elsewhere" / "copy.yaml")) == own
 
 
-def test_an_earlier_file_still_finds_its_keys_in_the_working_directory(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_working_directory_does_not_change_a_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     for folder in ("lists", "keys"):
         Path(folder).mkdir()
-    Path("lists/machines.yaml").write_text(OWN.replace("name: mine", "cluster: mine") + "directory: keys\n")
-    own = load_machines({"KFS_MACHINES": "lists/machines.yaml"})
-    assert (own.name, own.find_directory()) == ("mine", tmp_path / "keys")
+    Path("lists/machines.yaml").write_text(OWN + "directory: keys\n")
+    assert load_machines({"KFS_MACHINES": "lists/machines.yaml"}).find_directory() == tmp_path / "lists/keys"
+
+
+@pytest.mark.parametrize("field", ["cluster", "nmae"])
+def test_a_misspelled_name_does_not_select_the_default_cluster(tmp_path: Path, field: str) -> None:
+    """`destroy` accepts a file with other errors."""
+    (tmp_path / "cluster.yaml").write_text(f"workers: 1\n{field}: staging\n")
+    with pytest.raises(SpecError, match=f":2: {field}: .* do you mean name"):
+        find_state_directory(load_file(tmp_path / "cluster.yaml", {}), {})
 
 
 @pytest.mark.parametrize("provider", PROVIDERS)

@@ -53,7 +53,7 @@ def test_a_dry_run_changes_nothing_and_lists_what_the_real_one_changes(run: Run,
     inventory = f"masters = [{LOCAL}]"
     (tmp_path / "public").write_text("old\n")
     (tmp_path / "ca").write_text("a secret")
-    overrides = ("--data=service_cidr=10.100.0.0/16", "--data=runtime=docker", "--data=patience=3")
+    overrides = ("--data=service_cidr=10.100.0.0/16", "--data=runtime=docker", "--data=timeout_factor=3")
     planned = run(inventory, "--dry", "--diff", *overrides)
     data, pki = json.loads(planned.stdout), tmp_path / "state/clusters/kubernetes/pki"
     assert data["timeout_factor"] == 3, "release 0.37.1 has another name for it"

@@ -1,0 +1,26 @@
+"""Converts what earlier releases have stored to the form that this release writes.
+
+State directories, snapshots and backups must open in every later release. Their readers call this module, so that no
+other code knows an earlier form. The user's own files are not converted: their errors name the new form.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+RENAMED_FIELDS = {"cluster": "name", "patience": "timeout_factor"}
+"""The names that release 0.37.1 has for fields of the cluster file and for host data."""
+
+
+def rename_fields(values: Mapping[str, Any]) -> dict[str, Any]:
+    return {RENAMED_FIELDS.get(name, name): value for name, value in values.items()}
+
+
+def migrate_cluster_file(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Releases up to 0.37.2 read `workers: yes` as one machine."""
+    counts = {group: int(values[group]) for group in ("masters", "workers") if isinstance(values.get(group), bool)}
+    return rename_fields(values) | counts
+
+
+def migrate_lab_record(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Releases up to 0.37.2 write the unused field `left`."""
+    return {name: value for name, value in fields.items() if name != "left"}
