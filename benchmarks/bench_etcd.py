@@ -3,8 +3,8 @@ requests, and the medians are compared.
 
     python benchmarks/bench_etcd.py [--rounds 3] [--short] [--only ours|upstream] [--parts one three filled]
 
-h2load (package nghttp2-client) sends identical requests. It is written in C, so it does not limit the result.
-`etcd_load` sends requests with different keys, and watches. h2load counts every response with HTTP status 200 as a
+h2load (package nghttp2-client) sends identical Puts. It is written in C, so it does not limit the result.
+`etcd_load` sends Puts and Ranges of different keys, and watches. h2load counts every response with HTTP status 200 as a
 success, even if it contains a gRPC error. Therefore the benchmark also checks that each Put has increased the store's
 revision, and that the responses to Ranges have the expected size.
 
@@ -26,7 +26,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from etcd_peers import Cluster, Peer, running
-from loads.etcd_load import PACED
+from loads.etcd_load import CONNECTIONS, PACED, READ_KEYS, STREAMS
 from measuring import Figures, children_cpu_s, medians_of
 from reporting.table import Row, fill, format_table, report
 
@@ -34,7 +34,6 @@ from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.core.protocols.rpc.grpc import frame_message
 
 HERE = Path(__file__).parent
-CONNECTIONS, STREAMS = 8, 32
 KEYS, VALUE_BYTES = 100, 1024
 WATCHERS = 1000
 BUSY_MAX = 0.9
@@ -89,14 +88,6 @@ class Measurement:
         self.figures: Figures = {}
         key, value = b"bench/key", b"x" * VALUE_BYTES
         self._put = self._body("put", m.PutRequest(key=key, value=value))
-        self._ranges = {
-            (prefix, serializable): self._body(
-                f"range{len(prefix)}{serializable}",
-                m.RangeRequest(key=prefix, range_end=end, serializable=serializable),
-            )
-            for prefix, end in ((key, b""), (b"fill/", b"fill0"))
-            for serializable in (False, True)
-        }
 
     def run(self, parts: Sequence[str]) -> Figures:
         for part in parts:
@@ -126,13 +117,11 @@ class Measurement:
         self._puts("put", cluster, size.puts)
         self._puts("serial_put", cluster, size.serial, connections=1, streams=1)
         self.figures["serial_put_ms"] = 1000 / self.figures.pop("serial_put_per_s")
-        self._generate(cluster, "fill", KEYS)
-        for (key, serializable), body in self._ranges.items():
-            long = key == b"fill/"
-            name = f"{'serializable_' if serializable else ''}range{'_100' if long else ''}"
-            self._ranged(
-                name, cluster, body, size.long_ranges if long else size.ranges, (KEYS if long else 1) * VALUE_BYTES
-            )
+        self._generate(cluster, "fill", READ_KEYS)
+        self._ranges("range", cluster, size.ranges)
+        self._ranges("serializable_range", cluster, size.ranges, "--serializable")
+        self._ranges("range_100", cluster, size.long_ranges, f"--keys={KEYS}")
+        self._ranges("serializable_range_100", cluster, size.long_ranges, f"--keys={KEYS}", "--serializable")
 
     def _watches(self, cluster: Cluster) -> None:
         size, before_s = self._size, cluster.cpu_s()
@@ -164,15 +153,15 @@ class Measurement:
         if (done := cluster.revision() - before) != count:
             raise SystemExit(f"{name}: {count} Puts were answered, but only {done} were executed")
 
-    def _ranged(self, name: str, cluster: Cluster, body: Path, count: int, answer_bytes: int) -> None:
-        shown = self._load(name, cluster, "KV/Range", body, count, CONNECTIONS, STREAMS)
-        came = re.search(r"traffic: .*\((\d+)\) data", shown)
-        if came is None or int(came[1]) < count * answer_bytes:
-            raise SystemExit(f"{name}: the responses are too short\n{shown}")
+    def _ranges(self, name: str, cluster: Cluster, count: int, *options: str) -> None:
+        before_s = cluster.cpu_s()
+        found = self._generate(cluster, "ranges", count, *options)
+        self.figures |= {f"{name}_{figure}": value for figure, value in found.items()}
+        self.figures[f"{name}_cpu_us"] = (cluster.cpu_s() - before_s) / count * 1e6
 
     def _load(
         self, name: str, cluster: Cluster, method: str, body: Path, count: int, connections: int, streams: int
-    ) -> str:
+    ) -> None:
         argv = ["h2load", f"-n{count}", f"-c{connections}", f"-m{streams}", "-t1", "-w24", "-W24", f"-d{body}"]
         headers = ["-H", "content-type: application/grpc", "-H", "te: trailers"]
         before_s, generator_before_s = cluster.cpu_s(), children_cpu_s()
@@ -191,10 +180,9 @@ class Measurement:
         self.figures[f"{name}_cpu_us"] = (cluster.cpu_s() - before_s) / count * 1e6
         self.figures[f"{name}_generator_cpu_us"] = generator_s / count * 1e6
         self.figures[f"{name}_generator_busy"] = generator_s / (count / per_s)
-        return shown
 
-    def _generate(self, cluster: Cluster, phase: str, count: int) -> dict[str, float]:
-        run = subprocess.run(self._load_argv(cluster, phase, count), capture_output=True, text=True)
+    def _generate(self, cluster: Cluster, phase: str, count: int, *options: str) -> dict[str, float]:
+        run = subprocess.run([*self._load_argv(cluster, phase, count), *options], capture_output=True, text=True)
         if run.returncode:
             raise SystemExit(f"{phase}: {run.stderr}\n{(cluster.folder / 'log').read_text()[-4000:]}")
         found: dict[str, float] = json.loads(run.stdout)

@@ -1,6 +1,7 @@
 """Sends the load to etcd that h2load cannot send: requests with many different keys, and watches.
 
     python etcd_load.py fill    --port P --count N     N Puts with different keys; prints a JSON object
+    python etcd_load.py ranges  --port P --count N     N Ranges of different keys after `fill`; --keys in each
     python etcd_load.py fan-out --port P --count N     1,000 watches of one key, N fast Puts, then some at a steady pace
     python etcd_load.py hold    --port P               1,000 watches of other ranges until the input ends
 
@@ -11,6 +12,7 @@ Therefore the connections only count a marker that each value contains, and open
 import argparse
 import asyncio
 import json
+import random
 import re
 import struct
 import sys
@@ -19,6 +21,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, cast
 
+import hpack
 import uvloop
 
 from k8sfromscratch.core.protocols.etcd.messages import messages as m
@@ -28,8 +31,11 @@ from k8sfromscratch.core.protocols.rpc.headers import encode_headers
 from k8sfromscratch.storage.channel import Channel
 
 WATCHERS, WATCHING_CONNECTIONS = 1000, 20
-UNANSWERED = 256
-"""Concurrent Puts while the store is filled, the same number as in the h2load runs."""
+CONNECTIONS, STREAMS = 8, 32
+UNANSWERED = CONNECTIONS * STREAMS
+"""Concurrent requests, the same number as in the h2load runs."""
+READ_KEYS = 10_000
+"""Number of keys from which the Ranges choose."""
 STORM_UNANSWERED = 8
 VALUE_BYTES, EVENT_VALUE_BYTES = 1024, 128
 PACED_PER_S = 40
@@ -51,6 +57,67 @@ def event_value() -> bytes:
     return (MARK + b"%020d" % time.monotonic_ns()).ljust(EVENT_VALUE_BYTES, b"x")
 
 
+def build_preface() -> bytes:
+    settings = struct.pack("!HLHL", 0x4, WINDOW_BYTES, 0x5, 2**24 - 1)
+    window = frames.frame(frames.WINDOW_UPDATE, 0, 0, struct.pack("!L", WINDOW_BYTES - 65535))
+    return frames.PREFACE + frames.frame(frames.SETTINGS, 0, 0, settings) + window
+
+
+def list_headers(method: str) -> list[tuple[str, str]]:
+    target = [(":method", "POST"), (":scheme", "http"), (":path", method), (":authority", "127.0.0.1")]
+    return [*target, ("content-type", "application/grpc"), ("te", "trailers")]
+
+
+def build_request(number: int, header_block: bytes, message: Any, flags: int = 0) -> bytes:
+    """Returns the frames of a connection's request with this number."""
+    body = frame_message(message.SerializeToString())
+    stream = 2 * number + 1
+    head = frames.frame(frames.HEADERS, frames.END_HEADERS, stream, header_block)
+    return head + frames.frame(frames.DATA, flags, stream, body)
+
+
+class Reading(asyncio.Protocol):
+    """A connection that keeps STREAMS Ranges unanswered. The result of `done` is the size of all responses."""
+
+    def __init__(self, ranges: list[Any], done: asyncio.Future[int]) -> None:
+        encoder, headers = hpack.Encoder(), list_headers("/etcdserverpb.KV/Range")
+        first, later = encoder.encode(headers), encoder.encode(headers)
+        self._requests = [
+            build_request(number, later if number else first, each, frames.END_STREAM)
+            for number, each in enumerate(ranges)
+        ]
+        self._done, self._rest = done, b""
+        self._answered = self._received_bytes = 0
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast("asyncio.Transport", transport)
+        self._transport.write(build_preface())
+
+    def connection_lost(self, error: Exception | None) -> None:
+        if not self._done.done():
+            self._done.set_exception(error or ConnectionError("the server has closed the connection"))
+
+    def start(self) -> None:
+        self._transport.write(b"".join(self._requests[:STREAMS]))
+
+    def data_received(self, data: bytes) -> None:
+        data, at, before = self._rest + data, 0, self._answered
+        while len(data) - at >= 9:
+            size_high, size_low, kind, flags, _ = frames.HEAD.unpack_from(data, at)
+            behind = at + 9 + (size_high << 8 | size_low)
+            if behind > len(data):
+                break
+            if kind == frames.DATA:
+                self._received_bytes += behind - at - 9
+            elif kind == frames.HEADERS:
+                self._answered += flags & frames.END_STREAM
+            at = behind
+        self._rest = data[at:]
+        self._transport.write(b"".join(self._requests[before + STREAMS : self._answered + STREAMS]))
+        if before < self._answered == len(self._requests):
+            self._done.set_result(self._received_bytes)
+
+
 class Watching(asyncio.Protocol):
     """A connection with some of the watches. `came` is called with the number of received events."""
 
@@ -62,30 +129,12 @@ class Watching(asyncio.Protocol):
         """Delays of the events, or None if they are not measured. Measuring costs more than counting."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        settings = struct.pack("!HLHL", 0x4, WINDOW_BYTES, 0x5, 2**24 - 1)
-        out = [
-            frames.PREFACE,
-            frames.frame(frames.SETTINGS, 0, 0, settings),
-            frames.frame(frames.WINDOW_UPDATE, 0, 0, struct.pack("!L", WINDOW_BYTES - 65535)),
+        block = encode_headers(list_headers("/etcdserverpb.Watch/Watch"))
+        requests = [
+            build_request(number, block, m.WatchRequest(create_request=watch))
+            for number, watch in enumerate(self._watches)
         ]
-        path = [
-            (":method", "POST"),
-            (":scheme", "http"),
-            (":path", "/etcdserverpb.Watch/Watch"),
-            (":authority", "127.0.0.1"),
-        ]
-        block = encode_headers([*path, ("content-type", "application/grpc"), ("te", "trailers")])
-        for number, watch in enumerate(self._watches):
-            out.append(frames.frame(frames.HEADERS, frames.END_HEADERS, 2 * number + 1, block))
-            out.append(
-                frames.frame(
-                    frames.DATA,
-                    0,
-                    2 * number + 1,
-                    frame_message(m.WatchRequest(create_request=watch).SerializeToString()),
-                )
-            )
-        cast("asyncio.Transport", transport).write(b"".join(out))
+        cast("asyncio.Transport", transport).write(build_preface() + b"".join(requests))
 
     def data_received(self, data: bytes) -> None:
         data = self._rest + data
@@ -182,6 +231,28 @@ async def fill(port: int, count: int) -> dict[str, float]:
     return {"per_s": count / took_s}
 
 
+async def read_ranges(port: int, count: int, keys: int, *, is_serializable: bool) -> dict[str, float]:
+    loop, rng = asyncio.get_running_loop(), random.Random(1)
+
+    def draw_range() -> Any:
+        first = rng.randrange(READ_KEYS - keys + 1)
+        end = b"fill/%08d" % (first + keys) if keys > 1 else b""
+        return m.RangeRequest(key=b"fill/%08d" % first, range_end=end, serializable=is_serializable)
+
+    results = [loop.create_future() for _ in range(CONNECTIONS)]
+    each = count // CONNECTIONS
+    readers = [partial(Reading, [draw_range() for _ in range(each)], done) for done in results]
+    connections = [await loop.create_connection(reader, "127.0.0.1", port) for reader in readers]
+    began_s, began_cpu_s = time.monotonic(), time.process_time()
+    for _, reading in connections:
+        reading.start()
+    received_bytes = sum(await asyncio.gather(*results))
+    took_s, cpu_s, sent = time.monotonic() - began_s, time.process_time() - began_cpu_s, each * CONNECTIONS
+    if received_bytes < sent * keys * VALUE_BYTES:
+        raise SystemExit(f"the responses have only {received_bytes} bytes")
+    return {"per_s": sent / took_s, "generator_cpu_us": cpu_s / sent * 1e6, "generator_busy": cpu_s / took_s}
+
+
 async def fan_out(port: int, count: int) -> dict[str, float]:
     channel, watchers = Channel([f"http://127.0.0.1:{port}"]), Watchers(port)
     answer = m.RangeResponse.FromString(
@@ -240,13 +311,17 @@ async def hold(port: int) -> dict[str, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
-    parser.add_argument("phase", choices=["fill", "fan-out", "hold"])
+    parser.add_argument("phase", choices=["fill", "ranges", "fan-out", "hold"])
     parser.add_argument("--port", type=int, required=True)
     parser.add_argument("--count", type=int, default=0)
+    parser.add_argument("--keys", type=int, default=1)
+    parser.add_argument("--serializable", action="store_true")
     given = parser.parse_args()
     match given.phase:
         case "fill":
             work = fill(given.port, given.count)
+        case "ranges":
+            work = read_ranges(given.port, given.count, given.keys, is_serializable=given.serializable)
         case "fan-out":
             work = fan_out(given.port, given.count)
         case _:

@@ -12,7 +12,7 @@ from typing import Any
 from k8sfromscratch.components.etcd.connection import Call, OpenStream, Unary
 from k8sfromscratch.components.etcd.decisions import responses
 from k8sfromscratch.components.etcd.decisions.auth import READ
-from k8sfromscratch.components.etcd.decisions.ranges import RangeEncoder
+from k8sfromscratch.components.etcd.decisions.responses import answer_range
 from k8sfromscratch.components.etcd.engine.state_machine import Kind
 from k8sfromscratch.components.etcd.member import Member, fail, reply_errors
 from k8sfromscratch.components.etcd.watch import WatchHub, WatchStream
@@ -25,7 +25,6 @@ class KvServices:
         self._member, self._engine = member, member.engine
         self.header = member.encode_header
         self.hub = WatchHub(member)
-        self._ranges = RangeEncoder()
 
     def unary(self) -> dict[str, Unary]:
         return {
@@ -51,7 +50,7 @@ class KvServices:
             if self._member.auth.enabled:
                 self._member.auth.check(self._member.identify_caller(call), op.key, op.range_end, READ)
             store = self._engine.store
-            call.reply(self._ranges.encode(store, op, self.header(store.revision)))
+            call.reply(answer_range(store, op, self.header(store.revision)))
 
         if request.serializable:
             answer()

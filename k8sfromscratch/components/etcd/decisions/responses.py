@@ -9,12 +9,14 @@ without tag and length, except those whose name ends in `field`.
 
 from collections.abc import Callable, Iterable, Sequence
 
+from k8sfromscratch.components.etcd.mvcc.store import MvccStore
 from k8sfromscratch.core.protocols.etcd.types import (
     DeleteResult,
     Event,
     KeyValue,
     PutOp,
     PutResult,
+    RangeOp,
     RangeResult,
     TxnResult,
 )
@@ -58,6 +60,14 @@ def put_response(result: PutResult, header: bytes) -> bytes:
         return b"\x0a%b%b" % (varint(len(header)), header)
     prev = key_value(result.prev_kv)
     return b"\x0a%b%b\x12%b%b" % (varint(len(header)), header, varint(len(prev)), prev)
+
+
+def answer_range(store: MvccStore, op: RangeOp, header: bytes) -> bytes:
+    """Reads a range and returns the RangeResponse. Raises Compacted or FutureRevision."""
+    if op.range_end or op.keys_only or op.count_only or not op.is_plain:
+        return range_response(store.range(op), header)
+    kv = store.read_key(op.key, op.revision)  # the apiserver's most frequent read
+    return join_range_response(header, [range_field(kv)] if kv else [], 1 if kv else 0, has_more=False)
 
 
 def range_response(result: RangeResult, header: bytes) -> bytes:

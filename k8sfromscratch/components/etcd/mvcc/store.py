@@ -118,18 +118,13 @@ class MvccStore:
             if kv is None:
                 return RangeResult((), 0, False, self.revision)
             return RangeResult((_without_value(kv) if op.keys_only else kv,), 1, False, self.revision)
-        wanted, count = self.find_page(op)
-        kvs = self.read_values(wanted)
+        wanted, count = self._find_page(op, at)
+        kvs = self._backend.get_all(wanted) if wanted else ()
         more = len(wanted) < count and not op.count_only
         return RangeResult([_without_value(kv) for kv in kvs] if op.keys_only else kvs, count, more, self.revision)
 
-    def find_page(self, op: RangeOp) -> tuple[list[Revision], int]:
-        """Returns the revisions of the keys that a plain range returns, and the number of its keys without the limit.
-
-        Raises Compacted or FutureRevision.
-        """
-        self._check_revision(op.revision)
-        at = op.revision if op.revision > 0 else self.revision
+    def _find_page(self, op: RangeOp, at: int) -> tuple[list[Revision], int]:
+        """Returns the revisions of the keys that a plain range returns, and the number of its keys without the limit."""
         found = self._found(op.key, op.range_end, at)
         if op.count_only:
             return [], sum(1 for _ in found)
@@ -145,10 +140,6 @@ class MvccStore:
         """Returns one key at a revision, of which 0 is the latest one. Raises Compacted or FutureRevision."""
         self._check_revision(revision)
         return self.at(key, revision if revision > 0 else self.revision)
-
-    def read_values(self, revisions: Sequence[Revision]) -> Sequence[KeyValue]:
-        """Returns the values of revisions that `find_page` has just returned, in their order."""
-        return self._backend.get_all(revisions) if revisions else ()
 
     def _count_from_page(self, op: RangeOp) -> int | None:
         """Returns the number of keys in a range, if it follows from an earlier page of the same revision.
