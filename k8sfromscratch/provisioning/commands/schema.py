@@ -19,9 +19,6 @@ def run(arguments: argparse.Namespace) -> int:
 def build_schema() -> dict[str, Any]:
     """Returns the schema. It checks single fields. Only `kfs` checks how they fit together."""
     references, schema = models_json_schema([(ClusterSpec, "validation"), (OwnMachines, "validation")])
-    for model in (ClusterSpec, OwnMachines):
-        properties = schema["$defs"][model.__name__]["properties"]
-        properties["cluster"] = properties["name"] | {"description": "earlier spelling of `name`", "deprecated": True}
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Cluster file of k8sfromscratch",

@@ -99,7 +99,7 @@ def listed(spec: ClusterSpec, directory: Path) -> Mapping[str, object]:
         ]
 
     return {
-        "cluster": spec.name,
+        "name": spec.name,
         "masters": of("master"),
         "workers": of("worker"),
         "ssh": {

@@ -15,7 +15,7 @@ from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.paths import ROOT
 
 GOOD: dict[str, Any] = {
-    "cluster": "mine",
+    "name": "mine",
     "masters": [{"name": "master-1", "address": "192.0.2.11"}],
     "workers": [
         {"name": "worker-1", "address": "192.0.2.21", "ssh": {"host": "gateway", "port": 2222, "user": "root"}}

@@ -36,7 +36,7 @@ def test_both_kinds_of_cluster_give_the_roles_the_same_data(
     variables = {f"LAB_{name.upper()}": str(value) for name, value in settings.items()}
     provider = provider_for(load_spec(environ=variables), state_directory)
     own = OwnMachines.model_validate(
-        settings | {"cluster": "kfs", "masters": MASTERS, "directory": str(provider.directory)}
+        settings | {"name": "kfs", "masters": MASTERS, "directory": str(provider.directory)}
     )
     assert provider.build_host_data() | {"shares_disk": False, "bundle": ""} == own.cluster_data() | {
         "host_addresses": provider.list_host_addresses(),
