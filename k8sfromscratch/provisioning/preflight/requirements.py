@@ -3,9 +3,10 @@
 The functions have no side effects, so each rule can be tested with simple values.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+from typing import Literal
 
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
 from k8sfromscratch.provisioning.cluster import runtimes
@@ -90,6 +91,12 @@ class Requirements:
     has_registries: bool = False
 
 
+Rule = Callable[[MachineFacts, Requirements], Iterable[str]]
+Effect = Literal["harmful", "latent", "other_plugins", "leftovers"]
+"""The fields of `Review`."""
+_ONLY_BEFORE_JOINING = ("other_plugins", "leftovers")
+
+
 @dataclass(frozen=True)
 class _Overlap:
     """A route of the machine that overlaps a range of the cluster."""
@@ -106,17 +113,10 @@ def find_unmet_requirements(facts: MachineFacts, requirements: Requirements, ask
     `asked_s` is the control host's time before and after the machine was read, because a slow machine needs some time
     to respond.
     """
+    rules = [rule for rule, effect in RULES.items() if effect not in _ONLY_BEFORE_JOINING or not _is_node(facts)]
     return _check_access(facts) or [
-        *_check_system(facts),
-        *_check_places(facts, requirements),
-        *_check_runtime(facts, requirements),
-        *(() if _is_node(facts) else (*_check_other_plugins(facts, requirements), *_check_static_pods(facts))),
-        *_check_resources(facts, requirements),
+        *(problem for rule in rules for problem in rule(facts, requirements)),
         *_check_clock(facts, asked_s),
-        *_check_kernel(facts, requirements),
-        *_check_network(facts, requirements),
-        *_check_ranges(facts, requirements),
-        *_check_pod_traffic(facts, requirements),
     ]
 
 
@@ -126,23 +126,11 @@ def review_node(facts: MachineFacts, requirements: Requirements) -> Review:
         return Review()
     if problems := _check_access(facts):
         return Review(latent=problems)
-    return Review(
-        harmful=[
-            *_check_network(facts, requirements),
-            *_check_ranges(facts, requirements),
-            *_check_pod_traffic(facts, requirements),
-        ],
-        latent=[
-            *_check_system(facts),
-            *_check_places(facts, requirements),
-            *_check_runtime(facts, requirements),
-            *_check_resources(replace(facts, disk_mb={}), requirements),
-            *_check_kernel(facts, requirements),
-        ],
-        other_plugins=[*_check_other_plugins(facts, requirements)],
-        leftovers=[*_check_static_pods(facts)],
-        warnings=[*list_warnings(facts, requirements)],
-    )
+    facts = replace(facts, disk_mb={})
+    found: dict[str, list[str]] = {effect: [] for effect in RULES.values()}
+    for rule, effect in RULES.items():
+        found[effect] += rule(facts, requirements)
+    return Review(**found, warnings=[*list_warnings(facts, requirements)])
 
 
 def list_warnings(facts: MachineFacts, requirements: Requirements) -> Iterator[str]:
@@ -197,14 +185,14 @@ def _check_other_plugins(facts: MachineFacts, requirements: Requirements) -> Ite
             )
 
 
-def _check_static_pods(facts: MachineFacts) -> Iterable[str]:
+def _check_static_pods(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     for file in facts.static_pods:
         yield Code.EARLIER_CLUSTER.mark(
             f"the kubelet would start the control plane of another cluster from {file}: run `kubeadm reset`, or remove it"
         )
 
 
-def _check_system(facts: MachineFacts) -> Iterable[str]:
+def _check_system(facts: MachineFacts, requirements: Requirements) -> Iterable[str]:
     if facts.architecture not in ARCHITECTURES:
         yield Code.UNSUPPORTED_SYSTEM.mark(
             f"architecture {facts.architecture or 'unknown'} is not supported: use {' or '.join(ARCHITECTURES)}"
@@ -382,3 +370,18 @@ def _network_of(route: str) -> Network | None:
     except ValueError:
         return None
     return None if is_default_route(network) else network
+
+
+RULES: Mapping[Rule, Effect] = {
+    _check_system: "latent",
+    _check_places: "latent",
+    _check_runtime: "latent",
+    _check_other_plugins: "other_plugins",
+    _check_static_pods: "leftovers",
+    _check_resources: "latent",
+    _check_kernel: "latent",
+    _check_network: "harmful",
+    _check_ranges: "harmful",
+    _check_pod_traffic: "harmful",
+}
+"""Each rule of the preflight, in the order of its messages, with the effect of its problems on a running node."""

@@ -19,7 +19,6 @@ from k8sfromscratch.component_base.telemetry.tracing import measure
 from k8sfromscratch.components.apiserver.admission.decisions.chain import (
     MUTATING_ADMISSION_POLICY,
     MUTATING_ADMISSION_WEBHOOK,
-    THREAD_SAFE,
     VALIDATING_ADMISSION_POLICY,
     VALIDATING_ADMISSION_WEBHOOK,
     Chain,
@@ -121,7 +120,7 @@ class Admission:
             getattr(self._chain, phase)(request, self._view)
             return
         for plugin in self._chain.find_plugins(request.resource):
-            size_bytes = request.size_bytes if plugin.name in THREAD_SAFE else 0
+            size_bytes = request.size_bytes if plugin.is_thread_safe else 0
             await run_sized(size_bytes, getattr(plugin, phase), request, self._view)
 
 

@@ -7,26 +7,6 @@ A mutating plugin receives the changes of the previous ones. All validating plug
 from collections.abc import Callable, Collection, Mapping, Sequence
 from types import MappingProxyType
 
-from k8sfromscratch.api.registry import (
-    CERTIFICATE_SIGNING_REQUESTS,
-    CLUSTER_TRUST_BUNDLES,
-    CONFIG_MAPS,
-    DEVICE_CLASSES,
-    EVENTS,
-    INGRESSES,
-    NAMESPACES,
-    NODES,
-    PERSISTENT_VOLUME_CLAIMS,
-    PERSISTENT_VOLUMES,
-    POD_CERTIFICATE_REQUESTS,
-    PODS,
-    PRIORITY_CLASSES,
-    RESOURCE_CLAIM_TEMPLATES,
-    RESOURCE_CLAIMS,
-    SECRETS,
-    SERVICES,
-    VOLUME_ATTRIBUTES_CLASSES,
-)
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.common.bounded_cache import BoundedCache
 from k8sfromscratch.common.records import record
@@ -67,7 +47,7 @@ from k8sfromscratch.components.apiserver.admission.decisions.plugins.serviceacco
 from k8sfromscratch.components.apiserver.admission.decisions.plugins.storage_object_in_use import (
     StorageObjectInUseProtection,
 )
-from k8sfromscratch.components.apiserver.admission.decisions.pod_security.plugin import TEMPLATES, PodSecurity
+from k8sfromscratch.components.apiserver.admission.decisions.pod_security.plugin import PodSecurity
 from k8sfromscratch.core.admission.types import AdmissionRequest, Monotonic, Plugin
 from k8sfromscratch.core.configuration import ConfigurationError
 from k8sfromscratch.core.identity.access import Decision
@@ -88,6 +68,13 @@ class PluginArguments:
     """The decoded documents of the AdmissionConfiguration, by the name of the plugin."""
 
 
+@record
+class Entry:
+    create: Callable[[PluginArguments], Plugin]
+    is_default: bool = True
+    """If false, only --enable-admission-plugins enables the plugin."""
+
+
 def _create_event_rate_limit(needs: PluginArguments) -> Plugin:
     from k8sfromscratch.components.apiserver.admission.decisions.plugins.event_rate_limit import (
         EventRateLimit,
@@ -97,83 +84,37 @@ def _create_event_rate_limit(needs: PluginArguments) -> Plugin:
     return EventRateLimit(EventRateLimitConfiguration.parse(needs.configurations["EventRateLimit"]), needs.monotonic)
 
 
-PLUGINS: Mapping[str, Callable[[PluginArguments], Plugin]] = {
-    "NamespaceLifecycle": lambda needs: NamespaceLifecycle(),
-    "LimitRanger": lambda needs: LimitRanger(),
-    "ServiceAccount": lambda needs: ServiceAccount(needs.random_suffix),
-    "NodeRestriction": lambda needs: NodeRestriction(),
-    "TaintNodesByCondition": lambda needs: TaintNodesByCondition(),
-    "AlwaysPullImages": lambda needs: AlwaysPullImages(),
-    "PodSecurity": lambda needs: PodSecurity(),
-    "Priority": lambda needs: Priority(),
-    "DefaultTolerationSeconds": lambda needs: DefaultTolerationSeconds(),
-    "EventRateLimit": _create_event_rate_limit,
-    "ExtendedResourceToleration": lambda needs: ExtendedResourceToleration(),
-    "DefaultStorageClass": lambda needs: DefaultStorageClass(),
-    "StorageObjectInUseProtection": lambda needs: StorageObjectInUseProtection(),
-    "OwnerReferencesPermissionEnforcement": lambda needs: OwnerReferencesPermissionEnforcement(needs.authorize),
-    "PersistentVolumeClaimResize": lambda needs: PersistentVolumeClaimResize(),
-    "RuntimeClass": lambda needs: RuntimeClass(),
-    "CertificateApproval": lambda needs: CertificateApproval(needs.authorize),
-    "CertificateSigning": lambda needs: CertificateSigning(needs.authorize),
-    "ClusterTrustBundleAttest": lambda needs: ClusterTrustBundleAttest(needs.authorize),
-    "CertificateSubjectRestriction": lambda needs: CertificateSubjectRestriction(),
-    "DefaultIngressClass": lambda needs: DefaultIngressClass(),
-    "PodTopologyLabels": lambda needs: PodTopologyLabels(),
-    "PodResizeValidator": lambda needs: PodResizeValidator(),
-    "DenyServiceExternalIPs": lambda needs: DenyServiceExternalIPs(),
+PLUGINS: Mapping[str, Entry] = {
+    "NamespaceLifecycle": Entry(lambda needs: NamespaceLifecycle()),
+    "LimitRanger": Entry(lambda needs: LimitRanger()),
+    "ServiceAccount": Entry(lambda needs: ServiceAccount(needs.random_suffix)),
+    "NodeRestriction": Entry(lambda needs: NodeRestriction()),
+    "TaintNodesByCondition": Entry(lambda needs: TaintNodesByCondition()),
+    "AlwaysPullImages": Entry(lambda needs: AlwaysPullImages(), is_default=False),
+    "PodSecurity": Entry(lambda needs: PodSecurity()),
+    "Priority": Entry(lambda needs: Priority()),
+    "DefaultTolerationSeconds": Entry(lambda needs: DefaultTolerationSeconds()),
+    "EventRateLimit": Entry(_create_event_rate_limit, is_default=False),
+    "ExtendedResourceToleration": Entry(lambda needs: ExtendedResourceToleration(), is_default=False),
+    "DefaultStorageClass": Entry(lambda needs: DefaultStorageClass()),
+    "StorageObjectInUseProtection": Entry(lambda needs: StorageObjectInUseProtection()),
+    "OwnerReferencesPermissionEnforcement": Entry(
+        lambda needs: OwnerReferencesPermissionEnforcement(needs.authorize), is_default=False
+    ),
+    "PersistentVolumeClaimResize": Entry(lambda needs: PersistentVolumeClaimResize()),
+    "RuntimeClass": Entry(lambda needs: RuntimeClass()),
+    "CertificateApproval": Entry(lambda needs: CertificateApproval(needs.authorize)),
+    "CertificateSigning": Entry(lambda needs: CertificateSigning(needs.authorize)),
+    "ClusterTrustBundleAttest": Entry(lambda needs: ClusterTrustBundleAttest(needs.authorize)),
+    "CertificateSubjectRestriction": Entry(lambda needs: CertificateSubjectRestriction()),
+    "DefaultIngressClass": Entry(lambda needs: DefaultIngressClass()),
+    "PodTopologyLabels": Entry(lambda needs: PodTopologyLabels()),
+    "PodResizeValidator": Entry(lambda needs: PodResizeValidator()),
+    "DenyServiceExternalIPs": Entry(lambda needs: DenyServiceExternalIPs(), is_default=False),
 }
 """The plugins in upstream's order. Upstream disables NodeRestriction by default, but every cluster needs it."""
 
-KINDS: Mapping[str, Collection[Resource]] = {
-    "LimitRanger": (PODS, PERSISTENT_VOLUME_CLAIMS),
-    "ServiceAccount": (PODS,),
-    "TaintNodesByCondition": (NODES,),
-    "AlwaysPullImages": (PODS,),
-    "PodSecurity": (PODS, NAMESPACES, *TEMPLATES),
-    "Priority": (PODS, PRIORITY_CLASSES),
-    "DefaultTolerationSeconds": (PODS,),
-    "EventRateLimit": (EVENTS,),
-    "ExtendedResourceToleration": (PODS,),
-    "DefaultStorageClass": (PERSISTENT_VOLUME_CLAIMS,),
-    "StorageObjectInUseProtection": (PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, VOLUME_ATTRIBUTES_CLASSES),
-    "PersistentVolumeClaimResize": (PERSISTENT_VOLUME_CLAIMS,),
-    "RuntimeClass": (PODS,),
-    "CertificateApproval": (CERTIFICATE_SIGNING_REQUESTS,),
-    "CertificateSigning": (CERTIFICATE_SIGNING_REQUESTS, POD_CERTIFICATE_REQUESTS),
-    "ClusterTrustBundleAttest": (CLUSTER_TRUST_BUNDLES,),
-    "CertificateSubjectRestriction": (CERTIFICATE_SIGNING_REQUESTS,),
-    "CertificateRequester": (CERTIFICATE_SIGNING_REQUESTS,),
-    "DefaultIngressClass": (INGRESSES,),
-    "PodTopologyLabels": (PODS,),
-    "PodResizeValidator": (PODS,),
-    "DenyServiceExternalIPs": (SERVICES,),
-    "ClaimStatusRights": (RESOURCE_CLAIMS,),
-    "StartOrderGate": (PODS,),
-    "StartOrder": (PODS, *TEMPLATES),
-    "ConfigHistory": (PODS, CONFIG_MAPS, SECRETS, *TEMPLATES),
-    "DeviceSelectors": (DEVICE_CLASSES, RESOURCE_CLAIMS, RESOURCE_CLAIM_TEMPLATES),
-}
-"""The resources that a plugin processes. Plugins that are not listed process all resources.
-
-This table saves 6 µs for each write.
-"""
-
-THREAD_SAFE = frozenset({
-    "AlwaysPullImages", "DefaultTolerationSeconds", "DeviceSelectors", "ExtendedResourceToleration", "LimitRanger",
-    "PodResizeValidator", "PodSecurity", "RuntimeClass", "ServiceAccount",
-})  # fmt: skip
-"""The plugins that run in a thread for a large object. They read all of it, and use no authorizer."""
-
-OFF_BY_DEFAULT = frozenset(
-    {
-        "AlwaysPullImages",
-        "DenyServiceExternalIPs",
-        "EventRateLimit",
-        "ExtendedResourceToleration",
-        "OwnerReferencesPermissionEnforcement",
-    }
-)
+OFF_BY_DEFAULT = frozenset(name for name, entry in PLUGINS.items() if not entry.is_default)
 
 NOT_SUPPORTED = frozenset({
     "AlwaysAdmit", "AlwaysDeny", "ImagePolicyWebhook",
@@ -220,9 +161,7 @@ class Chain:
         key = resource.group, resource.plural
         plugins = self._by_kind.get(key)
         if plugins is None:
-            plugins = tuple(
-                plugin for plugin in self._plugins if plugin.name not in KINDS or resource in KINDS[plugin.name]
-            )
+            plugins = tuple(plugin for plugin in self._plugins if not plugin.resources or resource in plugin.resources)
             self._by_kind.put(key, plugins)
         return plugins
 
@@ -258,4 +197,6 @@ def build_chain(
         )
     needs = PluginArguments(random_suffix, authorize, monotonic, configurations)
     enabled = [name for name in PLUGINS if (name not in OFF_BY_DEFAULT or name in enable) and name not in disable]
-    return Chain([*(PLUGINS[name](needs) for name in enabled), *(each for each in always if each.name not in disable)])
+    return Chain(
+        [*(PLUGINS[name].create(needs) for name in enabled), *(each for each in always if each.name not in disable)]
+    )

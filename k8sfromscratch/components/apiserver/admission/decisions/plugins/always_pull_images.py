@@ -19,6 +19,8 @@ _ALWAYS = "Always"
 
 class AlwaysPullImages:
     name = "AlwaysPullImages"
+    resources = (PODS,)
+    is_thread_safe = True
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         if _is_ignored(request):

@@ -33,6 +33,7 @@ _REQUESTER = ("username", "uid", "groups", "extra")
 
 class CertificateApproval(Plugin):
     name = "CertificateApproval"
+    resources = (CERTIFICATE_SIGNING_REQUESTS,)
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize
@@ -47,6 +48,7 @@ class CertificateApproval(Plugin):
 
 class CertificateSigning(Plugin):
     name = "CertificateSigning"
+    resources = (CERTIFICATE_SIGNING_REQUESTS, POD_CERTIFICATE_REQUESTS)
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize
@@ -71,6 +73,7 @@ class ClusterTrustBundleAttest(Plugin):
     """Allows only users with the verb `attest` on a signer to write its trust bundles."""
 
     name = "ClusterTrustBundleAttest"
+    resources = (CLUSTER_TRUST_BUNDLES,)
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize
@@ -90,6 +93,7 @@ class CertificateSubjectRestriction(Plugin):
     """
 
     name = "CertificateSubjectRestriction"
+    resources = (CERTIFICATE_SIGNING_REQUESTS,)
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if not request.creates(CERTIFICATE_SIGNING_REQUESTS):
@@ -117,6 +121,7 @@ class CertificateRequester:
     """
 
     name = "CertificateRequester"
+    resources = (CERTIFICATE_SIGNING_REQUESTS,)
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         if request.resource != CERTIFICATE_SIGNING_REQUESTS or request.obj is None:

@@ -34,6 +34,7 @@ _SAME_NODE, _ALL_NODES = "associated-node:", "arbitrary-node:"
 
 class ClaimStatusRights(Plugin):
     name = "ClaimStatusRights"
+    resources = (RESOURCE_CLAIMS,)
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize

@@ -16,6 +16,7 @@ CLASS_ANNOTATION = "kubernetes.io/ingress.class"
 
 class DefaultIngressClass(Plugin):
     name = "DefaultIngressClass"
+    resources = (INGRESSES,)
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         if not request.creates(INGRESSES):

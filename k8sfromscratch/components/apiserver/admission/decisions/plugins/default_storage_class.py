@@ -14,6 +14,7 @@ from k8sfromscratch.core.view import View
 
 class DefaultStorageClass(Plugin):
     name = "DefaultStorageClass"
+    resources = (PERSISTENT_VOLUME_CLAIMS,)
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         if not request.creates(PERSISTENT_VOLUME_CLAIMS):

@@ -12,6 +12,8 @@ _SECONDS = 300
 
 class DefaultTolerationSeconds(Plugin):
     name = "DefaultTolerationSeconds"
+    resources = (PODS,)
+    is_thread_safe = True
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         if (

@@ -12,6 +12,7 @@ from k8sfromscratch.core.view import View
 
 class DenyServiceExternalIPs(Plugin):
     name = "DenyServiceExternalIPs"
+    resources = (SERVICES,)
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if request.resource != SERVICES or request.subresource or request.obj is None:

@@ -20,6 +20,8 @@ _ADMIN_TEXT = f"admin access to devices requires the `{ADMIN_LABEL}: true` label
 
 class DeviceSelectors(Plugin):
     name = "DeviceSelectors"
+    resources = (DEVICE_CLASSES, RESOURCE_CLAIMS, RESOURCE_CLAIM_TEMPLATES)
+    is_thread_safe = True
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         if request.operation not in ("CREATE", "UPDATE") or request.subresource or request.obj is None:

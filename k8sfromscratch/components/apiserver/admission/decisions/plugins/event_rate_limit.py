@@ -44,6 +44,7 @@ class EventRateLimitConfiguration(ConfigurationModel):
 
 class EventRateLimit(Plugin):
     name = "EventRateLimit"
+    resources = (EVENTS,)
 
     def __init__(self, configuration: EventRateLimitConfiguration, monotonic: Monotonic) -> None:
         self._enforcers = [_Enforcer(limit, monotonic) for limit in configuration.limits]

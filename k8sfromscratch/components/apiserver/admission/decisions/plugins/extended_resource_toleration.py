@@ -13,6 +13,8 @@ from k8sfromscratch.core.view import View
 
 class ExtendedResourceToleration(Plugin):
     name = "ExtendedResourceToleration"
+    resources = (PODS,)
+    is_thread_safe = True
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         pod = request.obj

@@ -22,6 +22,8 @@ _MILLI_VALUE_MAX = Decimal((2**63 - 1) // 1000)
 
 class LimitRanger:
     name = "LimitRanger"
+    resources = (PODS, PERSISTENT_VOLUME_CLAIMS)
+    is_thread_safe = True
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         if request.resource != PODS or not _is_checked(request):

@@ -16,6 +16,7 @@ class TaintNodesByCondition(Plugin):
     """Taints new nodes, so that they receive no pods. The node lifecycle controller removes the taint of a ready node."""
 
     name = "TaintNodesByCondition"
+    resources = (NODES,)
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         if not request.creates(NODES):
@@ -36,6 +37,7 @@ class PodTopologyLabels(Plugin):
     """
 
     name = "PodTopologyLabels"
+    resources = (PODS,)
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         name = _find_node_name(request)

@@ -15,6 +15,8 @@ OS_LABEL = "kubernetes.io/os"
 
 class PodResizeValidator(Plugin):
     name = "PodResizeValidator"
+    resources = (PODS,)
+    is_thread_safe = True
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         pod, old = request.obj, request.old

@@ -15,6 +15,7 @@ _DEFAULT_PREEMPTION = "PreemptLowerPriority"
 
 class Priority:
     name = "Priority"
+    resources = (PODS, PRIORITY_CLASSES)
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         if request.resource != PODS or request.subresource or request.obj is None or request.operation != "CREATE":

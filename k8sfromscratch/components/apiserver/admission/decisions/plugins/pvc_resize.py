@@ -13,6 +13,7 @@ from k8sfromscratch.core.view import View
 
 class PersistentVolumeClaimResize(Plugin):
     name = "PersistentVolumeClaimResize"
+    resources = (PERSISTENT_VOLUME_CLAIMS,)
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         new, old = request.obj, request.old

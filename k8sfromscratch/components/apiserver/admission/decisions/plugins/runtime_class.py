@@ -19,6 +19,8 @@ _EXISTS = ("Exists", "")
 
 class RuntimeClass:
     name = "RuntimeClass"
+    resources = (PODS,)
+    is_thread_safe = True
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         if not request.creates(PODS):

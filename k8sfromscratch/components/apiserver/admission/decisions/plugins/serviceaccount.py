@@ -35,6 +35,8 @@ _FILE_MODE = 0o644
 
 class ServiceAccount:
     name = "ServiceAccount"
+    resources = (PODS,)
+    is_thread_safe = True
 
     def __init__(self, random_suffix: Callable[[], str]) -> None:
         """`random_suffix` returns five characters, which make the name of the volume unique in the pod.

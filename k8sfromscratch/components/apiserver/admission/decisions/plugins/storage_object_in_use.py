@@ -20,6 +20,7 @@ _FINALIZERS = {
 
 class StorageObjectInUseProtection(Plugin):
     name = "StorageObjectInUseProtection"
+    resources = (PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, VOLUME_ATTRIBUTES_CLASSES)
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         finalizer = _FINALIZERS.get(request.resource)

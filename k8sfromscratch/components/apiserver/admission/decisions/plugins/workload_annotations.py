@@ -14,9 +14,10 @@ from typing import cast
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object, annotations_of, controller_of, labels_of, spec_of
 from k8sfromscratch.api.pods.static_pods import is_mirror_pod
-from k8sfromscratch.api.registry import CRON_JOBS, POD_TEMPLATES, PODS
+from k8sfromscratch.api.registry import CONFIG_MAPS, CRON_JOBS, POD_TEMPLATES, PODS, SECRETS
 from k8sfromscratch.api.validation.field import invalid, not_supported
 from k8sfromscratch.components.apiserver.admission.decisions.plugins.certificates import Authorize
+from k8sfromscratch.components.apiserver.admission.decisions.pod_security.plugin import TEMPLATES
 from k8sfromscratch.components.apiserver.decisions.authz.view import CachedView
 from k8sfromscratch.core.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.identity.access import Attributes
@@ -69,6 +70,7 @@ class StartOrderGate(Plugin):
     """Adds the scheduling gate to a new pod with needs. A cluster without our controller manager disables this plugin."""
 
     name = "StartOrderGate"
+    resources = (PODS,)
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:
         pod = request.obj
@@ -80,6 +82,7 @@ class StartOrder(Plugin):
     """Checks the needs of workloads and pods."""
 
     name = "StartOrder"
+    resources = (PODS, *TEMPLATES)
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize
@@ -117,6 +120,7 @@ class ConfigHistory(Plugin):
     """Checks the annotation of the configuration history and the rights to its copies, and keeps these in an update."""
 
     name = "ConfigHistory"
+    resources = (PODS, CONFIG_MAPS, SECRETS, *TEMPLATES)
 
     def __init__(self, authorize: Authorize) -> None:
         self._authorize = authorize

@@ -66,6 +66,8 @@ TEMPLATES: Mapping[Resource, Callable[[Object], Object | None]] = {
 
 class PodSecurity(Plugin):
     name = "PodSecurity"
+    resources = (PODS, NAMESPACES, *TEMPLATES)
+    is_thread_safe = True
 
     def validate(self, request: AdmissionRequest, view: View) -> None:
         obj = request.obj

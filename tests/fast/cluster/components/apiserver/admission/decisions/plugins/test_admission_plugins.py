@@ -5,7 +5,6 @@ import pytest
 from k8sfromscratch.api.errors import Forbidden, NotFound
 from k8sfromscratch.api.registry import CONFIG_MAPS, NAMESPACES, PODS, PRIORITY_CLASSES, RESOURCES
 from k8sfromscratch.components.apiserver.admission.decisions.chain import (
-    KINDS,
     OFF_BY_DEFAULT,
     PLUGINS,
     Chain,
@@ -118,6 +117,8 @@ def test_all_plugins_mutate_in_order_before_any_validates() -> None:
     seen = []
 
     class Spy:
+        resources = ()
+
         def __init__(self, name):
             self.name = name
 
@@ -150,13 +151,13 @@ def test_all_plugins_mutate_in_order_before_any_validates() -> None:
     assert "Priority" in build_chain(lambda: "12345", disable=["ImagePolicyWebhook"]).names
 
 
-@pytest.mark.parametrize("name", sorted(KINDS))
-def test_a_plugin_processes_only_its_kinds(name):
+@pytest.mark.parametrize("resources", [(), (CONFIG_MAPS,)])
+def test_a_plugin_processes_only_its_resources(resources):
     asked = []
 
     class Spy:
         def __init__(self):
-            self.name = name
+            self.name, self.resources = "Spy", resources
 
         def mutate(self, request, view):
             asked.append(request.resource)
@@ -168,4 +169,4 @@ def test_a_plugin_processes_only_its_kinds(name):
     for resource in RESOURCES:
         spied.mutate(build_request(resource, {"metadata": {"name": "a"}}), MemoryView())
         spied.validate(build_request(resource, {"metadata": {"name": "a"}}), MemoryView())
-    assert set(asked) == set(KINDS[name])
+    assert set(asked) == set(resources or RESOURCES)
