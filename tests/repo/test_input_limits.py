@@ -40,18 +40,18 @@ def sources() -> Mapping[str, str]:
 
 def test_no_cache_is_limited_only_by_its_number_of_entries(sources: Mapping[str, str]) -> None:
     users = {name for name, text in sources.items() if "lru_cache" in text}
-    assert users == {"common/bounded_cache.py"}, "use api.bounded_cache"
+    assert users == {"common/bounded_cache.py"}, "use common.bounded_cache"
 
 
 def test_no_cache_drops_its_oldest_entries_by_number(sources: Mapping[str, str]) -> None:
     pattern = re.compile(r"\.popitem\(last=False\)|del ([\w.]+)\[next\(iter\(\1\)\)\]")
-    assert not {name for name, text in sources.items() if pattern.search(text)}, "use api.bounded_cache"
+    assert not {name for name, text in sources.items() if pattern.search(text)}, "use common.bounded_cache"
 
 
 def test_caches_without_a_limit_have_fixed_arguments(sources: Mapping[str, str]) -> None:
     pattern = re.compile(r"@(?:functools\.)?cache\n\s*def (\w+)\((?!\))")
     users = {f"{name}: {function}" for name, text in sources.items() for function in pattern.findall(text)}
-    assert users == FIXED_ARGUMENTS, "use api.bounded_cache if a client can influence the arguments"
+    assert users == FIXED_ARGUMENTS, "use common.bounded_cache if a client can influence the arguments"
 
 
 def test_all_yaml_has_limits_for_aliases(sources: Mapping[str, str]) -> None:

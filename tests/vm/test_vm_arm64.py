@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.provisioner.clusters.fixtures import clusters as clusters
 from tests.vm import plain_images
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200), pytest.mark.usefixtures("image_host")]

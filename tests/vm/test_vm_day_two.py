@@ -5,8 +5,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.provisioner.clusters.fixtures import clusters as clusters
 from tests.support.provisioner.clusters.versions import NEXT, using_version
 from tests.support.vm.day_two import TIMEOUT_S, create_from_wheel
+from tests.support.vm.vagrant import environment as environment
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 

@@ -11,6 +11,7 @@ from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.shell import run
 from tests.support.clean_root import copy_download_settings
 from tests.support.provisioner.clusters.fixtures import Clusters
+from tests.support.provisioner.clusters.fixtures import clusters as clusters
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(7200)]
 

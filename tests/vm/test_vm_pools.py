@@ -19,6 +19,7 @@ from k8sfromscratch.provisioning.shell import run
 from tests.support.programs import libvirtd
 from tests.support.programs.libvirt_hosts import BRIDGE, run_host
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
+from tests.support.provisioner.clusters.fixtures import clusters as clusters
 from tests.support.provisioner.clusters.versions import use_wheel
 from tests.support.vm.pools import APPLICATION, TIMEOUT_S
 

@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.programs import libvirtd
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.clusters.fixtures import clusters as clusters
 from tests.support.provisioner.clusters.waiting import let_pass
 from tests.support.vm.pools import APPLICATION, TIMEOUT_S
 from tests.support.vm.small import PROCESSES

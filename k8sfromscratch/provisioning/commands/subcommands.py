@@ -74,7 +74,7 @@ def _add_deployment(group: Any) -> None:
     apply.add_argument("--timings", action="store_true", help="print how long each phase has taken on each machine")
 
     summary = "test the cluster from end to end, and name the cause and the remedy of each failure"
-    _add(group, "check", "check.commands.check:run", summary, add_cluster, add_report_formats, _allow_processes)
+    _add(group, "check", "commands.check.check:run", summary, add_cluster, add_report_formats, _allow_processes)
 
     summary = "drain and reboot one machine at a time"
     reboot = _add(group, "reboot", "commands.maintenance:reboot", summary, add_cluster, _add_yes, _add_json, _add_nodes)
@@ -199,14 +199,14 @@ def _add_keys(group: Any) -> None:
     from k8sfromscratch.core.lifecycle.keys import PARTS  # imported here, because `kfs up` imports this package
 
     summary = "replace the certificates, the CAs, and the keys of tokens and Secrets"
-    rotate = _add(group, "rotate", "keys.commands.rotate:run", summary, add_cluster, _add_yes, _add_json)
+    rotate = _add(group, "rotate", "commands.rotate:run", summary, add_cluster, _add_yes, _add_json)
     rotate.add_argument("parts", nargs="*", metavar="PART", help=f"some of {', '.join(PARTS)} (default: all)")
 
     _add_backup(_add(group, "backup", "", "create, list, fetch and verify encrypted backups"))
 
     summary = "return the cluster to a backup, on the same or on new machines"
     restore = _add(
-        group, "restore", "backups.commands.restore:run", summary, add_cluster, _add_identity, _add_bundle, _add_yes
+        group, "restore", "commands.backups.restore:run", summary, add_cluster, _add_identity, _add_bundle, _add_yes
     )
     _add_downgrade(restore)
     restore.add_argument("--keep-volumes", action="store_true", help="do not restore the files of volumes")
@@ -237,13 +237,13 @@ def _add_backup(parser: Parser) -> None:
     keygen = _add(
         actions,
         "keygen",
-        "backups.commands.backup:create_key",
+        "commands.backups.backup:create_key",
         "write a private key for backups, and print its public key",
     )
     keygen.add_argument("identity", type=Path, metavar="FILE", help="the new file")
 
     create = _add(
-        actions, "create", "backups.commands.backup:create", "write a backup to a file on this computer", add_cluster
+        actions, "create", "commands.backups.backup:create", "write a backup to a file on this computer", add_cluster
     )
     create.add_argument("backup", type=Path, nargs="?", metavar="FILE", help="default: CLUSTER_TIME.tar.gz.age")
     create.add_argument(
@@ -263,19 +263,19 @@ def _add_backup(parser: Parser) -> None:
     )
 
     _add(
-        actions, "list", "backups.commands.backup:read_stored", "list the scheduled backups", add_cluster
+        actions, "list", "commands.backups.backup:read_stored", "list the scheduled backups", add_cluster
     ).set_defaults(fetch="")
 
     summary = "copy a scheduled backup into the working directory"
-    fetch = _add(actions, "fetch", "backups.commands.backup:read_stored", summary, add_cluster)
+    fetch = _add(actions, "fetch", "commands.backups.backup:read_stored", summary, add_cluster)
     fetch.add_argument("fetch", nargs="?", default="latest", metavar="NAME", help="default: the newest one")
 
     summary = "start an embedded cluster from a backup, and report what it contains"
-    verify = _add(actions, "verify", "backups.commands.backup:verify", summary, _add_identity, _add_json)
+    verify = _add(actions, "verify", "commands.backups.backup:verify", summary, _add_identity, _add_json)
     verify.add_argument("backup", type=Path, metavar="FILE")
 
     summary = "unpack the snapshot, the keys and the cluster file of a backup"
-    extract = _add(actions, "extract", "backups.commands.backup:extract", summary, _add_identity)
+    extract = _add(actions, "extract", "commands.backups.backup:extract", summary, _add_identity)
     extract.add_argument("backup", type=Path, metavar="FILE")
     extract.add_argument("directory", type=Path, metavar="DIRECTORY", help="it is created if it is missing")
 

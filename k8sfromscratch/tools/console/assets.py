@@ -9,7 +9,7 @@ from k8sfromscratch.component_base.errors import Fatal
 from k8sfromscratch.component_base.http.messages import Response
 
 FOLDER = Path(__file__).parent / "assets"
-BUILDER = Path(__file__).parents[3] / "tools" / "build_console.py"
+BUILDER = Path(__file__).parents[3] / "scripts" / "build_console.py"
 """Only a checkout has it. A wheel contains the built page."""
 
 CONTENT_TYPES = {

@@ -17,6 +17,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.operations.node_bundle import IntactLayers, build_unpack_commands
 from tests.support.checks.error_codes import naming
 from tests.support.provisioner.artifacts.debian import Mirror
+from tests.support.provisioner.artifacts.debian import mirror as mirror
 
 RECIPE = "{packages: [tool], keep: [usr/bin, usr/lib, usr/share/lua], scripts: {bin/run: 'exec {root}/usr/bin/tool'}}"
 FIX = {"Package: libc\nVersion: 1+deb12u2": {"lib/libc.so": b"fixed again"}}

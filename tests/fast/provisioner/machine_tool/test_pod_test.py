@@ -16,6 +16,7 @@ from k8sfromscratch.machine_tool.pod_test import PodTest, list_serving_nodes
 from k8sfromscratch.provisioning.model.decisions.observations import PodTestPlan, PodTestResult
 from tests.support.programs.etcd_cluster import until
 from tests.support.provisioner.machine_tool.nodes import Running
+from tests.support.provisioner.machine_tool.nodes import running as running
 
 AGENT = "{apiVersion: v1, kind: ConfigMap, metadata: {name: kfs-agent, namespace: kube-public}, data: {image: addons}}"
 ADMISSION = "/apis/admissionregistration.k8s.io/v1"

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning.artifacts.project import Project
+from tests.support.provisioner.artifacts.environment import cache as cache
 from tests.support.provisioner.artifacts.environment import ensure, use_cache
 
 

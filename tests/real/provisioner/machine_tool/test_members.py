@@ -11,6 +11,7 @@ from k8sfromscratch.provisioning.model.decisions.membership import plan_members
 from k8sfromscratch.provisioning.model.decisions.topology import Action, Refused, Role
 from tests.support.programs.etcd_cluster import until
 from tests.support.provisioner.machine_tool.members import NETWORK, Processes
+from tests.support.provisioner.machine_tool.members import masters as masters
 
 JOIN = ["add", "remove", "add", "start", "promote"]
 """The first learner never starts, because its run is killed. The next run removes it."""

@@ -9,6 +9,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.manifests.steps import Manifests
 from k8sfromscratch.provisioning.manifests.updates import wait_until
 from tests.support.provisioner.manifests.user_manifests import CLAIM, PODS, SPACE, Site, build
+from tests.support.provisioner.manifests.user_manifests import site as site
 
 LATE = build(
     "StorageClass", "late", "storage.k8s.io/v1", provisioner="a.org/b", volumeBindingMode="WaitForFirstConsumer"

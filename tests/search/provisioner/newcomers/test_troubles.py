@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
+from tests.support.provisioner.clusters.fixtures import clusters as clusters
 
 pytestmark = pytest.mark.timeout(3600)
 

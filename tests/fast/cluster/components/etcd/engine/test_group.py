@@ -377,7 +377,7 @@ def test_crash_during_the_installation_of_a_snapshot_leaves_a_consistent_state(
 
             loop = asyncio.get_running_loop()
             with monkeypatch.context() as patched:
-                patched.setattr(f"k8sfromscratch.storage.{target}", crash)
+                patched.setattr(f"k8sfromscratch.components.etcd.{target}", crash)
                 group.network.cut = set()
                 await crashed.wait()
                 await eventually(lambda: follower.lifecycle.failure)
