@@ -7,7 +7,7 @@
     probe            waits until services are healthy
     members, store   changes the members of etcd; reads its content and snapshots. `etcd_file` needs no running member
     nodes, objects   drains and removes nodes; applies the add-ons. Both use the client in `api`
-    drift            decides which changes by hand `objects` takes back
+    apply            writes objects with server-side apply. `hand_changes` decides which changes of an add-on stay
     workloads        reads how ready the workloads are, and records that before a disruption
     volumes          moves the object of a local volume, and hashes its files. `volume_patch` updates a copy of them
     examination      reads the machine for a diagnosis, with its `limits`. After a failure, `clues` reads more

@@ -7,7 +7,7 @@ from typing import Any
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import annotations_of, key_of, spec_of, status_of
 from k8sfromscratch.core import heavy_writer
-from k8sfromscratch.machine_tool import application_objects, drift, nodes, objects, volumes
+from k8sfromscratch.machine_tool import application_objects, hand_changes, nodes, objects, volumes
 from k8sfromscratch.machine_tool.api import TIMEOUT_FACTOR, Object, connect
 from k8sfromscratch.machine_tool.errors import ToolError
 
@@ -92,4 +92,4 @@ def _describe(manifest: Object) -> str:
 
 def is_edited(manifest: Object, live: Object) -> bool:
     """The replicas belong to the user, and fields that only the live object has may be defaults."""
-    return manifest["kind"].endswith(REPLACEABLE_KINDS) and not drift.contains(live, manifest)
+    return manifest["kind"].endswith(REPLACEABLE_KINDS) and bool(hand_changes.list_lost_fields(manifest, live))

@@ -1,7 +1,8 @@
 """Creates, updates and deletes the objects of the add-ons. Runs on a master.
 
-Each object has an annotation with the hash of its manifest, and is written if the hash differs. Otherwise, a dry run
-shows whether a user has changed it by hand (`drift`). Unchanged objects are not written.
+`apply` compares and writes them, and `hand_changes` decides which of a user's changes stay. Unchanged objects are not
+written. An annotation with the hash of the manifest marks an object as ours, and distinguishes a new manifest from a
+change by hand.
 
 A manifest with the annotation `k8sfromscratch.io/removed` names an object of an add-on that is turned off.
 It is deleted if it has a hash. An object without a hash was created by a user and remains. So does a
@@ -9,8 +10,7 @@ CustomResourceDefinition that still has objects.
 
 A manifest with the annotation `k8sfromscratch.io/replaceable` is a default that users can replace: an object without a
 hash, or that a user has applied with kubectl, remains as it is. With the value `edited`, this also applies to objects
-that a user has changed in another way, such as `kubectl edit`. The tool writes such objects as `kubectl apply
---server-side` does, so that a user's own manifest causes no conflict.
+that a user has changed in another way, such as `kubectl edit`.
 
 A workload with the annotation `k8sfromscratch.io/starts-on-demand` is created without pods (`core.on_demand`). A
 manifest without it starts such a workload. A new object gets the `status` of its manifest.
@@ -20,23 +20,24 @@ Of a Node, only the labels and taints that a manifest has declared belong to the
 
 import hashlib
 import json
-import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from k8sfromscratch.api.objects import annotations_of, is_deleting, labels_of, spec_of
+from k8sfromscratch.api.objects import annotations_of, is_deleting, key_of, labels_of, spec_of
 from k8sfromscratch.core import on_demand
-from k8sfromscratch.machine_tool import drift, layout
+from k8sfromscratch.machine_tool import hand_changes, layout
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect, read_manifests
-from k8sfromscratch.machine_tool.errors import ApiFailure
+from k8sfromscratch.machine_tool.apply import POLL_S, Difference, FieldPath, apply, compare, delete, retry_conflicts, take_fields
+from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
+from k8sfromscratch.machine_tool.hand_changes import EARLIER_MANAGER, KUBECTL, MANAGER, is_customized
 from k8sfromscratch.machine_tool.nodes import list_bound_volumes
+from k8sfromscratch.machine_tool.waiting import wait_until
 
 ANNOTATION = "k8sfromscratch.io/manifest-hash"
 REMOVED = "k8sfromscratch.io/removed"
 REPLACEABLE = "k8sfromscratch.io/replaceable"
-MANAGER = "kubectl"
-"""A user's own `kubectl apply --server-side` then causes no conflict."""
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 DECLARED = "k8sfromscratch.io/declared"
 """Annotation of a Node with the keys of the labels and taints that its last manifest had."""
@@ -44,29 +45,26 @@ MASTER_ROLE = "node-role.kubernetes.io/control-plane"
 MASTER_TAINT = f"{MASTER_ROLE}:NoSchedule"
 TAINT_WAITS = "k8sfromscratch.io/taint-waits-for-volumes"
 """Annotation in the manifest of a master. If it has run pods, it gets its taint only when it has no local volumes."""
-ACTIONS = {"POST": "create", "PATCH": "update", "DELETE": "delete", "REPLACE": "replace"}
 DISPOSABLE_KINDS = ("Deployment", "DaemonSet", "Service", "ConfigMap", "Binding", "Class")
 """Endings of the kinds whose objects hold no data, so that the tool can delete them and create them again."""
 POLICIES = {
     "ValidatingAdmissionPolicyBinding": "validatingadmissionpolicybindings",
     "ValidatingAdmissionPolicy": "validatingadmissionpolicies",
 }
-POLL_S = 0.1
-CONFLICTS_MAX = 10
-"""Kubelets and controllers write a new Node several times in its first seconds."""
+CLAIM = "PersistentVolumeClaim"
 
 
-def method_for(manifest: Mapping[str, Any], digest: str, live: Mapping[str, Any] | None) -> str | None:
-    """Returns the HTTP method that updates the live object to its manifest, or None if it is up to date."""
+def choose_action(manifest: Mapping[str, Any], digest: str, live: Mapping[str, Any] | None) -> str | None:
+    """Returns `create`, `update` or `delete`, or None if the live object has the manifest's hash or belongs to a user."""
     present = {} if live is None else live["metadata"].get("annotations", {})
     annotations = manifest["metadata"].get("annotations", {})
     found = present.get(ANNOTATION)
     if live is None:
-        return None if REMOVED in annotations else "POST"
+        return None if REMOVED in annotations else "create"
     is_replaced = _is_replaced(manifest, live)
     if REMOVED in annotations:
-        return "DELETE" if found and not is_replaced and "deletionTimestamp" not in live["metadata"] else None
-    return None if found == digest or is_replaced else "PATCH"
+        return "delete" if found and not is_replaced and "deletionTimestamp" not in live["metadata"] else None
+    return None if found == digest or is_replaced else "update"
 
 
 def _is_replaced(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> bool:
@@ -84,9 +82,9 @@ def may_repair(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> bool:
     is_replaceable = REPLACEABLE in annotations_of(manifest)
     if is_replaceable and manifest["kind"] in ("ConfigMap", "CustomResourceDefinition"):
         return False
-    if manifest["kind"] == "PersistentVolumeClaim" or is_removed(manifest) or is_deleting(live):
+    if manifest["kind"] == CLAIM or is_removed(manifest) or is_deleting(live):
         return False
-    return not (_is_replaced(manifest, live) or drift.is_customized(live))
+    return not (_is_replaced(manifest, live) or is_customized(live))
 
 
 def build_node_patch(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> Object | None:
@@ -144,7 +142,7 @@ def _identify(taint: Mapping[str, str]) -> str:
 def is_edited(live: Mapping[str, Any]) -> bool:
     """Returns whether another client has changed a ConfigMap's data. The apiserver remembers the owner of each field."""
     owners = live["metadata"].get("managedFields", [])
-    return any(owner["manager"] != MANAGER and "f:data" in owner.get("fieldsV1", {}) for owner in owners)
+    return any(owner["manager"] != KUBECTL and "f:data" in owner.get("fieldsV1", {}) for owner in owners)
 
 
 def remove_policies(api: Api, manifests: Sequence[Object]) -> None:
@@ -172,119 +170,109 @@ def converge(api: Api, manifests: Sequence[Object], absent: Collection[str] = ()
     After a change by hand, the fields follow: `update Service/kube-dns (changed by hand: spec.selector.k8s-app)`.
     Does not create the Nodes in `absent`, whose machines this deployment does not install. Raises ApiFailure.
     """
-    inspector = _Inspector(api)
+    addons = _Addons(api, is_dry)
     for manifest in manifests:
         name = manifest["metadata"]["name"]
         fields: Sequence[str] = ()
         if manifest["kind"] == "Node":
-            method = _converge_node(api, manifest, name in absent, is_dry)
+            action = retry_conflicts(partial(_converge_node, api, manifest, name in absent, is_dry))
         else:
-            method, fields = _converge_object(api, inspector, manifest, is_dry)
-        if method:
+            action, fields = retry_conflicts(partial(addons.converge, manifest))
+        if action:
             reason = f" (changed by hand: {', '.join(fields)})" if fields else ""
-            yield f"{ACTIONS[method]} {manifest['kind']}/{name}{reason}"
+            yield f"{action} {manifest['kind']}/{name}{reason}"
 
 
-class _Inspector:
-    """Finds changes by hand with dry runs. It sends no further ones after a failure, because a dead webhook delays each."""
+class _Addons:
+    """It sends no further dry runs after one has failed, because a dead webhook delays each."""
 
-    def __init__(self, api: Api) -> None:
+    def __init__(self, api: Api, is_dry: bool) -> None:
         self._api = api
+        self._is_dry = is_dry
         self._has_dry_runs = True
 
-    def find_repair(self, manifest: Object, live: Object) -> tuple[str | None, Sequence[str]]:
-        """Returns the key of ACTIONS that repairs the object, or None, and the changed fields."""
-        wanted = drift.omit_choices(manifest, live)
-        result = None
+    def converge(self, manifest: Object) -> tuple[str | None, Sequence[str]]:
+        """Returns the action or None, and the fields that a user has changed."""
+        digest = hashlib.sha256(json.dumps(manifest, sort_keys=True).encode()).hexdigest()[:16]
+        metadata = manifest["metadata"] | {"annotations": annotations_of(manifest) | {ANNOTATION: digest}}
+        manifest = manifest | {"metadata": metadata}
+        live = self._api.get(manifest)
+        action = choose_action(manifest, digest, live)
+        fields: Sequence[str] = ()
+        if live and action is None and may_repair(manifest, live):
+            action, fields = self._find_repair(hand_changes.keep_choices(manifest, live), live)
+        if live and action == "delete" and live["kind"] == "CustomResourceDefinition" and self._api.list_instances(live):
+            return None, ()
+        if action and not self._is_dry:
+            self._write(action, manifest, live)
+        return action, fields
+
+    def _find_repair(self, wanted: Object, live: Object) -> tuple[str | None, Sequence[str]]:
+        difference = self._compare(wanted, live)
+        if difference.is_immutable and wanted["kind"].endswith(DISPOSABLE_KINDS):
+            return "replace", difference.fields
+        added = [path for path, manager in _list_added_fields(wanted, live) if manager != EARLIER_MANAGER]
+        fields = list(dict.fromkeys((*difference.fields, *map(hand_changes.name_field, added))))
+        return "update" if fields else None, fields
+
+    def _compare(self, wanted: Object, live: Object) -> Difference:
         try:
             if self._has_dry_runs:
-                result = _update(self._api, manifest, live, is_dry=True)
+                return compare(self._api, wanted, _choose_manager(wanted), live)
         except ApiFailure as error:
-            if error.code == 422 and error.fields and manifest["kind"].endswith(DISPOSABLE_KINDS):
-                return "REPLACE", error.fields
+            if error.code == 409:
+                raise
             self._has_dry_runs = error.code < 500
-        fields = drift.list_changed_fields(wanted, live, result) if result else drift.list_lost_fields(wanted, live)
-        return "PATCH" if fields else None, fields
+        return Difference(tuple(hand_changes.list_lost_fields(wanted, live)))
 
+    def _write(self, action: str, manifest: Object, live: Object | None) -> None:
+        if action == "delete":
+            self._api.request("DELETE", str(self._api.locate(manifest)))
+        elif live is None:
+            self._create(manifest)
+        elif action == "replace":
+            if not delete(self._api, manifest, ANSWER_S):
+                raise ToolError(f"{self._api.locate(manifest)} still exists: check its finalizers, then deploy again")
+            self._create(manifest)
+        elif manifest["kind"] == CLAIM:
+            _update_claim(self._api, manifest, live)
+        else:
+            self._update(manifest, live)
 
-def _converge_object(
-    api: Api, inspector: _Inspector, manifest: Object, is_dry: bool
-) -> tuple[str | None, Sequence[str]]:
-    """Returns the key of ACTIONS, or None, and the fields that a user has changed."""
-    digest = hashlib.sha256(json.dumps(manifest, sort_keys=True).encode()).hexdigest()[:16]
-    manifest["metadata"].setdefault("annotations", {})[ANNOTATION] = digest
-    live = api.get(manifest)
-    method = method_for(manifest, digest, live)
-    fields: Sequence[str] = ()
-    if live and method is None and may_repair(manifest, live):
-        method, fields = inspector.find_repair(manifest, live)
-    if live and method == "DELETE" and manifest["kind"] == "CustomResourceDefinition" and api.list_instances(live):
-        return None, ()
-    if method and not is_dry:
-        _write(api, method, manifest, live)
-    return method, fields
+    def _create(self, manifest: Object) -> None:
+        """An earlier manifest may have just defined the kind."""
+        created = on_demand.build_waiting(manifest) if on_demand.ON_DEMAND in annotations_of(manifest) else manifest
+        if not wait_until(lambda: apply(self._api, created, _choose_manager(manifest)), ANSWER_S, POLL_S):
+            raise ToolError(f"the cluster lacks the kind or the namespace of {manifest['kind']}/{key_of(manifest)}")
+        if "status" in manifest:
+            self._api.request("PATCH", f"{self._api.locate(manifest)}/status", {"status": manifest["status"]})
 
-
-def _write(api: Api, method: str, manifest: Object, live: Object | None) -> None:
-    path = _wait_for_kind(api, manifest)
-    if method == "DELETE":
-        api.request("DELETE", path)
-    elif live is None:
-        _create(api, path, manifest)
-    elif method == "REPLACE":
-        api.request("DELETE", path)
-        _wait_for_deletion(api, path)
-        _create(api, path, manifest)
-    elif manifest["kind"] == "PersistentVolumeClaim":
-        _update_claim(api, path, manifest, live)
-    else:
+    def _update(self, manifest: Object, live: Object) -> None:
+        """A customized object loses only what an earlier manifest had, and what contradicts this one."""
+        api, manager = self._api, _choose_manager(manifest)
         if on_demand.is_waiting(live) and on_demand.ON_DEMAND not in annotations_of(manifest):
-            api.request("PATCH", path, on_demand.build_start(live))
-        _update(api, manifest, live, is_dry=False)
+            live = api.request("PATCH", str(api.locate(live)), on_demand.build_start(live))
+        wanted = hand_changes.keep_choices(manifest, live)
+        former = EARLIER_MANAGER if is_customized(live) else ""
+        added = [path for path, owner in _list_added_fields(wanted, live) if former in ("", owner)]
+        live = take_fields(api, live, manager, added, former)
+        live = take_fields(api, live, manager, self._compare(wanted, live).obstacles)
+        apply(api, wanted, manager, live)
 
 
-def _create(api: Api, path: str, manifest: Object) -> None:
-    annotations = annotations_of(manifest)
-    if REPLACEABLE in annotations:
-        _apply(api, path, manifest, is_dry=False)
-    else:
-        created = on_demand.build_waiting(manifest) if on_demand.ON_DEMAND in annotations else manifest
-        api.request("POST", path.rpartition("/")[0], created)
-    if "status" in manifest:
-        api.request("PATCH", f"{path}/status", {"status": manifest["status"]})
+def _choose_manager(manifest: Object) -> str:
+    return KUBECTL if REPLACEABLE in annotations_of(manifest) else MANAGER
 
 
-def _update(api: Api, manifest: Object, live: Object, *, is_dry: bool) -> Object | None:
-    """Returns the resulting object. Fields that the manifest lacks stay in a user's object and in a customized one."""
-    path = str(api.locate(manifest))
-    patch = drift.omit_choices(manifest, live)
-    if REPLACEABLE in annotations_of(manifest):
-        return _apply(api, path, patch, is_dry=is_dry)
-    if ANNOTATION in annotations_of(live) and not drift.is_customized(live):
-        patch = drift.build_patch(patch, live)
-    # A merge patch replaces whole lists. Merging ports by their number would mix up DNS's UDP and TCP ports.
-    result: Object | None = api.request("PATCH", path + ("?dryRun=All" if is_dry else ""), patch)
-    return result
+def _list_added_fields(wanted: Object, live: Object) -> list[tuple[FieldPath, str]]:
+    """Users may add fields to an object that they can replace."""
+    return [] if REPLACEABLE in annotations_of(wanted) else hand_changes.list_added_fields(wanted, live)
 
 
-def _apply(api: Api, path: str, manifest: Object, *, is_dry: bool) -> Object | None:
-    query = f"fieldManager={MANAGER}&force=true" + ("&dryRun=All" if is_dry else "")
-    result: Object | None = api.request("PATCH", f"{path}?{query}", manifest, "application/apply-patch+yaml")
-    return result
-
-
-def _wait_for_deletion(api: Api, path: str) -> None:
-    deadline_s = time.monotonic() + ANSWER_S
-    while api.request("GET", path):
-        if time.monotonic() > deadline_s:
-            raise ApiFailure(409, f"{path} still exists: check its finalizers, then deploy again")
-        time.sleep(POLL_S)
-
-
-def _update_claim(api: Api, path: str, manifest: Object, live: Object) -> None:
+def _update_claim(api: Api, manifest: Object, live: Object) -> None:
     """No volume can shrink, and those of local-path cannot grow. The error then names the remedy."""
     try:
-        api.request("PATCH", path, manifest)
+        apply(api, manifest, MANAGER)
     except ApiFailure as error:
         size = live["spec"]["resources"]["requests"]["storage"]
         wanted = manifest["spec"]["resources"]["requests"]["storage"]
@@ -297,41 +285,27 @@ def _update_claim(api: Api, path: str, manifest: Object, live: Object) -> None:
         ) from error
 
 
-def _wait_for_kind(api: Api, manifest: Object) -> str:
-    """Returns the object's path. An earlier manifest may have just defined its kind."""
-    deadline_s = time.monotonic() + ANSWER_S
-    while (path := api.locate(manifest)) is None:
-        if time.monotonic() > deadline_s:
-            raise ApiFailure(404, f"the apiserver does not serve {manifest['kind']} in {manifest['apiVersion']}")
-        time.sleep(POLL_S)
-    return path
-
-
 def _converge_node(api: Api, manifest: Object, is_absent: bool, is_dry: bool) -> str | None:
-    """A Node with labels or taints is created here if its kubelet has not registered it yet."""
+    """A Node with labels or taints is created here if its kubelet has not registered it yet.
+
+    Server-side apply would replace the taints of controllers and users, because their list is one field.
+    """
     name = manifest["metadata"]["name"]
-    conflicts = 0
-    while True:
-        live = api.get(manifest)
-        wanted = _postpone_taint(api, manifest, live) if live else manifest
-        patch = build_node_patch(wanted, live or {"metadata": {}})
-        if patch is None or (live is None and is_absent):
-            return None
-        try:
-            if not is_dry and live:
-                api.request("PATCH", f"/api/v1/nodes/{name}", patch)
-            elif not is_dry:
-                labels = {"kubernetes.io/hostname": name, **patch["metadata"]["labels"]}
-                metadata = {"name": name, "labels": labels, "annotations": patch["metadata"]["annotations"]}
-                api.request("POST", "/api/v1/nodes", {**manifest, "metadata": metadata})
-            return "PATCH" if live else "POST"
-        except ApiFailure as error:
-            conflicts += 1
-            if error.code != 409 or conflicts == CONFLICTS_MAX:
-                raise
+    live = api.get(manifest)
+    wanted = _postpone_taint(api, manifest, live) if live else manifest
+    patch = build_node_patch(wanted, live or {"metadata": {}})
+    if patch is None or (live is None and is_absent):
+        return None
+    if not is_dry and live:
+        api.request("PATCH", f"/api/v1/nodes/{name}", patch)
+    elif not is_dry:
+        labels = {"kubernetes.io/hostname": name, **patch["metadata"]["labels"]}
+        metadata = {"name": name, "labels": labels, "annotations": patch["metadata"]["annotations"]}
+        api.request("POST", "/api/v1/nodes", {**manifest, "metadata": metadata})
+    return "update" if live else "create"
 
 
-def apply(manifests: Sequence[Object], absent: Collection[str], is_dry: bool) -> list[str]:
+def deploy(manifests: Sequence[Object], absent: Collection[str], is_dry: bool) -> list[str]:
     """Returns the changes of `converge`."""
     return list(converge(connect(), manifests, absent, is_dry=is_dry))
 
@@ -360,7 +334,7 @@ def read_installed() -> list[Object]:
 def restore() -> None:
     """Applies the manifests on this master's disk, after they have gone back to an earlier release."""
     manifests = read_installed()
-    apply(manifests, (), is_dry=False)
+    deploy(manifests, (), is_dry=False)
     remove_policies(connect(), manifests)
 
 

@@ -39,7 +39,7 @@ class ApiCalls:
         self._shell.call("nodes.delete", name=name)
 
     def apply_objects(self, manifests: Sequence[Object], absent: Sequence[str], *, is_dry: bool) -> list[str]:
-        return list(self._shell.call("objects.apply", manifests=manifests, absent=absent, is_dry=is_dry))
+        return list(self._shell.call("objects.deploy", manifests=manifests, absent=absent, is_dry=is_dry))
 
     def restore_objects(self) -> None:
         self._shell.call("objects.restore")

@@ -1,8 +1,9 @@
-"""Reads the user's manifests with kubectl, and compares and writes objects with server-side apply."""
+"""Reads the user's manifests with kubectl, and names their objects."""
 
+import base64
 import json
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
@@ -12,10 +13,8 @@ from urllib.parse import urlsplit
 from k8sfromscratch.api.encoding import yaml_body, yaml_limits
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.machine_tool.api import Api, Object
-from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning import kubectl
 from k8sfromscratch.provisioning.errors import CommandFailed
-from k8sfromscratch.provisioning.manifests import secret_keys
 from k8sfromscratch.provisioning.model.sections.manifests import KUSTOMIZATION_FILES, Source
 from k8sfromscratch.provisioning.shell import attempt
 
@@ -61,13 +60,6 @@ def index_objects(api: Api | None, objects: Iterable[Object]) -> dict[Reference,
     return {refer_to(api, manifest): manifest for manifest in objects}
 
 
-def fit_to_scope(api: Api, manifest: Object) -> Object:
-    """Returns the manifest without a namespace if its kind has none."""
-    if refer_to(api, manifest).namespace:
-        return manifest
-    return manifest | {"metadata": _omit(manifest["metadata"], ["namespace"])}
-
-
 def run_program(
     name: kubectl.Program, *words: str, kubeconfig: Path | None = None, stdin: str = "", timeout_s: float = 300
 ) -> str:
@@ -95,7 +87,7 @@ def read_source(source: Source) -> list[Object]:
         objects = _complete(_convert("--recursive", f"--filename={source.path}"), source.namespace)
     if not objects:
         raise CommandFailed("it has no objects: add one, or remove the entry from `manifests`")
-    objects = [secret_keys.convert_string_data(manifest) for manifest in objects]
+    objects = [_convert_string_data(manifest) for manifest in objects]
     return sorted(objects, key=lambda manifest: (*_FIRST, manifest["kind"]).index(manifest["kind"]))
 
 
@@ -202,52 +194,21 @@ def _check_texts(subject: str, metadata: Object) -> None:
             raise CommandFailed(f"{subject}: metadata.{name} must be a text: put its value in quotes")
 
 
-def apply_object(api: Api, manifest: Object, *, is_dry: bool = False, manager: str = MANAGER) -> Object | None:
-    """Does what `kubectl apply --server-side --force-conflicts` does, and returns the resulting object.
+def _convert_string_data(manifest: Object) -> Object:
+    """Returns a Secret with all its keys in `data`, and other objects as they are. No error contains a value.
 
-    Returns None if the kind or the namespace does not exist. Raises ApiFailure.
+    The apiserver copies `stringData` to `data`. Server-side apply would never remove such a key.
     """
-    path = api.locate(manifest)
-    if path is None:
-        return None
-    manifest = fit_to_scope(api, manifest)
-    query = f"fieldManager={manager}&force=true&fieldValidation=Strict" + ("&dryRun=All" if is_dry else "")
-    written: Object | None = api.request("PATCH", f"{path}?{query}", manifest, "application/apply-patch+yaml")
-    return written
-
-
-def write_object(api: Api, manifest: Object) -> Object | None:
-    """Calls `apply_object`. Of a Secret, it also removes the keys that an earlier release has applied as `stringData`.
-
-    A first request makes the manager their owner in `data`, so that the apiserver removes them in the second.
-    """
-    live = api.get(manifest) if secret_keys.is_secret(manifest) else None
-    if live:
-        leaving = secret_keys.list_leaving_keys(manifest, live, MANAGER)
-        unowned = {key: live["data"][key] for key in leaving if not secret_keys.list_owners(live, key, ["data"])}
-        if unowned:
-            apply_object(api, manifest | {"data": manifest["data"] | unowned})
-    return apply_object(api, manifest)
-
-
-def is_applied(api: Api, manifest: Object) -> bool:
-    """Returns whether the live object has all fields of the manifest. The apiserver decides in a dry run."""
-    live = api.get(manifest)
-    if live is None or "deletionTimestamp" in live["metadata"]:
-        return False
-    try:
-        # A new manager owns no fields, so the comparison removes none.
-        result = apply_object(api, manifest, is_dry=True, manager="comparison")
-    except ApiFailure:
-        return False  # an earlier entry may remove the cause; otherwise the deployment reports it
-    return result is not None and select_content(result) == select_content(live)
-
-
-def select_content(live: Object) -> Object:
-    """Omits what controllers and the apiserver change between two requests."""
-    metadata = _omit(live["metadata"], ["managedFields", "resourceVersion", "generation"])
-    return _omit(live, ["status"]) | {"metadata": metadata}
-
-
-def _omit(mapping: Mapping[str, Any], keys: Sequence[str]) -> Object:
-    return {key: value for key, value in mapping.items() if key not in keys}
+    if (manifest["apiVersion"], manifest["kind"]) != ("v1", "Secret"):
+        return manifest
+    converted = dict(manifest)
+    name = manifest["metadata"]["name"]
+    data = manifest.get("data") or {}
+    texts = converted.pop("stringData", None) or {}
+    if not (isinstance(data, dict) and isinstance(texts, dict)):
+        raise CommandFailed(f"Secret/{name}: data and stringData must be maps of keys and values")
+    for key, text in texts.items():
+        if not isinstance(text, str | None):
+            raise CommandFailed(f"Secret/{name}: stringData.{key} is not a text: put its value in quotes")
+    encoded = {key: base64.b64encode((text or "").encode()).decode() for key, text in texts.items()}
+    return converted | {"data": data | encoded}

@@ -1,4 +1,4 @@
-"""Installs, upgrades and removes Helm releases with the real helm.
+"""Installs, upgrades and removes Helm releases with the real helm. Its refusals become our errors.
 
 A release is upgraded if helm renders something else than it has installed, or if one of its objects is missing or
 changed. Each upgrade is a new revision, and runs the chart's hooks.
@@ -6,8 +6,7 @@ changed. Each upgrade is a new revision, and runs the chart's hooks.
 Charts with random passwords render something else each time. So the description of a release contains a hash of its
 chart and values, and helm renders the chart only if this hash differs.
 
-Helm stores each revision in a Secret. This module reads it, and edits it if helm has no command for a case. `charts`
-decides what an upgrade needs besides.
+Helm stores each revision in a Secret, which this module only reads. `steps` chooses the objects that Helm must keep.
 """
 
 import base64
@@ -15,38 +14,38 @@ import gzip
 import hashlib
 import json
 import re
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+import tempfile
+from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
-
-import yaml
 
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.api.encoding import yaml_text
+from k8sfromscratch.api.objects import annotations_of, is_deleting, labels_of
+from k8sfromscratch.api.schema import decode
+from k8sfromscratch.machine_tool import apply
 from k8sfromscratch.machine_tool.api import Api, Object
+from k8sfromscratch.machine_tool.errors import ApiFailure
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed
-from k8sfromscratch.provisioning.manifests import secret_keys
-from k8sfromscratch.provisioning.manifests.decisions import fields
 from k8sfromscratch.provisioning.manifests.objects import (
     RELEASE,
     Reference,
     index_objects,
-    is_applied,
+    parse_documents,
     parse_objects,
-    refer_to,
     run_program,
 )
 from k8sfromscratch.provisioning.model.sections.manifests import Source, is_url
 
-KEEP = {"helm.sh/resource-policy": "keep"}
-HELM_MANAGER = "helm"
+POLICY = "helm.sh/resource-policy"
+"""With the value `keep` on the live object, an upgrade does not delete it."""
 _SERVER_SIDE = ("--server-side=true", "--force-conflicts")
 _CLIENT_SIDE = ("--server-side=false",)
 _DOWNLOAD_REPORT = re.compile(r"^(Pulled|Digest): .*\n", re.MULTILINE)
 """What helm prints before its result for a chart from a registry."""
-_DECLARED = "# k8sfromscratch has edited the objects of this revision.\n"
-_COMPLETED = ("deployed", "superseded", "uninstalled")
+_COMPLETED = ("deployed", "superseded", "uninstalling", "uninstalled")
 _START_S = 60
 """Time for helm in addition to its own limit, in which it downloads the chart."""
 
@@ -63,17 +62,11 @@ class Revision:
         return str(self.content["info"]["status"])
 
     @property
-    def is_declared(self) -> bool:
-        return bool(self.content.get("manifest", "").startswith(_DECLARED))
+    def is_server_side(self) -> bool:
+        return self.content.get("apply_method") == "ssa"
 
     def list_objects(self) -> list[Object]:
         return parse_objects(self.content.get("manifest", ""), self.content["namespace"])
-
-    def save(self, api: Api) -> None:
-        metadata = self.secret["metadata"]
-        text = base64.b64encode(base64.b64encode(gzip.compress(json.dumps(self.content).encode()))).decode()
-        patch = {"metadata": {"labels": {"status": self.status}}, "data": {"release": text}}
-        api.request("PATCH", f"/api/v1/namespaces/{metadata['namespace']}/secrets/{metadata['name']}", patch)
 
 
 def refer_to_release(source: Source) -> Reference:
@@ -100,46 +93,10 @@ def read_installed(api: Api, release: Reference) -> dict[Reference, Object]:
     for revision in _read_history(api, release):
         if revision.status == "uninstalled":
             break
-        for reference, manifest in index_objects(api, revision.list_objects()).items():
-            objects[reference] = fields.combine(manifest, objects[reference]) if reference in objects else manifest
-        if revision.status in _COMPLETED or revision.is_declared:
+        objects = index_objects(api, revision.list_objects()) | objects
+        if revision.status in _COMPLETED:
             break
     return objects
-
-
-def declare(api: Api, release: Reference, objects: Sequence[Object]) -> None:
-    """Makes Helm take the objects for the installed ones. Its next upgrade removes those that the chart lacks.
-
-    After a failed upgrade, Helm would start from the last deployed revision, and leave what the failed one has added.
-    """
-    latest, *earlier = _read_history(api, release)
-    latest.content["manifest"] = _DECLARED + yaml.safe_dump_all(objects, explicit_start=True)
-    latest.save(api)
-    for revision in earlier:
-        if revision.status == "deployed":
-            revision.content["info"]["status"] = "superseded"
-            revision.save(api)
-
-
-@contextmanager
-def declaring(api: Api, release: Reference, objects: Sequence[Object]) -> Iterator[None]:
-    """Calls `declare` if Helm has other objects. Restores the revision at the end, because `helm rollback` reads it."""
-    before = read_revision(api, release)
-    if (
-        before is None
-        or before.status == "uninstalled"
-        or (before.status == "deployed" and objects == before.list_objects())
-    ):
-        yield
-    else:
-        declare(api, release, objects)
-        try:
-            yield
-        finally:
-            for revision in _read_history(api, release):
-                if revision.secret["metadata"]["name"] == before.secret["metadata"]["name"]:
-                    revision.content["manifest"] = before.content.get("manifest", "")
-                    revision.save(api)
 
 
 def describe_inputs(source: Source) -> str:
@@ -171,135 +128,80 @@ def _hash(content: bytes) -> str:
     return hashlib.sha256(content).hexdigest()[:16]
 
 
-def find_release_action(api: Api, kubeconfig: Path, source: Source) -> str | None:
-    """Returns `create` or `update`, or None if the release is as wanted."""
+def find_change(api: Api, kubeconfig: Path, source: Source) -> tuple[str, str] | None:
+    """Returns `create` or `update` with the reason for the plan, or None if the release is as wanted."""
     revision = read_revision(api, refer_to_release(source))
     if revision is None or revision.status == "uninstalled":
-        return "create"
-    if revision.status != "deployed" or revision.is_declared:
-        return "update"
-    if not _has_same_inputs(revision, source) and not _has_same_rendering(kubeconfig, source, revision):
-        return "update"
-    for manifest in revision.list_objects():
-        metadata = manifest["metadata"]
-        metadata["labels"] = (metadata.get("labels") or {}) | {"app.kubernetes.io/managed-by": "Helm"}
-        if not is_applied(api, manifest):
-            return "update"
-    return None
+        return "create", ""
+    if revision.status != "deployed":
+        return "update", f"its last revision is {revision.status}"
+    installed = index_objects(api, revision.list_objects())
+    if revision.content["info"].get("description") != describe_inputs(source):
+        rendered = _render_upgrade(kubeconfig, source, revision)
+        if rendered is None:
+            return "update", ""
+        if _select_rendering(rendered) != _select_rendering(revision.content):
+            objects = parse_objects(rendered.get("manifest", ""), source.namespace)
+            return "update", _describe_upgrade(installed, index_objects(api, objects))
+    changed = [
+        str(reference)
+        for reference, manifest in installed.items()
+        if apply.retry_conflicts(partial(_needs_repair, api, manifest, revision))
+    ]
+    return ("update", f"restores {', '.join(changed)}") if changed else None
 
 
-def is_current(api: Api, source: Source) -> bool:
-    """Returns whether Helm has deployed this chart with these values. Its objects may have changed since."""
-    revision = read_revision(api, refer_to_release(source))
-    if revision is None or revision.status != "deployed" or revision.is_declared:
+def _select_rendering(release: Object) -> list[object]:
+    hooks = [hook["manifest"] for hook in release.get("hooks") or ()]
+    return [release.get("manifest"), hooks, release.get("config"), release["chart"]["metadata"]]
+
+
+def _describe_upgrade(installed: dict[Reference, Object], rendered: dict[Reference, Object]) -> str:
+    """Returns a text such as `adds Service/web in shop; changes Deployment/web in shop`."""
+    groups = {
+        "adds": [reference for reference in rendered if reference not in installed],
+        "changes": [reference for reference in rendered if installed.get(reference) not in (None, rendered[reference])],
+        "no longer has": [reference for reference in installed if reference not in rendered],
+    }
+    return "; ".join(f"{verb} {', '.join(map(str, found))}" for verb, found in groups.items() if found)
+
+
+def _needs_repair(api: Api, manifest: Object, revision: Revision) -> bool:
+    """Returns whether an upgrade would restore the object. Helm's own patches ignore the changes of a custom resource."""
+    live = api.get(manifest)
+    if live is None or is_deleting(live):
+        return True
+    if not (revision.is_server_side or decode.find_definition_name(manifest["apiVersion"], manifest["kind"])):
         return False
-    return _has_same_inputs(revision, source)
-
-
-def _has_same_inputs(revision: Revision, source: Source) -> bool:
-    return bool(revision.content["info"].get("description") == describe_inputs(source))
-
-
-def _has_same_rendering(kubeconfig: Path, source: Source, revision: Revision) -> bool:
-    def select(release: Object) -> list[object]:
-        hooks = [hook["manifest"] for hook in release.get("hooks") or ()]
-        return [release.get("manifest"), hooks, release.get("config"), release["chart"]["metadata"]]
-
-    rendered = _render_upgrade(kubeconfig, source, revision)
-    return rendered is not None and select(rendered) == select(revision.content)
-
-
-def _render_upgrade(kubeconfig: Path, source: Source, revision: Revision | None, *flags: str) -> Object | None:
-    """Returns Helm's record of the revision that `install` would create, or None if it would fail now."""
-    words = ("--dry-run=server", "--output=json", *flags)
+    metadata = manifest["metadata"] | {"labels": labels_of(manifest) | {"app.kubernetes.io/managed-by": "Helm"}}
     try:
-        if revision is None or revision.status == "uninstalled":
-            output = _deploy(kubeconfig, source, "install", "--replace", *words)
-        else:
-            output = _upgrade(kubeconfig, source, revision, *words)
-    except CommandFailed as error:
-        if "invalid ownership metadata" in str(error) and not flags:
-            # An object may move into the chart. Helm has this flag since 3.17, and gets it only in a dry run.
-            return _render_upgrade(kubeconfig, source, revision, "--take-ownership")
+        # A new manager owns no fields, so the comparison removes none.
+        return bool(apply.compare(api, manifest | {"metadata": metadata}, "comparison", live).fields)
+    except ApiFailure as error:
+        if error.code == 409:
+            raise
+        return True  # an earlier entry may remove the cause; otherwise Helm reports it
+
+
+def _render_upgrade(kubeconfig: Path, source: Source, revision: Revision) -> Object | None:
+    """Returns Helm's record of the revision that an upgrade would create, or None if it would fail now."""
+    try:
+        output = _upgrade(kubeconfig, source, revision, "--dry-run=server", "--output=json")
+    except CommandFailed:
         return None  # an earlier entry may remove the cause; otherwise the upgrade reports it
     # The lines before the last one report the download of a chart.
     return dict(json.loads(output.rstrip().rpartition("\n")[2]))
 
 
-def render(api: Api, kubeconfig: Path, source: Source) -> list[Object] | None:
-    """Returns the objects that `install` would write, or None if it would fail now."""
-    rendered = _render_upgrade(kubeconfig, source, read_revision(api, refer_to_release(source)))
-    return None if rendered is None else parse_objects(rendered.get("manifest", ""), source.namespace)
-
-
-def render_without_cluster(source: Source, *flags: str) -> list[Object] | None:
+def render_without_cluster(source: Source) -> list[Object] | None:
     """Returns the objects for a new cluster, without hooks. Returns None if the chart renders only with a cluster."""
     words = ("template", source.release, source.chart, *build_origin_flags(source), *build_values_flags(source))
-    options = (f"--namespace={source.namespace}", f"--kube-version={KUBERNETES_VERSION}", "--no-hooks", *flags)
+    options = (f"--namespace={source.namespace}", f"--kube-version={KUBERNETES_VERSION}", "--no-hooks")
     try:
         text = run_program("helm", *words, *options, stdin=dump_values(source))
     except CommandFailed:
         return None
     return parse_objects(_DOWNLOAD_REPORT.sub("", text), source.namespace)
-
-
-def find_old_keys(api: Api, kubeconfig: Path, source: Source, *, after_upgrade: bool) -> dict[Reference, list[str]]:
-    """Returns the keys that the release's Secrets had in a revision, and that have left the chart but not the cluster.
-
-    Helm does not remove those of `stringData`. A key stays if another client has written it, or if the chart renders it
-    only for an installation, because it may be the only copy of a generated password.
-    """
-    release = refer_to_release(source)
-    revision = read_revision(api, release)
-    if revision is None:
-        return {}
-    objects = revision.list_objects()
-    if after_upgrade and any(map(secret_keys.is_secret, objects)):
-        rendered = _render_upgrade(kubeconfig, source, revision) or {}
-        objects = parse_objects(rendered.get("manifest", ""), source.namespace)
-    found = {}
-    for manifest in filter(secret_keys.is_secret, objects):
-        reference = refer_to(api, manifest)
-        live = api.get(manifest) or manifest
-        absent = secret_keys.list_keys(live) - secret_keys.list_keys(manifest)
-        candidates = {key for key in absent if secret_keys.list_owners(live, key) <= {HELM_MANAGER}}
-        if candidates:
-            candidates &= _list_earlier_keys(api, release, reference)
-        if candidates:
-            candidates -= _list_installation_keys(api, source, reference)
-        if candidates:
-            found[reference] = sorted(candidates)
-    return found
-
-
-def _list_installation_keys(api: Api, source: Source, secret: Reference) -> set[str]:
-    """Returns the keys that the chart gives the Secret in a new cluster, or no key if it renders only with a cluster."""
-    secrets = filter(secret_keys.is_secret, render_without_cluster(source) or ())
-    return {key for manifest in secrets if refer_to(api, manifest) == secret for key in secret_keys.list_keys(manifest)}
-
-
-def _list_earlier_keys(api: Api, release: Reference, secret: Reference) -> set[str]:
-    return {
-        key
-        for revision in _read_history(api, release)
-        for manifest in filter(secret_keys.is_secret, revision.list_objects())
-        if refer_to(api, manifest) == secret
-        for key in secret_keys.list_keys(manifest)
-    }
-
-
-def remove_old_keys(api: Api, kubeconfig: Path, source: Source) -> None:
-    """Removes the result of `find_old_keys` from the installed release. Raises ApiFailure."""
-    for reference, keys in find_old_keys(api, kubeconfig, source, after_upgrade=False).items():
-        api.request("PATCH", str(api.locate(reference.build_stub())), {"data": dict.fromkeys(keys)})
-
-
-def end_interrupted(api: Api, release: Reference) -> None:
-    """Marks the revision that a killed helm has left as failed. Otherwise, helm refuses to continue."""
-    revision = read_revision(api, release)
-    if revision and revision.status.startswith(("pending", "uninstalling")):
-        revision.content["info"]["status"] = "failed"
-        revision.save(api)
 
 
 def install(api: Api, kubeconfig: Path, source: Source) -> None:
@@ -347,7 +249,14 @@ def _select_install_flags(api: Api, source: Source) -> list[str]:
 
 def _upgrade(kubeconfig: Path, source: Source, revision: Revision, *flags: str) -> str:
     """A release keeps its method, because a change to server-side apply can remove fields that are immutable."""
-    method = _SERVER_SIDE if revision.content.get("apply_method") == "ssa" else _CLIENT_SIDE
+    if revision.status.startswith("pending"):
+        secret = f"--namespace {source.namespace} secret/{revision.secret['metadata']['name']}"
+        raise CommandFailed(
+            f"Helm refuses to change the release {source.release}, because its last revision is {revision.status}. If"
+            f" no helm is running, discard this revision with `kubectl delete {secret}`, then deploy again",
+            code=Code.MANIFEST_REJECTED,
+        )
+    method = _SERVER_SIDE if revision.is_server_side else _CLIENT_SIDE
     return _deploy(kubeconfig, source, "upgrade", "--reset-values", *(() if _is_helm_3() else method), *flags)
 
 
@@ -362,13 +271,34 @@ def _deploy(kubeconfig: Path, source: Source, command: str, *flags: str) -> str:
     return _run_helm(kubeconfig, source.namespace, source.timeout_s, *words, stdin=dump_values(source))
 
 
-def uninstall(api: Api, kubeconfig: Path, revision: Revision, deleted: list[Object], timeout_s: int) -> None:
-    """Removes a release and runs its hooks. Of its objects, helm deletes only those in `deleted`. Raises ProvisioningError."""
-    if deleted != revision.list_objects():
-        # `helm uninstall` reads the annotation in KEEP only from its record, not from the live objects.
-        revision.content["manifest"] = yaml.safe_dump_all(deleted, explicit_start=True)
-        revision.save(api)
-    _run_helm(kubeconfig, revision.content["namespace"], timeout_s, "uninstall", revision.content["name"])
+def uninstall(kubeconfig: Path, revision: Revision, timeout_s: int, *, keeps_objects: bool) -> None:
+    """Removes a release and runs its hooks. With `keeps_objects`, those with `POLICY` stay. Raises ProvisioningError.
+
+    `helm uninstall` reads `POLICY` only from the chart, but an upgrade reads it from the live objects. So an upgrade to
+    an empty chart deletes the others.
+    """
+    name, namespace = revision.content["name"], revision.content["namespace"]
+    if keeps_objects:
+        with tempfile.TemporaryDirectory(prefix="kfs-") as chart:
+            _write_empty_chart(Path(chart), revision)
+            source = Source(chart=chart, release=name, namespace=namespace, timeout_s=timeout_s)
+            _upgrade(kubeconfig, source, revision)
+    _run_helm(kubeconfig, namespace, timeout_s, "uninstall", name, *(["--no-hooks"] if keeps_objects else []))
+
+
+def _write_empty_chart(directory: Path, revision: Revision) -> None:
+    """The hooks of the release's deletion become those of the upgrade. They are no templates, so Helm leaves their text."""
+    hooks = []
+    for hook in revision.content.get("hooks") or ():
+        events = [event for event in hook["events"] if event.endswith("-delete")]
+        for manifest in parse_documents(hook["manifest"]) if events else ():
+            # If the upgrade fails, the next attempt finds the events of the deletion again.
+            annotations_of(manifest)["helm.sh/hook"] = ",".join([*events, ",".join(events).replace("delete", "upgrade")])
+            hooks.append(manifest)
+    (directory / "templates").mkdir()
+    (directory / "Chart.yaml").write_text("{apiVersion: v2, name: removed, version: 0.0.0}")
+    (directory / "hooks.txt").write_text("---\n".join(yaml_text.to_yaml(hook).decode() for hook in hooks))
+    (directory / "templates" / "hooks.yaml").write_text('{{ .Files.Get "hooks.txt" }}')
 
 
 def _run_helm(kubeconfig: Path, namespace: str, timeout_s: int, *words: str, stdin: str = "") -> str:

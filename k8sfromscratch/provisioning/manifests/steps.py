@@ -1,11 +1,10 @@
 """Brings the cluster to the entries of `manifests`.
 
-    record what the entries contain ─► `moves` ─► apply each entry, in order ─► remove what has left, in reverse ─► record
+    record what the entries contain ─► apply each entry, in order ─► remove what has left, in reverse ─► record
     ─► wait for the workloads and claims
 
-The result equals that of a new cluster, apart from the data that `removal` protects. `updates` changes the objects of
-files, and `charts` those of releases. Without `prune`, nothing is deleted, so the entries end before the first one that
-must replace an object.
+`updates` changes the objects of files, and `releases` runs Helm. Both leave the data that `removal` protects. Without
+`prune`, nothing is deleted, so the entries end before the first one that must replace an object.
 
 The *record* is a ConfigMap that lists everything that any deployment has applied. It is written first, so a killed
 deployment leaves no object that the next one does not know. It also has a fingerprint of each workload that a
@@ -13,35 +12,34 @@ deployment has seen ready. The next one waits for all others: those that it chan
 """
 
 import json
-import time
 from collections.abc import Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
+from functools import partial
 from pathlib import Path
 
-from k8sfromscratch.api.objects import spec_of
+from k8sfromscratch.api.objects import annotations_of, spec_of
 from k8sfromscratch.machine_tool.api import Api, Object
+from k8sfromscratch.machine_tool.apply import apply, retry_conflicts
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.nodes import MANIFESTS_RECORD
+from k8sfromscratch.machine_tool.waiting import repeat, wait_until
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.manifests import releases, updates, waiting
-from k8sfromscratch.provisioning.manifests.charts import Chart, Part
-from k8sfromscratch.provisioning.manifests.moves import Moves
 from k8sfromscratch.provisioning.manifests.objects import (
     DEFINITION,
+    MANAGER,
     RELEASE,
     Reference,
-    apply_object,
     index_objects,
     read_source,
     refer_to,
 )
 from k8sfromscratch.provisioning.manifests.removal import VOLUMES, Removal
-from k8sfromscratch.provisioning.manifests.secret_keys import describe_removal
-from k8sfromscratch.provisioning.manifests.updates import POLL_S, REMOVAL_S, wait_until
 from k8sfromscratch.provisioning.model.sections.manifests import Source
 
 RECORD = Reference("", "ConfigMap", "kube-system", MANIFESTS_RECORD)
+POLL_S = 0.25
 UNKNOWN_KIND_S = 30
 """Longest wait for a kind or a namespace that an operator of an earlier entry may create. A typo fails after it."""
 GONE = "it does not exist"
@@ -97,31 +95,25 @@ class Manifests:
         Without `replaces`, it omits the changes that wait for a replacement.
         """
         recorded = self._read_record()
-        charts = self._read_charts()
-        moves = Moves(self._api, self._read_files(), list(charts.values()), recorded)
-        changes = _list_holders(moves)
-        is_waiting = bool(changes) and not replaces
-        for index, source in enumerate(self._sources):
-            found = list(
-                self._plan_chart(source, charts[index], moves) if source.chart else self._plan_file(source, moves)
-            )
+        changes: list[Change] = []
+        is_waiting = False
+        for source in self._sources:
+            found = list(self._plan_entry(source))
             is_waiting |= not replaces and any(change.needs_prune for change in found)
             changes += [change for change in found if change.needs_prune or not is_waiting]
         known = {*recorded, *(change.subject for change in changes)}
         adopted = [reference for reference in list_contents(self._api, self._sources) if reference not in known]
         changes += [Change("update", reference, "the file now manages it") for reference in adopted if not is_waiting]
-        deleted = {change.subject for change in changes if change.action == "delete"}
-        return [*changes, *(change for change in self._plan_removal(moves)[1] if change.subject not in deleted)]
+        return [*changes, *self._plan_removal()[1]]
 
     def apply(self, *, prune: bool) -> list[Change]:
         """Returns what has left the file. Without `prune`, that stays in the cluster and in the record.
 
         Without `prune`, it also returns the replacements at which the entries have ended.
         """
-        moves = self._read_moves()
         self._write_record([*self._read_record(), *list_contents(self._api, self._sources)])
-        blocking = self._apply_entries(moves, prune=prune)
-        removal, changes = self._plan_removal(self._read_moves())
+        blocking = self._apply_entries(prune=prune)
+        removal, changes = self._plan_removal()
         deletions = [change.subject for change in changes if change.action == "delete"]
         if prune:
             for reference in deletions:
@@ -151,56 +143,35 @@ class Manifests:
 
     # -- entries
 
-    def _read_files(self) -> dict[Reference, Object]:
-        files = [source for source in self._sources if not source.chart]
-        return index_objects(self._api, [manifest for source in files for manifest in read_source(source)])
+    def _list_objects(self, source: Source) -> dict[Reference, Object]:
+        """Returns the objects of a file, or the installed ones of a chart."""
+        if source.chart:
+            return releases.read_installed(self._api, releases.refer_to_release(source))
+        return index_objects(self._api, read_source(source))
 
-    def _read_chart(self, source: Source) -> Chart:
-        return Chart(self._api, self._kubeconfig, source, self._read_files())
+    def _plan_entry(self, source: Source) -> Iterator[Change]:
+        if not source.chart:
+            for reference, manifest in self._list_objects(source).items():
+                if update := updates.compare(self._api, manifest):
+                    yield Change(update.action, reference, update.reason)
+        elif found := releases.find_change(self._api, self._kubeconfig, source):
+            action, reason = found
+            yield Change(action, releases.refer_to_release(source), reason)
 
-    def _read_charts(self) -> dict[int, Chart]:
-        """Returns the charts by the positions of their entries."""
-        return {index: self._read_chart(source) for index, source in enumerate(self._sources) if source.chart}
-
-    def _read_moves(self) -> Moves:
-        return Moves(self._api, self._read_files(), list(self._read_charts().values()), self._read_record())
-
-    def _plan_file(self, source: Source, moves: Moves) -> Iterator[Change]:
-        for reference, manifest in index_objects(self._api, read_source(source)).items():
-            if update := updates.compare(self._api, manifest, moves.hand_overs.get(reference)):
-                origin = f"it leaves {moves.origins[reference]}; " if reference in moves.origins else ""
-                yield Change(update.action, reference, f"{origin}{update.reason}".removesuffix("; "))
-
-    def _plan_chart(self, source: Source, chart: Chart, moves: Moves) -> Iterator[Change]:
-        action = releases.find_release_action(self._api, self._kubeconfig, source)
-        parts = chart.list_parts(moves.hand_overs) if action else chart.list_arrivals()
-        if action:
-            yield Change(action, chart.release, chart.describe(parts) if action == "update" else "")
-        for part in parts:
-            if part.update and (part.update.action == "replace" or part.update.is_refused):
-                yield Change(part.update.action, part.reference, part.update.reason)
-            elif part.is_arriving:
-                yield Change("update", part.reference, f"it now belongs only to {chart.release}")
-        old_keys = releases.find_old_keys(self._api, self._kubeconfig, source, after_upgrade=action is not None)
-        for secret, keys in old_keys.items():
-            yield Change("update", secret, describe_removal(keys))
-
-    def _apply_entries(self, moves: Moves, *, prune: bool) -> list[Change]:
+    def _apply_entries(self, *, prune: bool) -> list[Change]:
         """Returns the changes that need `prune`, if they keep an entry from being applied."""
-        holders = _list_holders(moves)
-        if holders and not prune:
-            return holders
-        moves.hand_over()
-        for holder in holders:
-            updates.delete(self._api, holder.subject.build_stub())
         for source in self._sources:
             try:
                 self._create_namespace(source)
-                blocking = self._apply_chart(source, moves, prune) if source.chart else self._apply_file(source, prune)
+                changes = list(self._plan_entry(source))
+                if not prune and (blocking := [change for change in changes if change.needs_prune]):
+                    return blocking
+                if source.chart:
+                    self._apply_chart(source, is_changed=bool(changes))
+                else:
+                    self._apply_file(source, {change.subject for change in changes}, prune)
             except (ApiFailure, ProvisioningError) as error:
                 raise CommandFailed(f"{source.location}: {error}") from error
-            if blocking:
-                return blocking
         return []
 
     def _create_namespace(self, source: Source) -> None:
@@ -208,42 +179,21 @@ class Manifests:
         if self._api.get(namespace) is None:
             self._api.request("POST", "/api/v1/namespaces", namespace)
 
-    def _apply_file(self, source: Source, prune: bool) -> list[Change]:
-        objects = index_objects(self._api, read_source(source))
-        found = {reference: updates.compare(self._api, manifest) for reference, manifest in objects.items()}
-        changes = [Change(update.action, reference, update.reason) for reference, update in found.items() if update]
-        if not prune and (blocking := [change for change in changes if change.needs_prune]):
-            return blocking
-        for reference, manifest in objects.items():
-            if found[reference]:
+    def _apply_file(self, source: Source, changed: set[Reference], prune: bool) -> None:
+        for reference, manifest in self._list_objects(source).items():
+            if reference in changed:
                 self._write(manifest, source, prune)
             self._wait_for_definitions([manifest], source)
         self._wait_for_entry(source)
-        return []
 
-    def _apply_chart(self, source: Source, moves: Moves, prune: bool) -> list[Change]:
-        if action := releases.find_release_action(self._api, self._kubeconfig, source):
-            chart = self._read_chart(source)
-            releases.end_interrupted(self._api, chart.release)
-            if action == "update":
-                self._wait_for_definitions(chart.create_definitions(), source)
-            parts = chart.list_parts({})
-            if not prune and (blocking := _list_replacements(parts)):
-                return blocking
-            self._protect_data(chart)
-            # The objects of other entries matter only for a Namespace that leaves the chart.
-            has_namespace = any(reference.kind == "Namespace" for reference in chart.installed)
-            wanted = {*list_contents(self._api, self._sources), *moves.wanted} if has_namespace else set()
+    def _apply_chart(self, source: Source, *, is_changed: bool) -> None:
+        if is_changed:
+            self._protect_data(source)
             try:
-                chart.install(parts, wanted)
+                releases.install(self._api, self._kubeconfig, source)
             except CommandFailed as error:
                 raise self._add_causes(error, source) from error
-        chart = self._read_chart(source)
-        self._wait_for_definitions(list(chart.installed.values()), source)
-        for part in chart.list_arrivals():
-            chart.write(part)
-        releases.remove_old_keys(self._api, self._kubeconfig, source)
-        return []
+        self._wait_for_definitions(list(self._list_objects(source).values()), source)
 
     def _add_causes(self, error: CommandFailed, source: Source) -> CommandFailed:
         """With `wait: true`, helm itself waits for a release before its last hooks. Its message names no cause."""
@@ -260,20 +210,15 @@ class Manifests:
 
     def _list_awaited(self, source: Source) -> dict[Reference, int]:
         """Returns the workloads and claims of an entry, each with its time limit."""
-        if source.chart:
-            objects = releases.read_installed(self._api, releases.refer_to_release(source))
-        else:
-            objects = index_objects(self._api, read_source(source))
-        return dict.fromkeys(filter(waiting.is_awaited, objects), source.timeout_s)
+        return dict.fromkeys(filter(waiting.is_awaited, self._list_objects(source)), source.timeout_s)
 
     def _write(self, manifest: Object, source: Source, prune: bool) -> None:
         """Repeats the request while a webhook or an API that an earlier entry has installed is still starting."""
-        began_s = time.monotonic()
         reference = refer_to(self._api, manifest)
-        while True:
+        for attempt in repeat(source.timeout_s, POLL_S):
             limit_s = source.timeout_s
             try:
-                written = self._write_once(manifest, prune)
+                written = retry_conflicts(partial(updates.write, self._api, manifest, may_replace=prune))
                 if written is None:
                     limit_s = min(limit_s, UNKNOWN_KIND_S)
                     is_known = self._api.collection(manifest) is not None
@@ -289,18 +234,8 @@ class Manifests:
                 problem = str(error)
                 if not (error.code in (409, 429, 503, 504) or "failed calling webhook" in problem):
                     limit_s = 0
-            if time.monotonic() >= began_s + limit_s:
+            if attempt.is_last or attempt.waited_s >= limit_s:
                 raise CommandFailed(f"{reference}: {problem}", code=Code.MANIFEST_REJECTED)
-            time.sleep(POLL_S)
-
-    def _write_once(self, manifest: Object, prune: bool) -> Object | None:
-        """Compares the object again, because the earlier objects of its entry can change the apiserver's verdict."""
-        update = updates.compare(self._api, manifest)
-        if update and update.is_refused:
-            raise updates.build_refusal(refer_to(self._api, manifest), update)
-        if update and update.action == "replace" and prune:
-            updates.make_room(self._api, manifest)
-        return updates.write(self._api, manifest, update.body if update else None)
 
     def _wait_for_definitions(self, objects: Sequence[Object], source: Source) -> None:
         for manifest in objects:
@@ -309,28 +244,35 @@ class Manifests:
                 served = [version["name"] for version in spec["versions"] if version.get("served")]
                 for version in served:
                     stub = Reference(spec["group"], spec["names"]["kind"], "", "", version).build_stub()
-                    problem = f"the apiserver does not serve {stub['kind']} in {stub['apiVersion']}"
-                    wait_until(lambda stub=stub: self._api.collection(stub), source.timeout_s, problem)  # type: ignore[misc]
+                    if not wait_until(partial(self._api.collection, stub), source.timeout_s, POLL_S):
+                        problem = f"the apiserver does not serve {stub['kind']} in {stub['apiVersion']}"
+                        raise CommandFailed(f"after {source.timeout_s} s, {problem}", code=Code.MANIFEST_TIMEOUT)
 
-    def _protect_data(self, chart: Chart) -> None:
+    def _protect_data(self, source: Source) -> None:
         """An upgrade deletes the objects that the chart no longer has, unless they have Helm's annotation."""
+        shared = {reference for other in self._sources if other is not source for reference in self._list_objects(other)}
         removal = Removal(self._api, (), ())
-        for reference, manifest in chart.installed.items():
-            is_owner = removal.owns_claims(reference)
-            may_hold_data = is_owner or manifest["kind"] in (*VOLUMES, "Namespace", DEFINITION)
-            live = self._api.get(manifest) if may_hold_data else None
+        for reference, manifest in self._list_objects(source).items():
+            must_stay = reference in shared or reference.kind in (*VOLUMES, "Namespace") or removal.owns_claims(reference)
+            live = self._api.get(manifest) if must_stay or reference.kind == DEFINITION else None
             # Listing a definition's objects can need a conversion webhook that only this upgrade repairs.
-            if live and (is_owner or _has_conversion_webhook(live) or removal.find_reason_to_stay(live)):
-                patch = {"metadata": {"annotations": releases.KEEP}}
-                self._api.request("PATCH", str(self._api.locate(live)), patch)
+            if live and (must_stay or _has_conversion_webhook(live) or removal.find_reason_to_stay(live)):
+                self._set_policy(live, "keep")
+
+    def _set_policy(self, live: Object, policy: str | None) -> None:
+        if annotations_of(live).get(releases.POLICY) != policy:
+            patch = {"metadata": {"annotations": {releases.POLICY: policy}}}
+            self._api.request("PATCH", str(self._api.locate(live)), patch)
 
     # -- what has left the file
 
-    def _plan_removal(self, moves: Moves) -> tuple[Removal, list[Change]]:
+    def _plan_removal(self) -> tuple[Removal, list[Change]]:
         wanted = set(list_contents(self._api, self._sources))
         leaving = [reference for reference in reversed(self._read_record()) if reference not in wanted]
-        if leaving:
-            wanted.update(moves.wanted)
+        for source in self._sources:
+            if leaving and source.chart:
+                installed = self._list_objects(source)
+                wanted.update(installed or index_objects(self._api, releases.render_without_cluster(source) or ()))
         parts = [releases.read_installed(self._api, reference) for reference in leaving if reference.kind == RELEASE]
         removal = Removal(self._api, wanted, set(leaving).union(*parts) - wanted)
         changes = []
@@ -348,10 +290,12 @@ class Manifests:
             updates.delete(self._api, reference.build_stub())
         elif revision := releases.read_revision(self._api, reference):
             installed = releases.read_installed(self._api, reference).values()
-            found = [(manifest, self._api.get(manifest)) for manifest in installed]
-            doomed = [(manifest, live) for manifest, live in found if not (live and removal.find_reason_to_stay(live))]
-            removal.release_claims(live for _, live in doomed if live)
-            releases.uninstall(self._api, self._kubeconfig, revision, [manifest for manifest, _ in doomed], REMOVAL_S)
+            found = [(manifest, live) for manifest in installed if (live := self._api.get(manifest))]
+            staying = [live for _, live in found if removal.find_reason_to_stay(live)]
+            for manifest, live in found if staying else ():
+                self._set_policy(live, "keep" if live in staying else annotations_of(manifest).get(releases.POLICY))
+            removal.release_claims(live for _, live in found if live not in staying)
+            releases.uninstall(self._kubeconfig, revision, updates.REMOVAL_S, keeps_objects=bool(staying))
 
     # -- the record
 
@@ -372,22 +316,10 @@ class Manifests:
     def _write_record(self, references: Sequence[Reference]) -> None:
         if references:
             text = json.dumps([astuple(reference) for reference in dict.fromkeys(references)], separators=(",", ":"))
-            apply_object(self._api, RECORD.build_stub() | {"data": {"objects": text}})
+            apply(self._api, RECORD.build_stub() | {"data": {"objects": text}}, MANAGER)
         else:
             self._api.request("DELETE", str(self._api.locate(RECORD.build_stub())))
 
 
 def _has_conversion_webhook(live: Object) -> bool:
     return "webhook" in spec_of(live).get("conversion", {})
-
-
-def _list_holders(moves: Moves) -> list[Change]:
-    return [
-        Change("replace" if reference in moves.wanted else "delete", reference, reason)
-        for reference, reason in moves.find_holders().items()
-    ]
-
-
-def _list_replacements(parts: Sequence[Part]) -> list[Change]:
-    changes = [Change(part.update.action, part.reference, part.update.reason) for part in parts if part.update]
-    return [change for change in changes if change.needs_prune]

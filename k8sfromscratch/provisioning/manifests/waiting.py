@@ -13,6 +13,7 @@ from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import is_deleting, spec_of, status_of
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
+from k8sfromscratch.machine_tool.waiting import FOREVER, repeat
 from k8sfromscratch.machine_tool.workloads import PROVING_S, list_unproven
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed
@@ -34,10 +35,9 @@ def wait_until_ready(api: Api, limits_s: Mapping[Reference, int], proven: Collec
 
     Returns the fingerprints of the workloads. Raises ProvisioningError with the causes.
     """
-    began_s = time.monotonic()
     fingerprints: set[str] = set()
     pending = list(limits_s)
-    while pending:
+    for attempt in repeat(FOREVER, POLL_S):
         problems: dict[Reference, str] = {}
         has_failed = False
         list_items = cache(api.list_items)
@@ -54,15 +54,15 @@ def wait_until_ready(api: Api, limits_s: Mapping[Reference, int], proven: Collec
                     fingerprints.add(fingerprint)
             except (ApiFailure, OSError) as error:
                 problems[reference] = f"it cannot be read: {error}"
-        waited_s = time.monotonic() - began_s
+        waited_s = attempt.waited_s
         left_s = (
             limits_s[reference] + (PROVING_S if problem == UNPROVEN else 0) - waited_s
             for reference, problem in problems.items()
         )
         if has_failed or min(left_s, default=1) <= 0:
             raise CommandFailed(_build_message(api, problems, waited_s), code=Code.MANIFEST_TIMEOUT)
-        if pending := list(problems):
-            time.sleep(POLL_S)
+        if not (pending := list(problems)):
+            break
     return fingerprints
 
 

@@ -1,6 +1,6 @@
 """Decides whether an object holds data, so that a deployment must not delete it to change an immutable field.
 
-`manifests.removal` has the rules that need other objects, such as those for the owners of claims.
+No result contains the value of a key. `manifests.removal` has the rules that need other objects, such as those for the owners of claims.
 """
 
 from k8sfromscratch.api.objects import Object
@@ -25,26 +25,32 @@ def is_disposable(manifest: Object) -> bool:
     return manifest["kind"] in DISPOSABLE.get(manifest["apiVersion"].rpartition("/")[0], ())
 
 
-def has_keys(manifest: Object) -> bool:
-    return manifest["apiVersion"] == "v1" and manifest["kind"] in ("ConfigMap", "Secret")
+def _list_owners(live: Object, field: str, key: str) -> set[str]:
+    entries = live["metadata"].get("managedFields", ())
+    return {entry["manager"] for entry in entries if f"f:{key}" in entry.get("fieldsV1", {}).get(f"f:{field}", {})}
 
 
-def _read_keys(manifest: Object) -> Object:
-    return {**(manifest.get("data") or {}), **(manifest.get("binaryData") or {})}
+def _list_absent_keys(manifest: Object, live: Object) -> dict[str, set[str]]:
+    """Returns the keys of a Secret or a ConfigMap that only the live object has, each with its managers."""
+    if (manifest["apiVersion"], manifest["kind"]) not in (("v1", "ConfigMap"), ("v1", "Secret")):
+        return {}
+    return {
+        key: _list_owners(live, field, key) | _list_owners(live, "stringData", key)
+        for field in ("data", "binaryData")
+        for key in sorted(live.get(field) or ())
+        if key not in (manifest.get(field) or ())
+    }
 
 
-def list_unique_keys(live: Object, previous: Object, manifest: Object, installation: Object) -> list[str]:
-    """Returns the keys of a Secret or a ConfigMap whose values must stay, and exist only in the live object.
+def list_unique_keys(manifest: Object, live: Object, manager: str) -> list[str]:
+    """Returns the keys that another client has written, and that a new object would lack."""
+    return [key for key, owners in _list_absent_keys(manifest, live).items() if owners != {manager}]
 
-    `installation` is the manifest that a new cluster would get. It differs from `manifest` if a chart generates a
-    password once, and later copies it from the cluster or omits it. All Secrets have their keys in `data`.
+
+def list_earlier_keys(manifest: Object, live: Object, manager: str) -> list[str]:
+    """Returns the keys that have left the manifest, and that release 0.37.1 has applied as `stringData`.
+
+    The apiserver stores them in `data`, where they have no owner. So no apply removes them.
     """
-    wanted = _read_keys(manifest)
-    fresh = _read_keys(installation)
-
-    def is_unique(key: str, value: str) -> bool:
-        if key in wanted:
-            return wanted[key] == value != fresh.get(key)
-        return key in fresh or key not in _read_keys(previous)
-
-    return sorted(key for key, value in _read_keys(live).items() if is_unique(key, value))
+    absent = _list_absent_keys(manifest, live)
+    return [key for key in absent if absent[key] == {manager} and not _list_owners(live, "data", key)]

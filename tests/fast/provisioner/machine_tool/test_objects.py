@@ -11,7 +11,7 @@ from k8sfromscratch.machine_tool.objects import (
     LAST_APPLIED,
     MASTER_ROLE,
     build_node_patch,
-    method_for,
+    choose_action,
 )
 from k8sfromscratch.provisioning.files import render
 from k8sfromscratch.provisioning.model.sections.nodes import format_taint, parse_taints
@@ -27,27 +27,27 @@ def live(**annotations: str) -> dict[str, Any]:
 OURS, OLDER, A_USERS = live(**{ANNOTATION: DIGEST}), live(**{ANNOTATION: "older"}), live()
 
 
-@pytest.mark.parametrize(("there", "method"), [(None, "POST"), (OURS, None), (OLDER, "PATCH"), (A_USERS, "PATCH")])
-def test_an_object_is_created_or_updated_to_its_manifest(there: dict[str, Any] | None, method: str | None) -> None:
-    assert method_for({"metadata": {"name": "flannel"}}, DIGEST, there) == method
+@pytest.mark.parametrize(("there", "action"), [(None, "create"), (OURS, None), (OLDER, "update"), (A_USERS, "update")])
+def test_an_object_is_created_or_updated_to_its_manifest(there: dict[str, Any] | None, action: str | None) -> None:
+    assert choose_action({"metadata": {"name": "flannel"}}, DIGEST, there) == action
 
 
-@pytest.mark.parametrize(("there", "method"), [(None, None), (OURS, "DELETE"), (OLDER, "DELETE"), (A_USERS, None)])
+@pytest.mark.parametrize(("there", "action"), [(None, None), (OURS, "delete"), (OLDER, "delete"), (A_USERS, None)])
 def test_a_removed_object_is_deleted_and_a_users_object_remains(
-    there: dict[str, Any] | None, method: str | None
+    there: dict[str, Any] | None, action: str | None
 ) -> None:
     manifests = yaml.safe_load_all(render("manifests/monitoring-removed.yaml"))
-    assert {method_for(manifest, DIGEST, there) for manifest in manifests} == {method}
+    assert {choose_action(manifest, DIGEST, there) for manifest in manifests} == {action}
 
 
 def test_a_user_can_replace_the_metrics_api() -> None:
     manifests = list(yaml.safe_load_all(render("manifests/metrics.yaml.j2", has_pod=False)))
     names = ["v1.metrics.k8s.io", "v1beta1.metrics.k8s.io", "system:aggregated-metrics-reader"]
     assert [manifest["metadata"]["name"] for manifest in manifests] == names
-    assert [method_for(manifests[0], DIGEST, there) for there in (None, OURS, OLDER, A_USERS)] == [
-        "POST",
+    assert [choose_action(manifests[0], DIGEST, there) for there in (None, OURS, OLDER, A_USERS)] == [
+        "create",
         None,
-        "PATCH",
+        "update",
         None,
     ]
 
@@ -56,12 +56,12 @@ def test_a_user_can_replace_the_definitions_of_the_gateway_api() -> None:
     """`kubectl apply` adds an annotation and keeps the hash. `kubectl apply --server-side` removes the hash."""
     applied = live(**{ANNOTATION: "older", LAST_APPLIED: "{}"})
     for manifest in build_definitions():
-        assert [method_for(manifest, DIGEST, there) for there in (None, OLDER)] == ["POST", "PATCH"]
-        assert [method_for(manifest, DIGEST, there) for there in (applied, A_USERS)] == [None, None]
+        assert [choose_action(manifest, DIGEST, there) for there in (None, OLDER)] == ["create", "update"]
+        assert [choose_action(manifest, DIGEST, there) for there in (applied, A_USERS)] == [None, None]
 
 
-@pytest.mark.parametrize(("manager", "method"), [("kubectl", "PATCH"), ("kubectl-edit", None)])
-def test_an_edited_corefile_remains(manager: str, method: str | None) -> None:
+@pytest.mark.parametrize(("manager", "action"), [("kubectl", "update"), ("kubectl-edit", None)])
+def test_an_edited_corefile_remains(manager: str, action: str | None) -> None:
     manifests = yaml.safe_load_all(
         render("manifests/dns.yaml.j2", image="", cluster_domain="", dns_address="", corefile="a\nb")
     )
@@ -69,14 +69,14 @@ def test_an_edited_corefile_remains(manager: str, method: str | None) -> None:
     assert manifest["data"]["Corefile"] == "a\nb\n"
     older = live(**{ANNOTATION: "older"})
     older["metadata"]["managedFields"] = [{"manager": manager, "fieldsV1": {"f:data": {"f:Corefile": {}}}}]
-    assert method_for(manifest, DIGEST, older) == method
+    assert choose_action(manifest, DIGEST, older) == action
 
 
 def test_an_addon_that_is_turned_off_is_deleted_unless_a_user_has_replaced_it() -> None:
     removals = list(yaml.safe_load_all(build_removal(render("manifests/metrics.yaml.j2", has_pod=False))))
     assert [manifest["kind"] for manifest in removals] == ["ClusterRole", "APIService", "APIService"]
     replaced = live(**{ANNOTATION: "older", LAST_APPLIED: "{}"})
-    assert [method_for(removals[0], DIGEST, there) for there in (OLDER, None, replaced)] == ["DELETE", None, None]
+    assert [choose_action(removals[0], DIGEST, there) for there in (OLDER, None, replaced)] == ["delete", None, None]
 
 
 def node(labels: dict[str, str], *taints: str) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from k8sfromscratch.api.objects import annotations_of
 from k8sfromscratch.machine_tool.api import Api
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.objects import ANNOTATION
@@ -94,16 +95,18 @@ def test_an_upgrade_of_a_chart_cannot_delete_claims_or_their_owners(shop: Shop) 
     shop.create_claim(parts[1])
     shop.apply(source)
     annotations = [shop.api.get(part)["metadata"].get("annotations", {}) for part in (*parts, settings)]
-    assert [releases.KEEP.items() <= found.items() for found in annotations] == [True, True, False]
+    assert [found.get(releases.POLICY) == "keep" for found in annotations] == [True, True, False]
 
 
 def test_helm_uninstalls_a_release_without_its_claims_and_shared_objects(shop: Shop) -> None:
     owner = shop.build("ConfigMap", "owner")
     shared = shop.build("ConfigMap", "shared")
-    source = shop.install_release(shop.build("PersistentVolumeClaim", "own", spec=CLAIM), owner, shared)
+    own = shop.build("PersistentVolumeClaim", "own", spec=CLAIM)
+    source = shop.install_release(own, owner, shared)
     claim = shop.create_claim(owner)
     shop.apply(source)
     shop.apply(shop.write(shared), prune=True)
-    assert shop.helm.call_args.args[:3] == ("helm", "uninstall", "shop")
-    assert releases.read_revision(shop.api, releases.refer_to_release(source)).list_objects() == [owner]
+    assert [call.args[1] for call in shop.helm.call_args_list[-2:]] == ["upgrade", "uninstall"]
+    policies = [annotations_of(shop.api.get(part)).get(releases.POLICY) for part in (own, owner, shared)]
+    assert policies == ["keep", None, "keep"]
     assert shop.is_free(claim)

@@ -1,4 +1,4 @@
-"""An object of a file becomes what a new one would be. It is replaced only with `prune`, and never with its data."""
+"""An object of a file follows its manifest. It is replaced only with `prune`, and never with its data."""
 
 from pathlib import Path
 from typing import Any
@@ -10,7 +10,7 @@ from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.manifests import synchronize
-from k8sfromscratch.provisioning.manifests.decisions.replacement import is_disposable, list_unique_keys
+from k8sfromscratch.provisioning.manifests.decisions.replacement import is_disposable
 from k8sfromscratch.provisioning.manifests.steps import Manifests
 from tests.support.checks.error_codes import naming
 from tests.support.provisioner.manifests.manifest_removal import CLAIM, DATABASE, Shop, kubeconfig, shop
@@ -18,8 +18,8 @@ from tests.support.provisioner.manifests.manifest_removal import CLAIM, DATABASE
 __all__ = ["kubeconfig", "shop"]
 
 
-def build_web(shop: Shop, *, app: str = "a", image: str = "web:1", account: str = "", **fields: Any) -> Object:
-    pod = {"containers": [{"name": "web", "image": image}], **({"serviceAccountName": account} if account else {})}
+def build_web(shop: Shop, *, app: str = "a", image: str = "web:1", **fields: Any) -> Object:
+    pod = {"containers": [{"name": "web", "image": image}]}
     template = {"metadata": {"labels": {"app": app}}, "spec": pod}
     spec = {"selector": {"matchLabels": {"app": app}}, "template": template, **fields}
     return shop.build("Deployment", "web", "apps/v1", spec=spec)
@@ -46,27 +46,15 @@ def edit(shop: Shop, manifest: Object, patch: Object) -> None:
     shop.api.request("PATCH", f"{shop.api.locate(manifest)}?fieldManager=kubectl-edit", patch)
 
 
-def test_the_defaults_of_the_earlier_manifest_leave_and_fields_of_others_stay(shop: Shop) -> None:
-    first = deploy(shop, build_web(shop, image="web:latest", account="web"))
+def test_a_default_that_contradicts_the_manifest_leaves_and_fields_of_others_stay(shop: Shop) -> None:
+    first = deploy(shop, build_web(shop))
     edit(shop, first, {"spec": {"replicas": 0, "template": {"metadata": {"annotations": {"restartedAt": "now"}}}}})
-    assert plan(shop, build_web(shop, image="web:latest")) == [
-        "update web: spec.template.spec.serviceAccount, spec.template.spec.serviceAccountName"
-    ]
+    assert plan(shop, build_web(shop, image="web:2")) == ["update web: spec.template.spec.containers"]
     live = deploy(shop, build_web(shop, strategy={"type": "Recreate"}))
-    template = live["spec"]["template"]
     assert live["metadata"]["uid"] == first["metadata"]["uid"]
     assert live["spec"]["strategy"] == {"type": "Recreate"}
-    assert "serviceAccountName" not in template["spec"]
-    assert template["spec"]["containers"][0]["imagePullPolicy"] == "IfNotPresent"
-    assert (live["spec"]["replicas"], template["metadata"]["annotations"]) == (0, {"restartedAt": "now"})
+    assert (live["spec"]["replicas"], live["spec"]["template"]["metadata"]["annotations"]) == (0, {"restartedAt": "now"})
     assert deploy(shop, build_web(shop))["spec"]["strategy"]["type"] == "RollingUpdate"
-
-
-def test_a_new_rule_for_egress_takes_effect(shop: Shop) -> None:
-    policy = shop.build("NetworkPolicy", "walls", "networking.k8s.io/v1", spec={"podSelector": {}})
-    deploy(shop, policy)
-    policy["spec"]["egress"] = [{"ports": [{"port": 53}]}]
-    assert deploy(shop, policy)["spec"]["policyTypes"] == ["Ingress", "Egress"]
 
 
 def test_a_field_that_a_user_has_set_against_the_manifest_leaves(shop: Shop) -> None:
@@ -143,43 +131,17 @@ def test_a_custom_resource_is_not_disposable() -> None:
     assert not is_disposable({"apiVersion": "serving.knative.dev/v1", "kind": "Service"})
 
 
-@pytest.mark.parametrize(
-    ("previous", "manifest", "installation", "is_unique"),
-    [
-        pytest.param("old", "old", "old", False, id="it is in the file"),
-        pytest.param("old", "new", "random", False, id="it changes anyway"),
-        pytest.param("old", None, None, False, id="it has left the file"),
-        pytest.param("old", "old", "random", True, id="the chart copies it from the cluster"),
-        pytest.param("old", None, "random", True, id="the chart renders it only for an installation"),
-        pytest.param(None, None, None, True, id="another client has written it"),
-    ],
-)
-def test_a_key_is_unique_if_no_manifest_can_bring_it_back(
-    previous: str | None, manifest: str | None, installation: str | None, is_unique: bool
-) -> None:
-    secrets = [{"data": {"key": value} if value else {}} for value in ("old", previous, manifest, installation)]
-    assert list_unique_keys(*secrets) == ["key"] * is_unique
+def test_a_secret_is_replaced_without_the_keys_that_have_left_the_file(shop: Shop) -> None:
+    deploy(shop, shop.build("Secret", "users", stringData={"a": "1", "b": "1"}))
+    second = shop.build("Secret", "users", stringData={"a": "1"}, type="example.org/other")
+    assert list(deploy(shop, second, prune=True)["data"]) == ["a"]
 
 
-def test_a_service_keeps_no_allocation_that_a_new_one_would_lack(shop: Shop) -> None:
-    deploy(shop, build_service(shop, clusterIP="None"))
-    balanced = build_service(shop, type="LoadBalancer", ipFamilyPolicy="PreferDualStack")
-    assert plan(shop, balanced) == ["replace web: spec.clusterIP cannot change"]
-    deploy(shop, balanced, prune=True)
-    spec = deploy(shop, build_service(shop, type="LoadBalancer", allocateLoadBalancerNodePorts=False))["spec"]
-    assert spec["ipFamilyPolicy"] == "SingleStack" and "nodePort" not in spec["ports"][0]
-
-
-def test_a_node_port_moves_to_another_service_only_from_one_of_the_file(shop: Shop) -> None:
-    old, new = (build_service(shop, name, 30080, type="NodePort") for name in ("old", "new"))
-    deploy(shop, old)
-    assert plan(shop, new)[0] == f"delete old: Service/new in {shop.name} needs the node port 30080"
-    shop.apply(shop.write(new))
-    assert shop.has(old) and not shop.has(new)
-    deploy(shop, new, prune=True)
-
-    others = shop.create(build_service(shop, "others", 30081, type="NodePort"))
-    for fields in ({}, {"clusterIP": "10.96.0.99"}):
-        with pytest.raises(ProvisioningError, match=naming(Code.MANIFEST_REJECTED, "30081")):
-            shop.apply(shop.write(build_service(shop, "new", 30081, type="NodePort", **fields)), prune=True)
-        assert shop.has(others) and shop.has(new)
+def test_a_service_is_replaced_for_another_address_but_not_for_a_taken_node_port(shop: Shop) -> None:
+    deploy(shop, build_service(shop, node_port=30080, type="NodePort"))
+    moved = build_service(shop, node_port=30080, type="NodePort", clusterIP="10.96.0.99")
+    uid = deploy(shop, moved, prune=True)["metadata"]["uid"]
+    shop.create(build_service(shop, "others", 30081, type="NodePort"))
+    with pytest.raises(ProvisioningError, match=naming(Code.MANIFEST_REJECTED, "30081")):
+        shop.apply(shop.write(build_service(shop, node_port=30081, type="NodePort")), prune=True)
+    assert shop.api.get(moved)["metadata"]["uid"] == uid

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.machine_tool.objects import REMOVED, method_for
+from k8sfromscratch.machine_tool.objects import REMOVED, choose_action
 from k8sfromscratch.roles.addons import render_addons
 from tests.support.checks.metric_series import load_series
 from tests.support.deploys.run import build_hosts, cluster_data, describe_machines
@@ -52,4 +52,4 @@ def test_the_objects_are_removed_when_monitoring_is_turned_off(tmp_path: Path) -
     for kind, manifest in removed.items():
         assert manifest["metadata"]["name"] == present[kind]["metadata"]["name"]
         assert REMOVED in manifest["metadata"]["annotations"]
-        assert method_for(manifest, "", {"metadata": {}}) is None, "a user's own object remains"
+        assert choose_action(manifest, "", {"metadata": {}}) is None, "a user's own object remains"

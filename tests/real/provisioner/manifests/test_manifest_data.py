@@ -6,9 +6,10 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.machine_tool.api import Object
+from k8sfromscratch.machine_tool.apply import apply
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from k8sfromscratch.provisioning.manifests.objects import MANAGER, apply_object, run_program
+from k8sfromscratch.provisioning.manifests.objects import MANAGER, run_program
 from k8sfromscratch.provisioning.manifests.steps import Manifests, list_contents
 from k8sfromscratch.provisioning.model.sections.manifests import Source
 from tests.support.checks.error_codes import naming
@@ -82,7 +83,7 @@ def build_secret(*, data: str = "", texts: str = "") -> Object:
 
 
 def add_keys_of_others(site: Site) -> None:
-    apply_object(site.api, build_secret(texts="x"), manager="other")
+    apply(site.api, build_secret(texts="x"), manager="other")
     site.api.request("PATCH", f"{site.api.locate(build_secret())}?fieldManager=operator", {"data": {"y": ENCODED}})
 
 
@@ -91,36 +92,27 @@ def follow(site: Site, source: Source, keys: str) -> list[str]:
     plan = Manifests(Path(site.cluster.kubeconfig), [source]).plan()
     site.deploy(source)
     assert site.api.get(build_secret()).get("data", {}) == dict.fromkeys(keys, ENCODED)
-    return [change.reason for change in plan if change.reason.startswith("removes")]
+    return [change.reason for change in plan if change.reason.startswith("data.")]
 
 
 @pytest.mark.parametrize("is_old", [False, True], ids=["new", "applied by 0.37.1"])
 def test_a_key_that_leaves_the_file_leaves_the_secret(site: Site, is_old: bool) -> None:
     first = build_secret(data="ab", texts="cde")
     if is_old:
-        apply_object(site.api, SPACE)
-        apply_object(site.api, first, manager=MANAGER)
+        apply(site.api, SPACE, MANAGER)
+        apply(site.api, first, manager=MANAGER)
     follow(site, site.write(first, namespace="shop"), "abcde")
     add_keys_of_others(site)
-    assert follow(site, site.write(build_secret(data="c", texts="ad")), "acdxy") == ["removes the keys b, e"]
+    assert follow(site, site.write(build_secret(data="c", texts="ad")), "acdxy") == ["data.b, data.e"]
     assert follow(site, site.write(build_secret(data="ad", texts="c")), "acdxy") == []
-    assert follow(site, site.write(build_secret(texts="c")), "cxy") == ["removes the keys a, d"]
-    assert follow(site, site.write(build_secret()), "xy") == ["removes the key c"]
+    assert follow(site, site.write(build_secret(texts="c")), "cxy") == ["data.a, data.d"]
+    assert follow(site, site.write(build_secret()), "xy") == ["data.c"]
 
 
 def test_the_only_key_leaves_a_secret_of_an_earlier_release(site: Site) -> None:
-    apply_object(site.api, SPACE)
-    apply_object(site.api, build_secret(texts="a"), manager=MANAGER)
-    assert follow(site, site.write(build_secret()), "") == ["removes the key a"]
-
-
-@pytest.mark.usefixtures("helm")
-def test_a_key_that_leaves_a_chart_leaves_the_secret(site: Site) -> None:
-    follow(site, site.write_chart(build_secret(data="a", texts="bcd")), "abcd")
-    add_keys_of_others(site)
-    assert follow(site, site.write_chart(build_secret(data="a", texts="bc")), "abcxy") == ["removes the key d"]
-    assert follow(site, site.write_chart(build_secret(data="b", texts="a")), "abxy") == ["removes the key c"]
-    assert follow(site, site.write_chart(build_secret(data="b")), "bxy") == ["removes the key a"]
+    apply(site.api, SPACE, MANAGER)
+    apply(site.api, build_secret(texts="a"), manager=MANAGER)
+    assert follow(site, site.write(build_secret()), "") == ["data.a"]
 
 
 @pytest.mark.usefixtures("helm")

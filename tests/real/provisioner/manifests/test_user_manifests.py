@@ -14,7 +14,6 @@ from k8sfromscratch.machine_tool.objects import converge
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.files import render
-from k8sfromscratch.provisioning.manifests import releases
 from k8sfromscratch.provisioning.manifests.objects import refer_to
 from k8sfromscratch.provisioning.manifests.removal import Removal
 from k8sfromscratch.provisioning.manifests.steps import RECORD, Manifests, list_contents
@@ -83,10 +82,6 @@ def test_a_release_is_upgraded_only_after_a_change_and_leaves_its_volumes(site: 
     assert site.deploy(chart) == ["update HelmRelease/shop in shop"]
     assert site.cluster.get("configmap/settings", namespace="shop")["data"] == {"color": "red"}
 
-    killed = releases.read_revision(site.api, releases.refer_to_release(chart))
-    assert killed is not None and killed.content["version"] == 2
-    killed.content["info"]["status"] = "pending-upgrade"
-    killed.save(site.api)
     assert site.deploy(site.write_chart(settings, new, values={"color": "blue"})) == ["update HelmRelease/shop in shop"]
     assert site.deploy() == ["delete HelmRelease/shop in shop"] and site.has(settings)
     site.deploy(prune=True)
