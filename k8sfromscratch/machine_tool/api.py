@@ -13,7 +13,7 @@ import urllib.parse
 import weakref
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import yaml
 
@@ -32,6 +32,13 @@ STDERR = 2
 STATUS = 3
 """The first byte of each message is the number of its channel."""
 Object = dict[str, Any]
+
+
+class Reader(Protocol):
+    """All that a diagnosis needs of a client: `Api` on a master, or the user's own client for `kfs status`."""
+
+    def list_items(self, path: str) -> list[Object]:
+        """Returns the objects at a path, which can have a query."""
 
 
 class Api:

@@ -4,16 +4,15 @@
 problem, so that the result stays small in a large cluster.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of, status_of
+from k8sfromscratch.machine_tool.api import Reader
 from k8sfromscratch.machine_tool.pod_test import list_ready_endpoints
 from k8sfromscratch.machine_tool.pod_test_objects import NAME
 
-ListItems = Callable[[str], list[Object]]
-"""Returns the objects at a path, which can have a query."""
 PODS_MAX = 100
 EVENTS_MAX = 5000
 """A diagnosis names only a few pods. The limits keep it fast in a cluster with thousands of pending ones."""
@@ -21,44 +20,44 @@ WEBHOOK_KINDS = ("mutatingwebhookconfiguration", "validatingwebhookconfiguration
 SYSTEM = "namespaces/kube-system"
 
 
-def read(list_items: ListItems, addon_pods: Sequence[Object]) -> dict[str, Any]:
+def read(reader: Reader, addon_pods: Sequence[Object]) -> dict[str, Any]:
     """Returns the fields of `provisioning.model.decisions.observations.ApplicationObjects`."""
 
     def list_of_users(path: str) -> list[Object]:
         """Leaves out the objects of another check that runs at the same time."""
-        return [found for found in list_items(path) if not key_of(found).startswith(f"{NAME}-")]
+        return [found for found in reader.list_items(path) if not key_of(found).startswith(f"{NAME}-")]
 
     pending = list_of_users(f"/api/v1/pods?fieldSelector=status.phase%3DPending&limit={PODS_MAX}")
     deployments = list_of_users("/apis/apps/v1/deployments")
-    claims = list_items("/api/v1/persistentvolumeclaims")
-    volumes = list_items("/api/v1/persistentvolumes")
+    claims = reader.list_items("/api/v1/persistentvolumeclaims")
+    volumes = reader.list_items("/api/v1/persistentvolumes")
     dns_settings = [
         {"metadata": found["metadata"]}
         for name in ("coredns", "coredns-custom")
-        for found in list_items(f"/api/v1/{SYSTEM}/configmaps?fieldSelector=metadata.name%3D{name}")
+        for found in reader.list_items(f"/api/v1/{SYSTEM}/configmaps?fieldSelector=metadata.name%3D{name}")
     ]
     uids = {found["metadata"].get("uid") for found in (*pending, *addon_pods, *dns_settings)}
-    warnings = list_items(f"/api/v1/events?fieldSelector=type%3DWarning&limit={EVENTS_MAX}")
+    warnings = reader.list_items(f"/api/v1/events?fieldSelector=type%3DWarning&limit={EVENTS_MAX}")
     return {
-        "dead_webhooks": list(_list_dead_webhooks(list_items)),
+        "dead_webhooks": list(_list_dead_webhooks(reader)),
         "pending_pods": pending,
         "refused_deployments": [found for found in deployments if is_condition_true(found, "ReplicaFailure")],
-        "ending_namespaces": list(filter(is_deleting, list_items("/api/v1/namespaces"))),
-        "storage_classes": list_items("/apis/storage.k8s.io/v1/storageclasses"),
+        "ending_namespaces": list(filter(is_deleting, reader.list_items("/api/v1/namespaces"))),
+        "storage_classes": reader.list_items("/apis/storage.k8s.io/v1/storageclasses"),
         "lost_claims": [claim for claim in claims if status_of(claim).get("phase") == "Lost"],
         "available_volumes": [volume for volume in volumes if not spec_of(volume).get("claimRef")],
-        "system_policies": list_items(f"/apis/networking.k8s.io/v1/{SYSTEM}/networkpolicies"),
+        "system_policies": reader.list_items(f"/apis/networking.k8s.io/v1/{SYSTEM}/networkpolicies"),
         "dns_settings": dns_settings,
         "warnings": [event for event in warnings if event.get("involvedObject", {}).get("uid") in uids],
     }
 
 
-def _list_dead_webhooks(list_items: ListItems) -> Iterator[Object]:
+def _list_dead_webhooks(reader: Reader) -> Iterator[Object]:
     for kind in WEBHOOK_KINDS:
-        for configuration in list_items(f"/apis/admissionregistration.k8s.io/v1/{kind}s"):
+        for configuration in reader.list_items(f"/apis/admissionregistration.k8s.io/v1/{kind}s"):
             for webhook in configuration.get("webhooks") or ():
                 service = webhook["clientConfig"].get("service")
-                if service and webhook.get("rules") and (problem := _explain_service(list_items, service)):
+                if service and webhook.get("rules") and (problem := _explain_service(reader, service)):
                     yield {
                         "configuration": f"{kind}/{key_of(configuration)}",
                         "name": webhook["name"],
@@ -67,13 +66,13 @@ def _list_dead_webhooks(list_items: ListItems) -> Iterator[Object]:
                     }
 
 
-def _explain_service(list_items: ListItems, reference: Object) -> str:
+def _explain_service(reader: Reader, reference: Object) -> str:
     namespace = f"namespaces/{reference['namespace']}"
-    services = list_items(f"/api/v1/{namespace}/services?fieldSelector=metadata.name%3D{reference['name']}")
+    services = reader.list_items(f"/api/v1/{namespace}/services?fieldSelector=metadata.name%3D{reference['name']}")
     if not services:
         return "does not exist"
     if spec_of(services[0]).get("type") == "ExternalName":
         return ""
     selector = f"labelSelector=kubernetes.io/service-name%3D{reference['name']}"
-    slices = list_items(f"/apis/discovery.k8s.io/v1/{namespace}/endpointslices?{selector}")
+    slices = reader.list_items(f"/apis/discovery.k8s.io/v1/{namespace}/endpointslices?{selector}")
     return "" if any(map(list_ready_endpoints, slices)) else "has no ready endpoints"

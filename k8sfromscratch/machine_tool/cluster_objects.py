@@ -1,4 +1,7 @@
-"""Reads the API's objects for a diagnosis, and compares the add-ons with their manifests. Runs on a master."""
+"""Reads the API's objects for a diagnosis, and compares the add-ons with their manifests.
+
+`read` runs on a master. `kfs status` calls the functions that need only a `Reader`.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -8,7 +11,7 @@ from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import annotations_of, key_of, spec_of, status_of
 from k8sfromscratch.core import heavy_writer
 from k8sfromscratch.machine_tool import application_objects, hand_changes, nodes, objects, volumes
-from k8sfromscratch.machine_tool.api import TIMEOUT_FACTOR, Object, connect
+from k8sfromscratch.machine_tool.api import TIMEOUT_FACTOR, Object, Reader, connect
 from k8sfromscratch.machine_tool.errors import ToolError
 
 REPLACEABLE_KINDS = ("Deployment", "DaemonSet", "Service", "ConfigMap", "Role", "RoleBinding")
@@ -19,11 +22,10 @@ LOG_S = 3 * TIMEOUT_FACTOR
 
 
 def read(namespaces: Sequence[str]) -> dict[str, Any]:
-    """Returns the result of `nodes.list_workloads`, and:
+    """Returns the result of `list_addons`, and:
 
     missing, edited    objects of the add-ons, as arguments of kubectl
-    drained, moving    the nodes and volumes that an interrupted command has left
-    unavailable        the name of an APIService → the reason
+    moving             the volumes that an interrupted command has left
     heavy_writers      the Events that name the users that fill etcd
     replaceable        those of `edited` that a user may change
     leases             those of kube-system
@@ -31,7 +33,7 @@ def read(namespaces: Sequence[str]) -> dict[str, Any]:
     applications       the result of `application_objects.read`
     """
     api = connect()
-    found = nodes.list_workloads(namespaces)
+    found = list_addons(api, namespaces)
     wanted = [
         manifest
         for manifest in objects.read_installed()
@@ -42,17 +44,13 @@ def read(namespaces: Sequence[str]) -> dict[str, Any]:
         **found,
         "missing": [_describe(manifest) for manifest, live in pairs if live is None],
         "edited": [_describe(manifest) for manifest, live in pairs if live and is_edited(manifest, live)],
-        "drained": list_drained(found["nodes"]),
         "moving": list(volumes.read_moves(api)),
         "has_disrupted_workloads": nodes.has_disrupted_workloads(api),
-        "unavailable": list_unavailable(api.list_items("/apis/apiregistration.k8s.io/v1/apiservices")),
-        "heavy_writers": api.list_items(
-            f"/api/v1/namespaces/{heavy_writer.NAMESPACE}/events?fieldSelector={heavy_writer.SELECTOR}"
-        ),
+        "heavy_writers": list_heavy_writers(api),
         "replaceable": [_describe(manifest) for manifest in wanted if objects.REPLACEABLE in annotations_of(manifest)],
-        "leases": api.list_items("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"),
+        "leases": list_leases(api),
         "last_lines": _read_last_lines(found["pods"]),
-        "applications": application_objects.read(api.list_items, found["pods"]),
+        "applications": application_objects.read(api, found["pods"]),
     }
 
 
@@ -71,18 +69,29 @@ def _read_last_lines(pods: Sequence[Object]) -> dict[str, str]:
     return lines
 
 
-def list_drained(node_objects: Sequence[Object]) -> list[str]:
-    cordoned = [node for node in node_objects if spec_of(node).get("unschedulable")]
-    return [key_of(node) for node in cordoned if nodes.CORDONED in annotations_of(node)]
+def list_addons(reader: Reader, namespaces: Sequence[str]) -> dict[str, Any]:
+    """Returns the result of `nodes.list_workloads`, and:
 
-
-def list_unavailable(api_services: Sequence[Object]) -> dict[str, str]:
-    conditions = {key_of(service): condition_of(service, "Available") or {} for service in api_services}
-    return {
-        name: condition.get("message", "")
-        for name, condition in conditions.items()
-        if condition.get("status") == "False"
+    drained        the nodes that an interrupted command has left
+    unavailable    the name of an APIService → the reason
+    """
+    found = nodes.list_workloads(namespaces, reader)
+    cordoned = [node for node in found["nodes"] if spec_of(node).get("unschedulable")]
+    unavailable = {
+        key_of(service): condition.get("message", "")
+        for service in reader.list_items("/apis/apiregistration.k8s.io/v1/apiservices")
+        if (condition := condition_of(service, "Available")) and condition.get("status") == "False"
     }
+    drained = [key_of(node) for node in cordoned if nodes.CORDONED in annotations_of(node)]
+    return {**found, "drained": drained, "unavailable": unavailable}
+
+
+def list_heavy_writers(reader: Reader) -> list[Object]:
+    return reader.list_items(f"/api/v1/namespaces/{heavy_writer.NAMESPACE}/events?fieldSelector={heavy_writer.SELECTOR}")
+
+
+def list_leases(reader: Reader) -> list[Object]:
+    return reader.list_items("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases")
 
 
 def _describe(manifest: Object) -> str:

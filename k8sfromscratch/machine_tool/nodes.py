@@ -14,7 +14,7 @@ from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import controller_of, key_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.core import backup_status
-from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
+from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, Reader, connect
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 from k8sfromscratch.machine_tool.volumes import read_moves
 from k8sfromscratch.machine_tool.waiting import repeat
@@ -111,9 +111,9 @@ def select_nodes(term: Object, nodes: Sequence[Object]) -> list[str]:
     return sorted(set.intersection(*selected)) if selected else []
 
 
-def list_workloads(namespaces: Sequence[str]) -> dict[str, list[Object]]:
+def list_workloads(namespaces: Sequence[str], reader: Reader | None = None) -> dict[str, list[Object]]:
     """Returns the nodes, and the namespaces' Deployments, DaemonSets, pods and claims, by their plurals."""
-    api = connect()
+    api = reader or connect()
     found = {"nodes": api.list_items("/api/v1/nodes")}
     for root, plurals in (("apis/apps", ("deployments", "daemonsets")), ("api", ("pods", "persistentvolumeclaims"))):
         for plural in plurals:

@@ -9,14 +9,15 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.api.registry import EVENTS
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.http.messages import Response
 from k8sfromscratch.components.apiserver.store import heavy_writers
 from k8sfromscratch.components.etcd.in_process.local import LocalStorage
+from k8sfromscratch.core import heavy_writer
 from k8sfromscratch.core.identity.access import UserInfo
 from k8sfromscratch.core.protocols.etcd.types import DeleteOp, PutOp, RangeOp
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
-from k8sfromscratch.provisioning.commands.check.api_reader import read_api
 from tests.support.cluster.apiserver.fixtures import Api, serving
 from tests.support.cluster.apiserver.space import (
     CORE,
@@ -266,8 +267,8 @@ def test_the_check_names_the_user_and_the_object_that_write_most() -> None:
             await api.json("POST", MAPS, build_map("other", "x"), user=TENANT)
             await api.json("POST", MAPS, build_map("of-the-neighbor"), user=NEIGHBOR, status=201)
             await asyncio.sleep(heavy_writers.PERIOD_S)
-            view = await read_api(api.client, "http://apiserver")
-            (finding,) = judge_writers(view.heavy_writers, env.clock.now().timestamp())
+            events = await api.client.list(EVENTS, heavy_writer.NAMESPACE, field_selector=heavy_writer.SELECTOR)
+            (finding,) = judge_writers(events["items"], env.clock.now().timestamp())
             assert "user tenant " in finding.cause and "configmaps default/large" in finding.cause
 
     run_virtual(main)
