@@ -12,6 +12,7 @@ from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import annotations_of, controller_of, is_deleting, key_of, spec_of, status_of
+from k8sfromscratch.api.pods.problems import explain_pod, shorten
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.machine_tool.api import Api, Object, connect
@@ -29,7 +30,6 @@ CONTROLLERS = {
 RECORD_KEY = "workloads"
 LASTING_REASONS = ("Unschedulable", "ErrImageNeverPull")
 """Waiting does not help a pod in these states."""
-MESSAGE_CHARS_MAX = 400
 PROVING_S = 10
 """A container without a readiness probe is ready at once. Most that cannot work end within this time."""
 
@@ -130,7 +130,7 @@ def _describe_controller(controller: Object, kind: str) -> dict[str, Any]:
         "pods": [],
         "wanted": wanted,
         "is_addon": ANNOTATION in annotations_of(controller),
-        "problem": failure.get("message", "")[:MESSAGE_CHARS_MAX],
+        "problem": shorten(failure.get("message", "")),
     }
 
 
@@ -139,19 +139,20 @@ def _describe_pod(pod: Object, ready_nodes: Iterable[str], now_s: float) -> dict
     namespace = pod["metadata"]["namespace"]
     claims = [volume.get("persistentVolumeClaim") for volume in spec_of(pod).get("volumes", ())]
     if node and node not in ready_nodes:
-        reason = f"its node {node} is not ready"
-        message = ""
+        problem = f"its node {node} is not ready"
+    elif is_deleting(pod):
+        problem = "it has not ended"
     else:
-        reason, message = _explain(pod)
+        problem = "" if is_ready(pod) else explain_pod(pod)
     containers = status_of(pod).get("containerStatuses", ())
     unproven = list_unproven(pod, now_s)
-    if not reason and any(map(_has_ended_early, unproven)):
-        reason = "it ends again and again"
+    if not problem and any(map(_has_ended_early, unproven)):
+        problem = "it ends again and again"
     return {
         "name": key_of(pod),
         "node": node,
-        "problem": ": ".join(filter(None, (reason, message[:MESSAGE_CHARS_MAX]))),
-        "is_stuck": reason in LASTING_REASONS,
+        "problem": problem,
+        "is_stuck": problem.startswith(LASTING_REASONS),
         "is_unproven": bool(unproven),
         "containers": " ".join(container.get("containerID", "") for container in containers).strip(),
         "claims": [f"{namespace}/{claim['claimName']}" for claim in claims if claim],
@@ -179,20 +180,3 @@ def _has_ended_early(container: Object) -> bool:
     if not (last.get("startedAt") and last.get("finishedAt")):
         return False
     return (parse_time(last["finishedAt"]) - parse_time(last["startedAt"])).total_seconds() < PROVING_S
-
-
-def _explain(pod: Object) -> tuple[str, str]:
-    """Returns the reason why the pod is not ready, and its details. Both are empty for a ready pod."""
-    if is_ready(pod):
-        return "", ""
-    if is_deleting(pod):
-        return "it has not ended", ""
-    if not spec_of(pod).get("nodeName"):
-        scheduled = condition_of(pod, "PodScheduled") or {}
-        return scheduled.get("reason") or "it has no node", scheduled.get("message", "")
-    status = status_of(pod)
-    containers = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
-    for container in containers:
-        if waiting := container.get("state", {}).get("waiting"):
-            return waiting.get("reason") or "it waits", waiting.get("message", "")
-    return "it runs, but is not ready" if containers else "it has not started", ""

@@ -163,6 +163,18 @@ class Code(Enum):
         return f"{first_line} [{self.name}]{newline}{rest}"
 
 
+_AFTER_DIAGNOSIS = "follow the advice after each cause, then run the command again. `kfs cluster check` repeats the diagnosis"
+REMEDIES = {
+    Code.CLUSTER_UNHEALTHY: _AFTER_DIAGNOSIS,
+    Code.ADDONS_UNAVAILABLE: _AFTER_DIAGNOSIS,
+    Code.EARLIER_FAILURES: _AFTER_DIAGNOSIS,
+    Code.SERVICE_UNHEALTHY: "correct the problem that the causes or the log above name, then run the command again",
+    Code.WORKLOADS_MISSING: "follow the advice above",
+    Code.UNREACHABLE: "check the machine's console and its SSH server, then run the command again",
+}
+"""What to do after a failed run. The messages of the other codes contain all their advice."""
+
+
 def find_codes(text: str) -> list[Code]:
     """Returns the codes in a message or in a command's output, in the order of their first appearance."""
     names = dict.fromkeys(re.findall(r"\[([A-Z_]+)\]", text))

@@ -32,7 +32,9 @@ def select_events(subject: Object, events: Iterable[Object]) -> list[Object]:
 
 
 def get_event_time(event: Object) -> str:
-    return str(event.get("lastTimestamp") or event.get("eventTime") or "")
+    """Returns the time of an event's last occurrence. The format sorts by time."""
+    observed = (event.get("series") or {}).get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")
+    return str(observed or event.get("metadata", {}).get("creationTimestamp", ""))
 
 
 def describe_reason(source: Object) -> str:
@@ -54,9 +56,12 @@ def find_cause(pod: Object, warnings: Iterable[Object]) -> str:
     return describe_reason(causes[-1]) if causes else ""
 
 
-def explain_pod(pod: Object, warnings: Iterable[Object]) -> str:
-    """Returns the result of `find_cause`, or else the state in which the pod waits."""
-    if cause := find_cause(pod, warnings):
+def explain_pod(pod: Object, warnings: Iterable[Object] | None = None) -> str:
+    """Returns the result of `find_cause`, or else the state in which the pod waits. All messages of the provisioner use it.
+
+    `warnings` is None if the caller has not read the Events.
+    """
+    if cause := find_cause(pod, warnings or ()):
         return cause
     if not spec_of(pod).get("nodeName"):
         return NO_SCHEDULER
@@ -64,14 +69,16 @@ def explain_pod(pod: Object, warnings: Iterable[Object]) -> str:
         return "its kubelet has not reported"
     for container in _list_unready_containers(pod):
         if waiting := container.get("state", {}).get("waiting"):
-            return f"it stays in {describe_reason(waiting)}, and no component reports an error"
+            silence = "" if warnings is None else ", and no component reports an error"
+            return f"it stays in {describe_reason(waiting)}{silence}"
     return "it is not ready"
 
 
 def _list_unready_containers(pod: Object) -> Sequence[Object]:
+    """Returns all containers if each is ready, because one that ends again and again is ready in between."""
     status = status_of(pod)
     containers = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
-    return [container for container in containers if not container.get("ready")]
+    return [container for container in containers if not container.get("ready")] or containers
 
 
 def _explain_container(container: Object) -> str:
@@ -81,7 +88,7 @@ def _explain_container(container: Object) -> str:
         return describe_reason(waiting)
     ended = state.get("terminated") or container.get("lastState", {}).get("terminated")
     if ended and (ended.get("exitCode") or waiting.get("reason") == "CrashLoopBackOff"):
-        return f"the container {container['name']} ends with the code {ended.get('exitCode')}, {describe_reason(ended)}"
+        return f"the container {container['name']} ends with exit code {ended.get('exitCode')}, {describe_reason(ended)}"
     return ""
 
 

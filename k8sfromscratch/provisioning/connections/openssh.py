@@ -63,7 +63,11 @@ rm -rf "$0"
 
 
 class SshError(ProvisioningError):
-    """ssh has failed. The message contains its own words."""
+    """ssh has failed. Without a `remedy`, the message contains ssh's own words."""
+
+    def __init__(self, message: str, remedy: str = "") -> None:
+        super().__init__(message)
+        self.remedy = remedy
 
 
 @dataclass(frozen=True)
@@ -85,7 +89,7 @@ def select_options(
     options = {"user": user, "port": port, "stricthostkeychecking": host_key_checking}
     if key:
         if not os.path.isfile(os.path.expanduser(key)):
-            raise SshError(f"No such private key file: {key}")
+            raise SshError(f"No such private key file: {key}", "check the path of the key")
         # The agent still signs with this key if it holds it.
         options |= {"identityfile": quote_path(key), "identitiesonly": "yes"}
     if known_hosts:
@@ -105,12 +109,12 @@ def build_command(
     configuration. `configuration` is a file that replaces it. Raises SshError if ssh rejects one of them.
     """
     if shutil.which("ssh") is None:
-        raise SshError("the program ssh is not installed")
+        raise SshError("the program ssh is not installed", "install OpenSSH's client")
     files = (
         [configuration] if configuration else [f"{pwd.getpwuid(os.getuid()).pw_dir}/.ssh/config", SYSTEM_CONFIGURATION]
     )
     if configuration and not os.path.isfile(configuration):
-        raise SshError(f"the configuration file {configuration} does not exist")
+        raise SshError(f"the configuration file {configuration} does not exist", "correct it")
     ours = DEFAULTS | {"connecttimeout": str(round(int(DEFAULTS["connecttimeout"]) * max(timeout_factor, 1)))}
     # ssh uses the first value of each option. So this file shows our default only if the user's files have no value.
     with tempfile.NamedTemporaryFile("w") as combined:

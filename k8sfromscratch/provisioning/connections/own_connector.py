@@ -33,9 +33,7 @@ from k8sfromscratch.provisioning.connections.openssh import (
 )
 
 REMEDIES = (
-    ("ssh is not installed", "install OpenSSH's client"),
     ("configuration", "correct it"),
-    ("No such private key", "check the path of the key"),
     ("host key is known", "check its fingerprint, and add it to known_hosts"),
     (
         "has changed",
@@ -49,10 +47,10 @@ REMEDIES = (
     ("Too many authentication failures", "the agent has too many keys: set `key`, or IdentitiesOnly in ~/.ssh/config"),
     ("resolve hostname", "check its name, or use its address"),
     ("timed out", "check that it is running, its address, and that no firewall blocks SSH"),
-    ("runs no commands", "check the user's shell and its start files, ForceCommand, and whether the password expired"),
     ("", "check that it is running, and that its SSH server listens on this address and port"),
 )
-"""Part of an error message → what to check. The first match counts."""
+"""Part of ssh's own message → what to check. The first match counts."""
+LOGIN_REMEDY = "check the user's shell and its start files, ForceCommand, and whether the password expired"
 UNSUPPORTED = ("ssh_password", "ssh_key_password", "ssh_paramiko_connect_kwargs")
 """Data of pyinfra's connector `@ssh`."""
 LOGIN_S = 300
@@ -66,9 +64,9 @@ PRELUDE = (
 _PROMPT = Semaphore()
 
 
-def explain_ssh_error(error: str) -> str:
+def explain_ssh_error(error: SshError) -> str:
     """Returns SSH's error message and what to check."""
-    return f"{error}: {next(remedy for part, remedy in REMEDIES if part in error)}"
+    return f"{error}: {error.remedy or next(remedy for part, remedy in REMEDIES if part in str(error))}"
 
 
 @dataclass(frozen=True)
@@ -129,7 +127,7 @@ class OwnConnector(BaseConnector):
             self._is_root = self._log_in() == "0"
         except SshError as error:
             self.disconnect()
-            self.problem = f"{destination}: {explain_ssh_error(str(error))}"
+            self.problem = f"{destination}: {explain_ssh_error(error)}"
             raise ConnectError(self.problem) from error
 
     def relay(self, port: int, client: Any) -> None:
@@ -143,7 +141,7 @@ class OwnConnector(BaseConnector):
     def _list_options(self) -> dict[str, str]:
         data = self.host.data
         if unsupported := [name for name in UNSUPPORTED if data.get(name)]:
-            raise SshError(f"@own cannot follow {', '.join(unsupported)} in the inventory's configuration")
+            raise SshError(f"@own cannot follow {', '.join(unsupported)} in the inventory's configuration", "correct it")
         names = ("ssh_user", "ssh_port", "ssh_key", "ssh_known_hosts_file", "ssh_strict_host_key_checking")
         return select_options(*map(data.get, names))
 
@@ -152,10 +150,10 @@ class OwnConnector(BaseConnector):
         try:
             done = _remove_noise(self._connection.run(f"{PRELUDE}; id -u", timeout_s=LOGIN_S))
         except OSError as error:
-            raise SshError(f"the login runs no commands ({error!r})") from error
+            raise SshError(f"the login runs no commands ({error!r})", LOGIN_REMEDY) from error
         output = (done.stdout + done.stderr).decode(errors="replace").strip()
         if done.code != 0 or not done.stdout.strip().isdigit():
-            raise SshError(f"the login runs no commands ({output[-200:] or 'no output'})")
+            raise SshError(f"the login runs no commands ({output[-200:] or 'no output'})", LOGIN_REMEDY)
         return done.stdout.decode().strip()
 
     def _find_sudo(self, password: str | None) -> Sudo | Completed:

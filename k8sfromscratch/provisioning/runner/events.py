@@ -13,6 +13,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import IO, Literal
 
+from k8sfromscratch.provisioning.codes import REMEDIES, find_codes
 from k8sfromscratch.provisioning.long_steps import LongStep
 
 EventKind = Literal["begin", "start", "step", "wait", "done", "failed", "notice", "removal", "activity", "long step"]
@@ -136,11 +137,7 @@ def _round_span(span: Span) -> dict[str, object]:
 
 
 CONNECT_REMEDY = "correct the problem, or check the machine's console; then run the command again"
-REMEDIES = (
-    (
-        "\nCause: ",
-        "follow the advice after each cause, then run the command again. `kfs cluster check` repeats the diagnosis",
-    ),
+SYSTEM_REMEDIES = (
     ("No space left on device", "free some space on its disk (`df -h` shows where), then run the command again"),
     ("Disk quota exceeded", "free some space on its disk, then run the command again"),
     (
@@ -154,14 +151,15 @@ REMEDIES = (
     ),
     ("Address already in use", "another program listens on this address: stop it, then run the command again"),
     ("Cannot allocate memory", "give the machine more memory, or stop other programs on it"),
-    ("stops before any change", "correct the problem, then run the command again"),
-    ("[WORKLOADS_MISSING]", "follow the advice above"),
-    ("is not healthy", "its log above contains the reason; correct it, then run the command again"),
 )
+"""For the messages of the kernel and of apt. The remedy for one of our own messages belongs to its code."""
 
 
 def find_remedy(
     cause: Iterable[str], otherwise: str = "correct the problem, then run the command again to continue"
 ) -> str:
     text = "\n".join(cause)
-    return next((remedy for sign, remedy in REMEDIES if sign in text), otherwise)
+    codes = find_codes(text)
+    remedies = [remedy for sign, remedy in SYSTEM_REMEDIES if sign in text]
+    remedies += [REMEDIES[code] for code in codes if code in REMEDIES]
+    return next(iter(remedies), "correct the problem, then run the command again" if codes else otherwise)

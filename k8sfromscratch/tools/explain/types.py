@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.api.pods.problems import get_event_time
 from k8sfromscratch.api.registry import EVENTS
 from k8sfromscratch.api.resource import Resource
 from k8sfromscratch.core import objects
@@ -65,7 +66,7 @@ class Snapshot:
 
     def events(self, obj: Object, *reasons: str) -> Iterator[Object]:
         """Yields the object's events with one of the reasons, or all of them. The latest comes first."""
-        for event in sorted(self.list(EVENTS, objects.namespace(obj) or None), key=event_time, reverse=True):
+        for event in sorted(self.list(EVENTS, objects.namespace(obj) or None), key=get_event_time, reverse=True):
             if (event.get("involvedObject") or {}).get("uid") == objects.uid(obj) and (
                 not reasons or event.get("reason") in reasons
             ):
@@ -74,17 +75,6 @@ class Snapshot:
     def last_message(self, obj: Object, *reasons: str) -> str:
         """Returns the message of the object's latest event with one of the reasons, or an empty string."""
         return next((str(event.get("message") or "").strip() for event in self.events(obj, *reasons)), "")
-
-
-def event_time(event: Object) -> str:
-    """Returns the time of an event's last occurrence. The format sorts by time."""
-    series = event.get("series") or {}
-    return str(
-        series.get("lastObservedTime")
-        or event.get("lastTimestamp")
-        or event.get("eventTime")
-        or objects.created_at(event)
-    )
 
 
 def describe_count(count: int, noun: str) -> str:

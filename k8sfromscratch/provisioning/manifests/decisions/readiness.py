@@ -4,13 +4,11 @@ The rules for rollouts are those of `kubectl rollout status`. An object that res
 Deployment, a suspended Job, a pod with scheduling gates, and a claim that waits for its first consumer.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import annotations_of, spec_of, status_of
-
-Object = Mapping[str, Any]
+from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
+from k8sfromscratch.api.pods.problems import describe_reason, explain_pod, select_events
 
 CLAIM = "PersistentVolumeClaim"
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
@@ -107,30 +105,13 @@ def has_failed(live: Object) -> bool:
     return status_of(live).get("phase") in ("Failed", "Lost")
 
 
-def list_causes(live: Object, events: Iterable[Object]) -> Iterator[str]:
-    """Yields the reasons in the status of a workload, a pod or a claim, and that of its last warning."""
-    status = status_of(live)
-    for condition in status.get("conditions") or ():
-        if (condition["type"], condition["status"]) in _BAD_CONDITIONS:
-            yield _describe(condition)
-    for container in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
-        state = container.get("state", {})
-        if "waiting" in state:
-            yield f"container {container['name']}: {_describe(state['waiting'])}"
-        ended = state.get("terminated") or container.get("lastState", {}).get("terminated")
-        if ended and ended["exitCode"] != 0:
-            yield f"container {container['name']} has ended with exit code {ended['exitCode']} ({ended.get('reason')})"
-    own = [event for event in events if event["involvedObject"].get("uid") == live["metadata"]["uid"]]
-    if own:
-        yield _describe(max(own, key=_rank_event))
-
-
-_BAD_CONDITIONS = {("ReplicaFailure", "True"), ("Failed", "True"), ("PodScheduled", "False")}
-
-
-def _rank_event(event: Object) -> tuple[bool, str]:
-    return event.get("type") == "Warning", event.get("lastTimestamp") or event.get("eventTime") or ""
-
-
-def _describe(report: Object) -> str:
-    return ": ".join(filter(None, (report.get("reason"), report.get("message"))))
+def list_causes(live: Object, events: Sequence[Object]) -> Iterator[str]:
+    """Yields why a pod does not run. For a workload or a claim, yields its failed conditions and its last warning."""
+    warnings = [event for event in events if event.get("type") == "Warning"]
+    if "containers" in spec_of(live):  # the items of a list have no kind
+        yield explain_pod(live, warnings)
+        return
+    for condition in status_of(live).get("conditions") or ():
+        if condition["type"] in ("ReplicaFailure", "Failed") and condition["status"] == "True":
+            yield describe_reason(condition)
+    yield from map(describe_reason, (select_events(live, warnings) or select_events(live, events))[-1:])

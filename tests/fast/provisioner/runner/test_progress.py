@@ -23,7 +23,8 @@ from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.plan import Change, Plan
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.providers.vagrant import hooks as vagrant_hooks
-from k8sfromscratch.provisioning.runner.events import Event, EventWriter, Timings, find_remedy
+from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.runner.events import CONNECT_REMEDY, Event, EventWriter, Timings, find_remedy
 from k8sfromscratch.provisioning.runner.progress import Progress
 from k8sfromscratch.provisioning.runner.run import Outcome
 from tests.support.checks.error_codes import naming
@@ -136,6 +137,8 @@ def test_remedies_match_their_causes() -> None:
     assert "free some space" in find_remedy(["tar: write error: No space left on device"])
     assert "name servers" in find_remedy(["W: Temporary failure resolving 'mirror.example'"])
     assert "run the command again to continue" in find_remedy(["something unheard of"])
+    assert "kfs cluster check" in find_remedy([Code.ROLLED_BACK.mark("back"), Code.CLUSTER_UNHEALTHY.mark("any text")])
+    assert "console" not in find_remedy([Code.SWAP_ON.mark("a refusal")], CONNECT_REMEDY)
 
 
 @pytest.mark.parametrize(

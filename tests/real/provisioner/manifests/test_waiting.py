@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.machine_tool.api import Object
+from k8sfromscratch.machine_tool.waiting import wait_until
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.manifests.steps import Manifests
-from k8sfromscratch.provisioning.manifests.updates import wait_until
 from tests.support.provisioner.manifests.user_manifests import CLAIM, PODS, SPACE, Site, build
 from tests.support.provisioner.manifests.user_manifests import site as site
 
@@ -45,7 +45,7 @@ def test_each_deployment_fails_with_the_cause_until_it_is_gone(site: Site) -> No
 
     site.api.request("PATCH", path, {"metadata": {"labels": {"disk": None}}})
     site.api.request("DELETE", "/api/v1/namespaces/shop/pods?gracePeriodSeconds=0")
-    wait_until(lambda: site.api.get(web)["status"].get("unavailableReplicas"), 30, "the pod stays")
+    assert wait_until(lambda: site.api.get(web)["status"].get("unavailableReplicas"), 30, 0.25)
     site.deploy(site.write(SPACE), site.write_chart(web, wait=None, timeout_s=1))  # it has not changed
 
 
