@@ -1,11 +1,14 @@
-"""A cluster that the wheel of the last release has created upgrades to this commit under load, and goes back."""
+"""A cluster that the wheel of the last release has created upgrades to this commit under load, and goes back.
+
+It has add-ons that were changed by hand, a chart and volumes.
+"""
 
 from dataclasses import dataclass
 from pathlib import Path
 
 from k8sfromscratch.machine_tool.layout import VENV
 from k8sfromscratch.provisioning.artifacts.project import read_project
-from tests.release.upgrade import database
+from tests.release.upgrade import customized, database
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
 from tests.support.provisioner.clusters.load import under_load
 from tests.support.provisioner.clusters.pods import run_pod, start_pod
@@ -57,13 +60,17 @@ def restart_and_debug(cluster: Cluster, name: str) -> None:
 
 def test_a_cluster_of_the_last_release_upgrades_and_goes_back(clusters: Clusters, tmp_path: Path) -> None:
     cluster = clusters.lab(workers=1)
+    customized.add_chart(cluster)
     create_with_last_release(cluster, tmp_path)
     database.deploy(cluster, "worker-1", tmp_path)
+    customized.change_addons(cluster)
     with under_load(cluster, "worker-1") as load:
         earlier = read_installed(cluster)
         pods = list_pods(cluster)
         use(cluster, "earlier")
         start_restarting_pod(cluster, "old")
+        changes, specs = customized.read_changes(cluster), customized.read_specs(cluster)
+        chart, rollouts = customized.read_chart(cluster), customized.count_dns_rollouts(cluster)
 
         cluster.apply()
         upgraded = read_installed(cluster)
@@ -71,12 +78,19 @@ def test_a_cluster_of_the_last_release_upgrades_and_goes_back(clusters: Clusters
         assert upgraded.package_hashes == {read_project().hash}
         assert upgraded.dns_image != earlier.dns_image
         use(cluster, "upgraded")
+        assert customized.read_changes(cluster) == changes
+        assert customized.read_specs(cluster).keys() >= specs.keys(), "an add-on was created again"
+        customized.check_repair(cluster)
+        assert customized.count_dns_rollouts(cluster) == rollouts + 1, "only the new image needs new pods"
         restart_and_debug(cluster, "old")
         start_restarting_pod(cluster, "new")
 
         cluster.kfs("rollback", "--yes")
         assert read_installed(cluster) == earlier
         use(cluster, "back")
+        assert customized.read_changes(cluster) == changes
+        assert customized.read_specs(cluster).items() >= specs.items()
+        assert customized.read_chart(cluster) == chart
         restart_and_debug(cluster, "new")
         assert load.take().failed_requests == []
         assert load.list_lost_writes() == []

@@ -1,5 +1,6 @@
 """Other versions of the project for tests of upgrades: the last release, and changed copies of the package."""
 
+import os
 import shutil
 import sys
 from collections.abc import Iterator, Mapping
@@ -19,9 +20,12 @@ BROKEN_DNS = {"components/dns/__main__.py": 'raise SystemExit("it is broken")\n'
 
 
 def create_with_last_release(cluster: Any, directory: Path) -> None:
-    """Creates the lab of a cluster file with the wheel of the last release, from this repository's history."""
+    """Creates the lab of a cluster file with the wheel of the last release, from this repository's history.
+
+    The variable KFS_UPGRADE_FROM names another commit.
+    """
     checkout = directory / "last-release"
-    clone_commit(ROOT, find_last_release(ROOT), checkout)
+    clone_commit(ROOT, os.environ.get("KFS_UPGRADE_FROM") or find_last_release(ROOT), checkout)
     own_program = cluster.program
     use_wheel(cluster, directory / "last-release-venv", "provisioner", checkout)
     try:
