@@ -13,6 +13,7 @@ from copy import deepcopy
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from k8sfromscratch.api.objects import TEMPLATE_GENERATION
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.machine_tool.waiting import wait_until
@@ -25,6 +26,8 @@ POLL_S = 0.1
 CONFLICTS_MAX = 10
 """Controllers write the status of a workload or of a new Node several times within seconds."""
 _VOLATILE = ("managedFields", "resourceVersion", "generation")
+_DERIVED = f"metadata.annotations.{TEMPLATE_GENERATION}"
+"""The apiserver changes it together with the template."""
 
 
 @dataclass(frozen=True)
@@ -54,7 +57,9 @@ def retry_conflicts(attempt: Callable[[], T]) -> T:
     return attempt()
 
 
-def apply(api: Api, manifest: Object, manager: str, live: Object | None = None, *, is_dry: bool = False) -> Object | None:
+def apply(
+    api: Api, manifest: Object, manager: str, live: Object | None = None, *, is_dry: bool = False
+) -> Object | None:
     """Does what `kubectl apply --server-side --force-conflicts` does. With `live`, a later write causes a conflict.
 
     Returns the resulting object, or None if its kind or its namespace does not exist.
@@ -95,7 +100,8 @@ def compare(api: Api, manifest: Object, manager: str, live: Object) -> Differenc
         raise
     if result is None:
         raise ApiFailure(409, f"{api.locate(manifest)} was deleted meanwhile")
-    return Difference(tuple(_list_differences(_select_content(live), _select_content(result))))
+    changed = _list_differences(_select_content(live), _select_content(result))
+    return Difference(tuple(field for field in changed if field != _DERIVED))
 
 
 def _is_invalid(error: ApiFailure) -> bool:

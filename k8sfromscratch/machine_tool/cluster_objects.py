@@ -87,7 +87,9 @@ def list_addons(reader: Reader, namespaces: Sequence[str]) -> dict[str, Any]:
 
 
 def list_heavy_writers(reader: Reader) -> list[Object]:
-    return reader.list_items(f"/api/v1/namespaces/{heavy_writer.NAMESPACE}/events?fieldSelector={heavy_writer.SELECTOR}")
+    return reader.list_items(
+        f"/api/v1/namespaces/{heavy_writer.NAMESPACE}/events?fieldSelector={heavy_writer.SELECTOR}"
+    )
 
 
 def list_leases(reader: Reader) -> list[Object]:

@@ -29,7 +29,16 @@ from k8sfromscratch.api.objects import annotations_of, is_deleting, key_of, labe
 from k8sfromscratch.core import on_demand
 from k8sfromscratch.machine_tool import hand_changes, layout
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect, read_manifests
-from k8sfromscratch.machine_tool.apply import POLL_S, Difference, FieldPath, apply, compare, delete, retry_conflicts, take_fields
+from k8sfromscratch.machine_tool.apply import (
+    POLL_S,
+    Difference,
+    FieldPath,
+    apply,
+    compare,
+    delete,
+    retry_conflicts,
+    take_fields,
+)
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 from k8sfromscratch.machine_tool.hand_changes import EARLIER_MANAGER, KUBECTL, MANAGER, is_customized
 from k8sfromscratch.machine_tool.nodes import list_bound_volumes
@@ -201,7 +210,12 @@ class _Addons:
         fields: Sequence[str] = ()
         if live and action is None and may_repair(manifest, live):
             action, fields = self._find_repair(hand_changes.keep_choices(manifest, live), live)
-        if live and action == "delete" and live["kind"] == "CustomResourceDefinition" and self._api.list_instances(live):
+        if (
+            live
+            and action == "delete"
+            and live["kind"] == "CustomResourceDefinition"
+            and self._api.list_instances(live)
+        ):
             return None, ()
         if action and not self._is_dry:
             self._write(action, manifest, live)

@@ -163,7 +163,9 @@ class Code(Enum):
         return f"{first_line} [{self.name}]{newline}{rest}"
 
 
-_AFTER_DIAGNOSIS = "follow the advice after each cause, then run the command again. `kfs cluster check` repeats the diagnosis"
+_AFTER_DIAGNOSIS = (
+    "follow the advice after each cause, then run the command again. `kfs cluster check` repeats the diagnosis"
+)
 REMEDIES = {
     Code.CLUSTER_UNHEALTHY: _AFTER_DIAGNOSIS,
     Code.ADDONS_UNAVAILABLE: _AFTER_DIAGNOSIS,

@@ -33,7 +33,9 @@ def select_events(subject: Object, events: Iterable[Object]) -> list[Object]:
 
 def get_event_time(event: Object) -> str:
     """Returns the time of an event's last occurrence. The format sorts by time."""
-    observed = (event.get("series") or {}).get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")
+    observed = (
+        (event.get("series") or {}).get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")
+    )
     return str(observed or event.get("metadata", {}).get("creationTimestamp", ""))
 
 
@@ -88,7 +90,9 @@ def _explain_container(container: Object) -> str:
         return describe_reason(waiting)
     ended = state.get("terminated") or container.get("lastState", {}).get("terminated")
     if ended and (ended.get("exitCode") or waiting.get("reason") == "CrashLoopBackOff"):
-        return f"the container {container['name']} ends with exit code {ended.get('exitCode')}, {describe_reason(ended)}"
+        return (
+            f"the container {container['name']} ends with exit code {ended.get('exitCode')}, {describe_reason(ended)}"
+        )
     return ""
 
 

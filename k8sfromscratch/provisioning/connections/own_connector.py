@@ -141,7 +141,9 @@ class OwnConnector(BaseConnector):
     def _list_options(self) -> dict[str, str]:
         data = self.host.data
         if unsupported := [name for name in UNSUPPORTED if data.get(name)]:
-            raise SshError(f"@own cannot follow {', '.join(unsupported)} in the inventory's configuration", "correct it")
+            raise SshError(
+                f"@own cannot follow {', '.join(unsupported)} in the inventory's configuration", "correct it"
+            )
         names = ("ssh_user", "ssh_port", "ssh_key", "ssh_known_hosts_file", "ssh_strict_host_key_checking")
         return select_options(*map(data.get, names))
 

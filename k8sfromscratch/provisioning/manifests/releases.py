@@ -293,7 +293,9 @@ def _write_empty_chart(directory: Path, revision: Revision) -> None:
         events = [event for event in hook["events"] if event.endswith("-delete")]
         for manifest in parse_documents(hook["manifest"]) if events else ():
             # If the upgrade fails, the next attempt finds the events of the deletion again.
-            annotations_of(manifest)["helm.sh/hook"] = ",".join([*events, ",".join(events).replace("delete", "upgrade")])
+            annotations_of(manifest)["helm.sh/hook"] = ",".join(
+                [*events, ",".join(events).replace("delete", "upgrade")]
+            )
             hooks.append(manifest)
     (directory / "templates").mkdir()
     (directory / "Chart.yaml").write_text("{apiVersion: v2, name: removed, version: 0.0.0}")

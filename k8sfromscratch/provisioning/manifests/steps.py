@@ -250,10 +250,14 @@ class Manifests:
 
     def _protect_data(self, source: Source) -> None:
         """An upgrade deletes the objects that the chart no longer has, unless they have Helm's annotation."""
-        shared = {reference for other in self._sources if other is not source for reference in self._list_objects(other)}
+        shared = {
+            reference for other in self._sources if other is not source for reference in self._list_objects(other)
+        }
         removal = Removal(self._api, (), ())
         for reference, manifest in self._list_objects(source).items():
-            must_stay = reference in shared or reference.kind in (*VOLUMES, "Namespace") or removal.owns_claims(reference)
+            must_stay = (
+                reference in shared or reference.kind in (*VOLUMES, "Namespace") or removal.owns_claims(reference)
+            )
             live = self._api.get(manifest) if must_stay or reference.kind == DEFINITION else None
             # Listing a definition's objects can need a conversion webhook that only this upgrade repairs.
             if live and (must_stay or _has_conversion_webhook(live) or removal.find_reason_to_stay(live)):

@@ -59,8 +59,7 @@ def settle(deployment: Deployment) -> None:
         return
     within_s = WAIT_S * master.data.timeout_factor
     moves: Counter[str] = Counter()
-    for _ in deployment.clock.repeat(within_s, POLL_S * master.data.timeout_factor):
-        began_s = deployment.clock.monotonic()
+    for attempt in deployment.clock.repeat(within_s, POLL_S * master.data.timeout_factor):
         try:
             found = _read(master)
             problems = found.list_problems()
@@ -76,7 +75,7 @@ def settle(deployment: Deployment) -> None:
             deployment.report.changes[master.name] += _describe_moves(moves)
             return _report_remaining(deployment, found)
         if master.data.timeout_factor > 1:  # without KVM, a reading takes longer than the pause
-            deployment.clock.sleep(min(deployment.clock.monotonic() - began_s, 2 * POLL_S * master.data.timeout_factor))
+            attempt.pause_s += min(attempt.took_s, 2 * attempt.pause_s)
     title = Code.ADDONS_UNAVAILABLE.mark(
         f"the add-ons' pods are not available after {within_s:g} s (see `kubectl describe pod`)"
     )

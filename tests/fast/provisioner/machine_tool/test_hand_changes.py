@@ -142,7 +142,9 @@ def edit_container(addons: Addons, **fields: Any) -> None:
     addons.edit(DNS, "spec template spec containers", [container | fields])
 
 
-@pytest.mark.parametrize("fields", [{"env": [{"name": "A", "value": "1"}]}, {"livenessProbe": {"tcpSocket": {"port": 53}}}])
+@pytest.mark.parametrize(
+    "fields", [{"env": [{"name": "A", "value": "1"}]}, {"livenessProbe": {"tcpSocket": {"port": 53}}}]
+)
 def test_a_field_that_was_added_to_a_container_is_taken_back(addons: Addons, fields: Object) -> None:
     addons.create_again(DNS)
     before = addons.read(DNS)

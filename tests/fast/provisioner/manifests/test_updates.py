@@ -53,7 +53,10 @@ def test_a_default_that_contradicts_the_manifest_leaves_and_fields_of_others_sta
     live = deploy(shop, build_web(shop, strategy={"type": "Recreate"}))
     assert live["metadata"]["uid"] == first["metadata"]["uid"]
     assert live["spec"]["strategy"] == {"type": "Recreate"}
-    assert (live["spec"]["replicas"], live["spec"]["template"]["metadata"]["annotations"]) == (0, {"restartedAt": "now"})
+    assert (live["spec"]["replicas"], live["spec"]["template"]["metadata"]["annotations"]) == (
+        0,
+        {"restartedAt": "now"},
+    )
     assert deploy(shop, build_web(shop))["spec"]["strategy"]["type"] == "RollingUpdate"
 
 

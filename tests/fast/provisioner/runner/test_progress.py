@@ -23,7 +23,6 @@ from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.plan import Change, Plan
 from k8sfromscratch.provisioning.providers.libvirt import box
 from k8sfromscratch.provisioning.providers.vagrant import hooks as vagrant_hooks
-from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.runner.events import CONNECT_REMEDY, Event, EventWriter, Timings, find_remedy
 from k8sfromscratch.provisioning.runner.progress import Progress
 from k8sfromscratch.provisioning.runner.run import Outcome
