@@ -174,7 +174,8 @@ def _add_fields(tree: Object, path: FieldPath, fields: Object) -> None:
 
 def _pop_fields(tree: Object, path: FieldPath) -> Object:
     """Also removes the parents that become empty, because an empty tree means that its field is owned."""
-    first, rest = path[0], path[1:]
+    first = path[0]
+    rest = path[1:]
     if not rest:
         return dict(tree.pop(first, {}))
     if not tree.get(first):

@@ -263,7 +263,8 @@ class _Addons:
 
     def _update(self, manifest: Object, live: Object) -> None:
         """A customized object loses only what an earlier manifest had, and what contradicts this one."""
-        api, manager = self._api, _choose_manager(manifest)
+        api = self._api
+        manager = _choose_manager(manifest)
         if on_demand.is_waiting(live) and on_demand.ON_DEMAND not in annotations_of(manifest):
             live = api.request("PATCH", str(api.locate(live)), on_demand.build_start(live))
         wanted = hand_changes.keep_choices(manifest, live)

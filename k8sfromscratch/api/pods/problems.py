@@ -7,7 +7,7 @@ runtime or the registry, which is often only in an Event.
 from collections.abc import Iterable, Sequence
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import Object, spec_of, status_of
+from k8sfromscratch.api.objects import Object, metadata_of, spec_of, status_of
 
 SYMPTOMS = ("ContainerCreating", "PodInitializing", "ImagePullBackOff", "CrashLoopBackOff")
 NO_SCHEDULER = "no scheduler has processed it"
@@ -36,7 +36,7 @@ def get_event_time(event: Object) -> str:
     observed = (
         (event.get("series") or {}).get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")
     )
-    return str(observed or event.get("metadata", {}).get("creationTimestamp", ""))
+    return str(observed or metadata_of(event).get("creationTimestamp", ""))
 
 
 def describe_reason(source: Object) -> str:

@@ -277,7 +277,8 @@ def uninstall(kubeconfig: Path, revision: Revision, timeout_s: int, *, keeps_obj
     `helm uninstall` reads `POLICY` only from the chart, but an upgrade reads it from the live objects. So an upgrade to
     an empty chart deletes the others.
     """
-    name, namespace = revision.content["name"], revision.content["namespace"]
+    name = revision.content["name"]
+    namespace = revision.content["namespace"]
     if keeps_objects:
         with tempfile.TemporaryDirectory(prefix="kfs-") as chart:
             _write_empty_chart(Path(chart), revision)

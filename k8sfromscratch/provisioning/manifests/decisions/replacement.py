@@ -50,7 +50,7 @@ def list_unique_keys(manifest: Object, live: Object, manager: str) -> list[str]:
 def list_earlier_keys(manifest: Object, live: Object, manager: str) -> list[str]:
     """Returns the keys that have left the manifest, and that release 0.37.1 has applied as `stringData`.
 
-    The apiserver stores them in `data`, where they have no owner. So no apply removes them.
+    The apiserver stores them in `data` without an owner, so no apply removes them.
     """
     absent = _list_absent_keys(manifest, live)
     return [key for key in absent if absent[key] == {manager} and not _list_owners(live, "data", key)]
