@@ -11,13 +11,13 @@ from typing import Any
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.spec import CONTAINER_FIELDS
 from k8sfromscratch.api.registry import PODS
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 _ALWAYS = "Always"
 
 
-class AlwaysPullImages:
+class AlwaysPullImages(Plugin):
     name = "AlwaysPullImages"
     resources = (PODS,)
     is_thread_safe = True

@@ -112,7 +112,7 @@ class CertificateSubjectRestriction(Plugin):
             raise request.forbidden(f"use of {CLIENT_SIGNER} signer with {MASTERS_GROUP} group is not allowed")
 
 
-class CertificateRequester:
+class CertificateRequester(Plugin):
     """Protects the requester and the approval of CertificateSigningRequests. This plugin is always enabled.
 
     It sets the fields of `spec` that identify the requester, and ignores later changes to `spec`. It rejects changes to

@@ -14,7 +14,7 @@ from k8sfromscratch.components.apiserver.decisions.authz.chain import MASTERS_GR
 from k8sfromscratch.components.apiserver.decisions.authz.rbac import RBAC_GROUP, RbacAuthorizer, find_role_key
 from k8sfromscratch.components.apiserver.decisions.authz.rules import Rule, find_uncovered
 from k8sfromscratch.components.apiserver.decisions.authz.view import CachedView
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.identity.access import Attributes, UserInfo
 from k8sfromscratch.core.view import View
 
@@ -22,7 +22,7 @@ _LISTED_MAX = 20
 """The maximum number of missing rights in an error message."""
 
 
-class EscalationCheck:
+class EscalationCheck(Plugin):
     name = "RBACEscalationCheck"
 
     def __init__(self, chain: AuthorizerChain, rbac: RbacAuthorizer) -> None:

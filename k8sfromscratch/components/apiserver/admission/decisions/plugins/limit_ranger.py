@@ -11,7 +11,7 @@ from decimal import ROUND_CEILING, Decimal
 
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, spec_of
 from k8sfromscratch.api.registry import LIMIT_RANGES, PERSISTENT_VOLUME_CLAIMS, PODS
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.quota.amounts import Amount, Amounts, parse, sum_pod_limits, sum_pod_requests
 from k8sfromscratch.core.view import View
 
@@ -20,7 +20,7 @@ _MILLI_VALUE_MAX = Decimal((2**63 - 1) // 1000)
 """Ratios up to this value are compared exactly, and larger ones after rounding up."""
 
 
-class LimitRanger:
+class LimitRanger(Plugin):
     name = "LimitRanger"
     resources = (PODS, PERSISTENT_VOLUME_CLAIMS)
     is_thread_safe = True

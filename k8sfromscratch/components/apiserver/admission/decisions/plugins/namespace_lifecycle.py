@@ -2,13 +2,13 @@
 
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.registry import NAMESPACES
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 PROTECTED = frozenset({"default", "kube-system", "kube-public"})
 
 
-class NamespaceLifecycle:
+class NamespaceLifecycle(Plugin):
     name = "NamespaceLifecycle"
 
     def mutate(self, request: AdmissionRequest, view: View) -> None:

@@ -6,14 +6,14 @@ The scheduler and the kubelet use this number.
 from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS, PRIORITY_CLASSES
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 _DEFAULT_PRIORITY = 0
 _DEFAULT_PREEMPTION = "PreemptLowerPriority"
 
 
-class Priority:
+class Priority(Plugin):
     name = "Priority"
     resources = (PODS, PRIORITY_CLASSES)
 

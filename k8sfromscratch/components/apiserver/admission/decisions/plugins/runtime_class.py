@@ -11,13 +11,13 @@ from collections.abc import Sequence
 from k8sfromscratch.api.identity import identify
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import PODS, RUNTIME_CLASSES
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.view import View
 
 _EXISTS = ("Exists", "")
 
 
-class RuntimeClass:
+class RuntimeClass(Plugin):
     name = "RuntimeClass"
     resources = (PODS,)
     is_thread_safe = True

@@ -19,7 +19,7 @@ from k8sfromscratch.api import errors
 from k8sfromscratch.api.objects import Object, annotations_of
 from k8sfromscratch.api.pods.static_pods import is_mirror_pod
 from k8sfromscratch.api.registry import PODS, SERVICE_ACCOUNTS
-from k8sfromscratch.core.admission.types import AdmissionRequest
+from k8sfromscratch.core.admission.types import AdmissionRequest, Plugin
 from k8sfromscratch.core.pods.references import list_pod_references
 from k8sfromscratch.core.view import View
 
@@ -33,7 +33,7 @@ ENFORCE_ANNOTATION = "kubernetes.io/enforce-mountable-secrets"
 _FILE_MODE = 0o644
 
 
-class ServiceAccount:
+class ServiceAccount(Plugin):
     name = "ServiceAccount"
     resources = (PODS,)
     is_thread_safe = True
