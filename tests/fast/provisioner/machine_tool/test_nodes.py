@@ -28,7 +28,8 @@ spec: {minAvailable: 2, selector: {matchLabels: {app: web}}}
 def test_the_pods_of_a_controller_leave_one_at_a_time(running: Running) -> None:
     running.start_web()
     nodes._cordon(running.api, running.first)
-    assert sum("waits for the replacement" in line for line in Drain(running.api, [running.first]).advance()) == 1
+    remaining = [line for line in Drain(running.api, [running.first]).advance() if line.startswith("default/")]
+    assert sum("waits for the replacement" in line for line in remaining) == 1
     running.remote.drain([running.first], 120)
     until(
         lambda: (
