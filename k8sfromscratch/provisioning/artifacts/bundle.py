@@ -43,7 +43,7 @@ class BundledSystem:
 
     artifacts: Artifacts
     downloads: Sequence[Path] = ()
-    """Manifests and charts, see `procedures.manifests.downloads`."""
+    """Manifests and charts, see `provisioning.manifests.downloads`."""
 
     @property
     def name(self) -> str:

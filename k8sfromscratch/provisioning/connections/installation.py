@@ -1,7 +1,7 @@
 """What earlier deployments have installed on a machine, from `templates/scripts/installation.sh` and the machine tool.
 
 The sources are the files that the components use: units, keys and etcd's data. No marker file exists that a cluster of
-an earlier release could lack. `procedures.preflight.guards` decides whether a deployment would damage the cluster.
+an earlier release could lack. `preflight.guards` decides whether a deployment would damage the cluster.
 """
 
 import re

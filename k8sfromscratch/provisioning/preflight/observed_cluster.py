@@ -4,7 +4,7 @@
 
 This happens before any role asks for a certificate, so a refused run creates no key. It also happens with `--dry`.
 Masters are read even if `--limit` excludes them, because only they know the cluster. So are the machines that have left
-the inventory. `procedures.members` continues from the result, and reads the masters again between its steps.
+the inventory. `provisioning.members` continues from the result, and reads the masters again between its steps.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

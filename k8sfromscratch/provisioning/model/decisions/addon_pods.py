@@ -4,7 +4,7 @@ A deployment is not responsible for a node that it does not change and that is n
 not count. Otherwise one dead machine would fail each deployment, also the one that removes it.
 
 The scheduler prefers different nodes for replicas, but never moves a pod. Replicas share a node if it was ready first,
-or if the cluster has grown. `procedures.addon_pods` reads the objects and evicts the pods.
+or if the cluster has grown. `rollout.addon_pods` reads the objects and evicts the pods.
 """
 
 from collections.abc import Collection, Iterator, Sequence
