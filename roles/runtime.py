@@ -27,6 +27,7 @@ from k8sfromscratch.provisioning.cluster.runtimes import can_use_crun, manages_d
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.files import File, render
+from k8sfromscratch.provisioning.migrations import EARLIER_PLUGINS
 from k8sfromscratch.provisioning.model.decisions.containerd_places import USUAL, Containerd
 from k8sfromscratch.provisioning.model.registries import convert_for_docker, read_registries
 from k8sfromscratch.provisioning.model.sections.containerd import merge_config
@@ -43,8 +44,6 @@ from k8sfromscratch.provisioning.operations.units import (
     service,
 )
 
-EARLIER_PLUGINS = "/usr/lib/cni"
-"""Release 0.37.1 has linked to Debian's plugins here, and needs them again after a rollback."""
 CERTIFICATES = "/etc/containerd/certs.d"
 
 

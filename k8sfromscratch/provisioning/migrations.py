@@ -9,6 +9,12 @@ from typing import Any
 
 RENAMED_FIELDS = {"cluster": "name", "patience": "timeout_factor"}
 """The names that release 0.37.1 has for fields of the cluster file and for host data."""
+APT_PROXY = "/etc/apt/apt.conf.d/90k8sfromscratch-proxy"
+"""Release 0.37.1 has written this file on machines. A deployment deletes it."""
+EARLIER_PLUGINS = "/usr/lib/cni"
+"""Release 0.37.1 has linked to Debian's plugins here, and needs them again after a rollback."""
+UNMARKED_LAB_FILES = {"record.json", "lock"}
+"""With release 0.37.1, a lab that only pyinfra has deployed has these files, but not the mark of a lab."""
 
 
 def rename_fields(values: Mapping[str, Any]) -> dict[str, Any]:

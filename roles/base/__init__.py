@@ -3,6 +3,7 @@
 from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.files import PUBLIC, File
+from k8sfromscratch.provisioning.migrations import APT_PROXY
 from k8sfromscratch.provisioning.operations.decorators import role
 from k8sfromscratch.provisioning.operations.files import files
 from k8sfromscratch.provisioning.operations.node_bundle import bundle_layers
@@ -11,9 +12,6 @@ from k8sfromscratch.provisioning.operations.users import build_users_file, users
 from k8sfromscratch.roles.base.environment import environment
 from k8sfromscratch.roles.base.kernel import LIMITS, kernel, raised_limits
 from k8sfromscratch.roles.base.network_managers import network_managers
-
-APT_PROXY = "/etc/apt/apt.conf.d/90k8sfromscratch-proxy"
-"""Release 0.37.1 has written this file."""
 
 
 @role("Base")

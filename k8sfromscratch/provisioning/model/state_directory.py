@@ -20,6 +20,7 @@ from k8sfromscratch.linux.file_locks import lock_file
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.migrations import UNMARKED_LAB_FILES
 
 FILE_NAME = "cluster.yaml"
 LAB_VARIABLE = "KFS_LAB_DIR"
@@ -34,8 +35,6 @@ LAB_DATA = "lab_record"
 """Host data of a lab's machines: the path of the lab's state directory."""
 _MARK = "up.lock"
 """The first file of a lab. It shows that the lab owns the directory."""
-_RECORD_FILES = {"record.json", "lock"}
-"""With release 0.37.1, a lab that only pyinfra has deployed has these files, but no _MARK."""
 
 
 @dataclass(frozen=True)
@@ -75,7 +74,7 @@ class StateDirectory:
     def list_foreign_entries(self) -> list[str]:
         """Returns the names of the files in a directory that no lab has created. `remove` would delete them."""
         names = {entry.name for entry in self.path.glob("*")}
-        return [] if _MARK in names or names >= _RECORD_FILES else sorted(names)
+        return [] if _MARK in names or names >= UNMARKED_LAB_FILES else sorted(names)
 
     def create_for_lab(self) -> None:
         """Creates the directory if necessary, and marks it as a lab's. Call it before any other file is created."""
