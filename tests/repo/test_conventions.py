@@ -74,6 +74,12 @@ def test_tests_do_not_sleep() -> None:
     assert found == []
 
 
+def list_modules(node: ast.ImportFrom) -> list[str]:
+    """Returns what may be modules in an import. tests.support has suites, whose functions have the names of tests."""
+    names = [] if str(node.module).startswith("tests.support") else node.names
+    return [str(node.module), *(f"{node.module}.{alias.name}" for alias in names)]
+
+
 def test_no_module_imports_a_test_or_a_conftest() -> None:
     found = [
         f"{path.relative_to(ROOT)}:{node.lineno}"
@@ -81,10 +87,7 @@ def test_no_module_imports_a_test_or_a_conftest() -> None:
         if "from tests" in (text := path.read_text())
         for node in ast.walk(ast.parse(text))
         if isinstance(node, ast.ImportFrom)
-        if re.search(r"^tests\b.*\.(test_|conftest)", node.module or "")
-        or (node.module or "").startswith("tests.")
-        and not node.module.startswith("tests.support")
-        and any(alias.name.startswith(("test_", "conftest")) for alias in node.names)
+        if any(re.match(r"tests\b.*\.(test_\w+|conftest)\b", name) for name in list_modules(node))
     ]
     assert found == [], "move what they share to tests/support"
 

@@ -70,5 +70,5 @@ def test_the_program_of_the_tutorial_prints_what_its_page_shows() -> None:
 
 
 def test_a_changed_name_is_found() -> None:
-    assert exists("k8sfromscratch.api.registry", "PODS") and exists("k8sfromscratch.core", "controllers")
+    assert exists("k8sfromscratch.api.registry", "PODS") and exists("k8sfromscratch.core", "volumes")
     assert not exists("k8sfromscratch.api.registry", "POD") and not exists("k8sfromscratch.no_such_module", "x")
