@@ -39,7 +39,7 @@ CONSTANTS = {
     "headers of the response to an HTTP probe": "components.kubelet.probes.http_response.LINES_BYTES_MAX",
     "headers of a stream": "core.protocols.streams.spdy.HEADERS_BYTES_MAX",
     "time for which a client": "component_base.http.shared.STALL_MAX_S",
-    "devices that the scheduler": "core.dra.allocator.STEPS_MAX",
+    "devices that the scheduler": "components.scheduler.decisions.dra.allocator.STEPS_MAX",
     "missing resources": "components.scheduler.decisions.filters.NAMED_RESOURCES_MAX",
     "records of a DNS answer": "components.dns.decisions.cache.RECORDS_MAX",
     "allowed networks": "components.ingress.decisions.ingresses.routes.RANGE_USES_MAX",

@@ -11,8 +11,8 @@ from k8sfromscratch.api.registry import CSI_NODES, PERSISTENT_VOLUMES, VOLUME_AT
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client.finalizers import add_finalizer, remove_finalizer
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
+from k8sfromscratch.components.csi_sidecar.decisions.csi_provisioning import ParameterError
 from k8sfromscratch.core.volumes import csi
-from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 NODE_ID = "csi.alpha.kubernetes.io/node-id"

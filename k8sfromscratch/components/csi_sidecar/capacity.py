@@ -14,8 +14,12 @@ from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import CSI_NODES, CSI_STORAGE_CAPACITIES, NODES, STORAGE_CLASSES
 from k8sfromscratch.client import TransportError
 from k8sfromscratch.components.csi_sidecar.context import Context
-from k8sfromscratch.core.volumes import storage_capacity
-from k8sfromscratch.core.volumes.csi_provisioning import Segments, find_topologies, list_driver_parameters
+from k8sfromscratch.components.csi_sidecar.decisions import storage_capacity
+from k8sfromscratch.components.csi_sidecar.decisions.csi_provisioning import (
+    Segments,
+    find_topologies,
+    list_driver_parameters,
+)
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 log = logging.getLogger(__name__)

@@ -17,10 +17,10 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informers, KeyWorker
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.csi_sidecar.decisions.csi_provisioning import ParameterError
 from k8sfromscratch.core.containers.environment import secret_data
 from k8sfromscratch.core.pods.node_selection import is_selected_by_volume
 from k8sfromscratch.core.volumes import csi
-from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
 from k8sfromscratch.node_interfaces.csi.driver import Driver, DriverError
 from k8sfromscratch.node_interfaces.csi.messages import messages
 

@@ -1,11 +1,11 @@
-"""Changes volumes whose claims select another VolumeAttributesClass. `core.volumes.modification` describes the steps."""
+"""Changes volumes whose claims select another VolumeAttributesClass. `components.csi_sidecar.decisions.modification` describes the steps."""
 
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.client import split_key
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
-from k8sfromscratch.core.volumes import modification
-from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
+from k8sfromscratch.components.csi_sidecar.decisions import modification
+from k8sfromscratch.components.csi_sidecar.decisions.csi_provisioning import ParameterError
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 

@@ -29,12 +29,12 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.client import TransportError
 from k8sfromscratch.client.finalizers import add_finalizer, remove_finalizer
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
+from k8sfromscratch.components.csi_sidecar.decisions import csi_provisioning
+from k8sfromscratch.components.csi_sidecar.decisions.csi_provisioning import CreatedVolume, ParameterError, Topology
+from k8sfromscratch.components.csi_sidecar.decisions.snapshots import MANAGED_BY
 from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CONTENTS, SNAPSHOTS
 from k8sfromscratch.core.pods.node_selection import is_selected_by_volume
-from k8sfromscratch.core.volumes import csi_provisioning
-from k8sfromscratch.core.volumes.csi_provisioning import CreatedVolume, ParameterError, Topology
 from k8sfromscratch.core.volumes.provisioning import FINALIZER, must_create, must_delete, volume_name
-from k8sfromscratch.core.volumes.snapshots import MANAGED_BY
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 log = logging.getLogger(__name__)

@@ -6,8 +6,8 @@ from k8sfromscratch.api.quantity import parse_bytes
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.client import split_key
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
+from k8sfromscratch.components.csi_sidecar.decisions.csi_provisioning import format_bytes
 from k8sfromscratch.core.volumes import csi, expansion
-from k8sfromscratch.core.volumes.csi_provisioning import format_bytes
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 from k8sfromscratch.node_interfaces.csi.messages import messages
 

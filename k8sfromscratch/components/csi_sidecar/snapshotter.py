@@ -1,4 +1,4 @@
-"""Creates and deletes snapshots of CSI volumes. `core.volumes.snapshots` describes the objects.
+"""Creates and deletes snapshots of CSI volumes. `components.csi_sidecar.decisions.snapshots` describes the objects.
 
 This does the jobs of upstream's snapshot-controller and csi-snapshotter. It waits until the cluster has the
 CustomResourceDefinitions of snapshots.
@@ -15,9 +15,9 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Informers, TransportError
 from k8sfromscratch.client.finalizers import add_finalizer, remove_finalizer
 from k8sfromscratch.components.csi_sidecar.context import Context, create_worker, has_new_request
+from k8sfromscratch.components.csi_sidecar.decisions import csi_provisioning, snapshots
+from k8sfromscratch.components.csi_sidecar.decisions.csi_provisioning import ParameterError
 from k8sfromscratch.components.csi_sidecar.snapshot_kinds import CLASSES, CONTENTS, SNAPSHOTS
-from k8sfromscratch.core.volumes import csi_provisioning, snapshots
-from k8sfromscratch.core.volumes.csi_provisioning import ParameterError
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 log = logging.getLogger(__name__)

@@ -10,8 +10,9 @@ import struct
 from collections.abc import Collection
 from typing import Protocol
 
+from k8sfromscratch.components.proxy.decisions import ndp
 from k8sfromscratch.core.network.families import select_family
-from k8sfromscratch.core.network.load_balancers import arp, ndp
+from k8sfromscratch.core.network.load_balancers import arp
 from k8sfromscratch.linux.broadcasts import PACKET_MAX_BYTES, receive
 
 _SO_ATTACH_FILTER = 26

@@ -22,8 +22,8 @@ from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Clock
 from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
 from k8sfromscratch.components.scheduler.decisions.device_filters import DeviceReservation
+from k8sfromscratch.components.scheduler.decisions.dra import binding
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.dra import binding
 from k8sfromscratch.core.dra.claims import FINALIZER, build_consumer, has_allocation, is_reserved_for
 from k8sfromscratch.core.dra.extended import find_pod
 from k8sfromscratch.core.scheduling.pod import PodInfo

@@ -43,6 +43,8 @@ from k8sfromscratch.components.scheduler.decisions.device_filters import (
     reserve_devices,
 )
 from k8sfromscratch.components.scheduler.decisions.disruption_budgets import read_budget
+from k8sfromscratch.components.scheduler.decisions.dra.allocator import TIMED_OUT
+from k8sfromscratch.components.scheduler.decisions.dra.binding import has_conditions
 from k8sfromscratch.components.scheduler.decisions.nominations import Nominations, Refused
 from k8sfromscratch.components.scheduler.decisions.preemption import NOT_STARTED
 from k8sfromscratch.components.scheduler.decisions.queue import INITIAL_BACKOFF_S, MAX_BACKOFF_S, Change, Queue, Waiting
@@ -52,8 +54,6 @@ from k8sfromscratch.components.scheduler.default_spread import DefaultSpread
 from k8sfromscratch.components.scheduler.devices import DeviceBinder, DevicesNotReserved
 from k8sfromscratch.components.scheduler.metrics import SchedulerMetrics
 from k8sfromscratch.components.scheduler.volumes import VolumeBinder, VolumesNotBound
-from k8sfromscratch.core.dra.allocator import TIMED_OUT
-from k8sfromscratch.core.dra.binding import has_conditions
 from k8sfromscratch.core.dra.claims import list_created_claims
 from k8sfromscratch.core.dra.effort import ATTEMPT_MAX, SLICE, Effort, Paused
 from k8sfromscratch.core.dra.selectors import CostlySelector

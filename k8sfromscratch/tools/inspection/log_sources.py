@@ -20,7 +20,12 @@ from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status
-from k8sfromscratch.core.telemetry.log_lines import Cursor, Line, parse_container_line, parse_journal_line
+from k8sfromscratch.components.log_collector.decisions.log_lines import (
+    Cursor,
+    Line,
+    parse_container_line,
+    parse_journal_line,
+)
 from k8sfromscratch.tools.inspection.errors import InspectionError
 
 RETRY_S = 1.0

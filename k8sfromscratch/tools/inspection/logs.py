@@ -28,7 +28,7 @@ from k8sfromscratch.client import Informer
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.pods.decisions.container_status import find_container_status
-from k8sfromscratch.core.telemetry.log_lines import NS, Line
+from k8sfromscratch.components.log_collector.decisions.log_lines import NS, Line
 from k8sfromscratch.tools.explain.types import add_namespace
 from k8sfromscratch.tools.inspection.connection import Connection, with_connection
 from k8sfromscratch.tools.inspection.errors import InspectionError, describe_error

@@ -16,10 +16,10 @@ from k8sfromscratch.components.controller_manager.controller import (
     of_pool,
 )
 from k8sfromscratch.components.controller_manager.decisions.devices import device_taint_eviction
+from k8sfromscratch.components.controller_manager.decisions.devices.taints import NO_EXECUTE, EvictingTaints
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import list_created_claims, list_devices, uses_claims
 from k8sfromscratch.core.dra.pools import is_selected
-from k8sfromscratch.core.dra.taints import NO_EXECUTE, EvictingTaints
 from k8sfromscratch.core.plan import NOTHING, Delete, Plan
 
 

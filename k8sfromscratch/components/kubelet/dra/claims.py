@@ -20,9 +20,10 @@ from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.registry import RESOURCE_CLAIMS
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
+from k8sfromscratch.components.kubelet.decisions import prepared_claims
+from k8sfromscratch.components.kubelet.decisions.prepared_claims import InvalidCheckpoint, PreparedClaim, PreparedDevice
 from k8sfromscratch.components.kubelet.dra.drivers import ClaimFailed, DeviceName, DraDrivers
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.dra import prepared_claims
 from k8sfromscratch.core.dra.claims import (
     find_claim_names,
     has_allocation,
@@ -31,7 +32,6 @@ from k8sfromscratch.core.dra.claims import (
     uses_claims,
 )
 from k8sfromscratch.core.dra.extended import find_extended_claim
-from k8sfromscratch.core.dra.prepared_claims import InvalidCheckpoint, PreparedClaim, PreparedDevice
 from k8sfromscratch.linux.durable_files import replace_file
 
 log = logging.getLogger(__name__)

@@ -21,9 +21,9 @@ from k8sfromscratch.api.registry import RESOURCE_SLICES
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.grpc.client import SocketChannel
+from k8sfromscratch.components.kubelet.decisions.prepared_claims import PreparedClaim, PreparedDevice
 from k8sfromscratch.components.kubelet.volumes.plugin_registration import PluginInfo, RegistrationFailed
 from k8sfromscratch.core.backoff import backoff_s
-from k8sfromscratch.core.dra.prepared_claims import PreparedClaim, PreparedDevice
 from k8sfromscratch.node_interfaces.dra.messages import HEALTH_SERVICE, SERVICES, health_messages, messages
 
 log = logging.getLogger(__name__)

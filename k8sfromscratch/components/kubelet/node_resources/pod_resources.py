@@ -14,8 +14,8 @@ from grpc import StatusCode
 from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.component_base.grpc.server import Rejected, serve_socket
+from k8sfromscratch.components.kubelet.decisions.prepared_claims import PreparedClaim
 from k8sfromscratch.components.kubelet.node_resources.managers import NodeResources
-from k8sfromscratch.core.dra.prepared_claims import PreparedClaim
 from k8sfromscratch.node_interfaces.device_plugins.messages import resource_messages as messages
 
 SOCKET = "kubelet.sock"

@@ -3,7 +3,7 @@
     register    NodeGetInfo ─► Node: annotation and topology labels ─► CSINode: entry of the driver
     unregister  removes the annotation and the entry. The labels stay.
 
-`plugin_registration` finds the drivers, and `csi_volumes` uses them. `core.volumes.csi_node` describes the objects.
+`plugin_registration` finds the drivers, and `csi_volumes` uses them. `components.kubelet.decisions.csi_node` describes the objects.
 """
 
 import asyncio
@@ -17,10 +17,10 @@ from k8sfromscratch.client import Client, Informer
 from k8sfromscratch.client.retry import retry_on_conflict
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.components.kubelet.decisions import csi_node
+from k8sfromscratch.components.kubelet.decisions.csi_node import DriverOnNode, TopologyCollision
 from k8sfromscratch.components.kubelet.volumes.plugin_registration import PluginInfo, RegistrationFailed
 from k8sfromscratch.core.containers.environment import ConfigError
-from k8sfromscratch.core.volumes import csi_node
-from k8sfromscratch.core.volumes.csi_node import DriverOnNode, TopologyCollision
 from k8sfromscratch.node_interfaces.csi.driver import Driver, DriverError
 
 log = logging.getLogger(__name__)

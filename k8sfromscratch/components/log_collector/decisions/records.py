@@ -7,7 +7,7 @@ journal          {"__REALTIME_TIMESTAMP": "1767323045000000", "MESSAGE": "listen
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from k8sfromscratch.core.telemetry.log_lines import parse_container_line
+from k8sfromscratch.components.log_collector.decisions.log_lines import parse_container_line
 
 _LINE_BYTES_MAX = 256 * 1024
 """Longer lines are split. Loki rejects them with its default settings."""

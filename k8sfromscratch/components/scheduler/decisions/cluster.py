@@ -33,10 +33,10 @@ from k8sfromscratch.components.scheduler.decisions.domain_counts import (
     selects,
     tally,
 )
+from k8sfromscratch.components.scheduler.decisions.dra.inventory import Inventory
 from k8sfromscratch.components.scheduler.decisions.label_columns import LabelColumn, replace_labels
 from k8sfromscratch.components.scheduler.decisions.storage import Storage
 from k8sfromscratch.components.scheduler.decisions.template_cache import KEYS_BYTES_MAX, TemplateCache
-from k8sfromscratch.core.dra.inventory import Inventory
 from k8sfromscratch.core.pods.requests import AMOUNT_MAX, amount_of
 from k8sfromscratch.core.scheduling.pod import AffinityTerm, Group, PodInfo
 

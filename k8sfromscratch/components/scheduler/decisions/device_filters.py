@@ -18,12 +18,12 @@ import orjson
 from k8sfromscratch.api.objects import Object, controller_uid_of, is_deleting, status_of
 from k8sfromscratch.components.scheduler.decisions import filters
 from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState, Mask
-from k8sfromscratch.core.dra.allocator import AllocationError, NodeRefused, Picks, allocate
+from k8sfromscratch.components.scheduler.decisions.dra.allocator import AllocationError, NodeRefused, Picks, allocate
+from k8sfromscratch.components.scheduler.decisions.dra.inventory import Inventory
+from k8sfromscratch.components.scheduler.decisions.dra.requests import find_class_names, has_preferences, has_selectors
+from k8sfromscratch.components.scheduler.decisions.dra.results import build_allocation
 from k8sfromscratch.core.dra.claims import has_allocation
 from k8sfromscratch.core.dra.extended import build_claim, build_mappings
-from k8sfromscratch.core.dra.inventory import Inventory
-from k8sfromscratch.core.dra.requests import find_class_names, has_preferences, has_selectors
-from k8sfromscratch.core.dra.results import build_allocation
 from k8sfromscratch.core.scheduling.pod import PodInfo
 
 PLUGIN = "DynamicResources"

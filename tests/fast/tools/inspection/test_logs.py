@@ -14,7 +14,7 @@ from k8sfromscratch.api.registry import PODS
 from k8sfromscratch.cli.main import main
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.kubeconfig import client_from_kubeconfig
-from k8sfromscratch.core.telemetry.log_lines import Line
+from k8sfromscratch.components.log_collector.decisions.log_lines import Line
 from k8sfromscratch.embedded.python_api import AsyncCluster, BlockingCluster
 from k8sfromscratch.tools.inspection import log_sources
 

@@ -13,11 +13,11 @@ from k8sfromscratch.api.conditions import conditions_of, find_condition, without
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of, status_of
 from k8sfromscratch.api.registry import DEVICE_TAINT_RULES, PODS
 from k8sfromscratch.api.times import format_time, parse_optional_time, seconds_until
+from k8sfromscratch.components.controller_manager.decisions.devices.taints import NO_EXECUTE, Cause, find_end
 from k8sfromscratch.components.controller_manager.decisions.nodes.taint_eviction import add_disruption_condition
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.dra.claims import is_reserved_for, list_created_claims, list_devices
 from k8sfromscratch.core.dra.pools import DeviceId, is_selected
-from k8sfromscratch.core.dra.taints import NO_EXECUTE, Cause, find_end
 from k8sfromscratch.core.plan import NOTHING, Delete, Emit, Patch, Plan
 
 EVENT = "DeviceTaintManagerEviction"

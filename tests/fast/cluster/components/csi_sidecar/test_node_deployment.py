@@ -10,7 +10,7 @@ import pytest
 
 from k8sfromscratch import Cluster
 from k8sfromscratch.api.volume_fields import SELECTED_NODE
-from k8sfromscratch.core.volumes.snapshots import SOURCE_FINALIZER
+from k8sfromscratch.components.csi_sidecar.decisions.snapshots import SOURCE_FINALIZER
 from k8sfromscratch.embedded.python_api import BlockingCluster
 from tests.support.cluster.csi_sidecar.csi_sidecar import (
     CLASS,

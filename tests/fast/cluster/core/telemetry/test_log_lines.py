@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from hypothesis import given
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.telemetry.log_lines import (
+from k8sfromscratch.components.log_collector.decisions.log_lines import (
     NS,
     Cursor,
     Line,

@@ -2,8 +2,9 @@
 
 import pytest
 
-from k8sfromscratch.core.volumes import csi, csi_node
-from k8sfromscratch.core.volumes.csi_node import NODE_IDS, DriverOnNode, TopologyCollision
+from k8sfromscratch.components.kubelet.decisions import csi_node
+from k8sfromscratch.components.kubelet.decisions.csi_node import NODE_IDS, DriverOnNode, TopologyCollision
+from k8sfromscratch.core.volumes import csi
 
 
 def make_node(**metadata):

@@ -1,6 +1,6 @@
 """Packets of IPv6's neighbor discovery, compared with those of the kernel in tests/real/cluster/linux/test_speaker.py."""
 
-from k8sfromscratch.core.network.load_balancers.ndp import (
+from k8sfromscratch.components.proxy.decisions.ndp import (
     Solicitation,
     build_announcement,
     build_reply,

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 
 from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.volumes.csi_provisioning import Segments, format_bytes
+from k8sfromscratch.components.csi_sidecar.decisions.csi_provisioning import Segments, format_bytes
 
 DRIVER, MANAGER = "csi.storage.k8s.io/drivername", "csi.storage.k8s.io/managed-by"
 """Labels with upstream's names."""

@@ -9,10 +9,10 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from k8sfromscratch.core.dra.allocator import AllocationError, NodeRefused, allocate
+from k8sfromscratch.components.scheduler.decisions.dra.allocator import AllocationError, NodeRefused, allocate
+from k8sfromscratch.components.scheduler.decisions.dra.inventory import Inventory
+from k8sfromscratch.components.scheduler.decisions.dra.results import build_allocation
 from k8sfromscratch.core.dra.effort import Effort
-from k8sfromscratch.core.dra.inventory import Inventory
-from k8sfromscratch.core.dra.results import build_allocation
 from tests.support.effort import choose
 
 CASES = yaml.safe_load((Path(__file__).parent / "allocations.yaml").read_text())

@@ -16,10 +16,10 @@ from typing import Any, Protocol
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.pods.resources import CLAIM_DEVICES_MAX
-from k8sfromscratch.core.dra.capacity import Amounts, find_consumption, has_room
+from k8sfromscratch.components.scheduler.decisions.dra.capacity import Amounts, find_consumption, has_room
+from k8sfromscratch.components.scheduler.decisions.dra.requests import Option, Request, read_requests
 from k8sfromscratch.core.dra.effort import STEP, Effort
 from k8sfromscratch.core.dra.pools import Counter, Device, DeviceId, Pool, PoolId, is_reached
-from k8sfromscratch.core.dra.requests import Option, Request, read_requests
 from k8sfromscratch.core.dra.selectors import SelectorError, is_match
 from k8sfromscratch.core.pods.tolerations import find_tolerations
 

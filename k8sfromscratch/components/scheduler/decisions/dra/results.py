@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Sequence
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.quantity import format_quantity
-from k8sfromscratch.core.dra.allocator import Pick
-from k8sfromscratch.core.dra.requests import Option
+from k8sfromscratch.components.scheduler.decisions.dra.allocator import Pick
+from k8sfromscratch.components.scheduler.decisions.dra.requests import Option
 
 
 def build_allocation(claim: Object, picks: Sequence[Pick], node: str, create_id: Callable[[], str]) -> Object:

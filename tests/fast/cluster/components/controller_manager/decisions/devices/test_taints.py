@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from k8sfromscratch.core.dra.taints import EvictingTaints, find_end
+from k8sfromscratch.components.controller_manager.decisions.devices.taints import EvictingTaints, find_end
 
 ADDED = datetime(2026, 1, 1, tzinfo=UTC)
 TAINT = {"key": "broken", "effect": "NoExecute", "timeAdded": "2026-01-01T00:00:00Z"}

@@ -12,7 +12,7 @@ from typing import Any
 
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, status_of
 from k8sfromscratch.api.times import format_time
-from k8sfromscratch.core.volumes.csi_provisioning import format_bytes
+from k8sfromscratch.components.csi_sidecar.decisions.csi_provisioning import format_bytes
 
 API_VERSION = "snapshot.storage.k8s.io/v1"
 _PREFIX = "snapshot.storage.kubernetes.io/"

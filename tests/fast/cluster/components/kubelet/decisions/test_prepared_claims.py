@@ -2,7 +2,7 @@
 
 import pytest
 
-from k8sfromscratch.core.dra.prepared_claims import (
+from k8sfromscratch.components.kubelet.decisions.prepared_claims import (
     InvalidCheckpoint,
     PreparedClaim,
     PreparedDevice,

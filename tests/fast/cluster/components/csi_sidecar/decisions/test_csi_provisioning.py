@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.core.volumes import csi_provisioning as provisioning
-from k8sfromscratch.core.volumes.csi_provisioning import CreatedVolume, ParameterError, Topology
+from k8sfromscratch.components.csi_sidecar.decisions import csi_provisioning as provisioning
+from k8sfromscratch.components.csi_sidecar.decisions.csi_provisioning import CreatedVolume, ParameterError, Topology
 
 PREFIX = "csi.storage.k8s.io/"
 

@@ -17,7 +17,7 @@ from typing import TypeVar
 
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.pods.resources import DEVICE_CLASS_PREFIX
-from k8sfromscratch.core.dra.capacity import Amounts, read_amounts
+from k8sfromscratch.components.scheduler.decisions.dra.capacity import Amounts, read_amounts
 from k8sfromscratch.core.dra.effort import Effort
 from k8sfromscratch.core.dra.extended import find_pod
 from k8sfromscratch.core.dra.pools import Counter, DeviceId, Pool, PoolId, build_pool

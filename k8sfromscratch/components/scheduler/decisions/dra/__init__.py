@@ -1,0 +1,1 @@
+"""Allocates devices to ResourceClaims. `core.dra` describes the steps of all components."""
