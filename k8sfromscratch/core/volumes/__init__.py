@@ -2,8 +2,8 @@
 
     claim  Pending ─► Bound ─► (deleted)            volume  Available ─► Bound ─► Released ─► (deleted, or kept)
 
-    1  binder       chooses an existing volume, or writes the provisioner's name on the claim  controllers.volumes
-    2  scheduler    with WaitForFirstConsumer: chooses the node, and writes it on the claim    scheduler.volume_filters
+    1  binder       chooses an existing volume, or writes the provisioner's name on the claim  controller manager
+    2  scheduler    with WaitForFirstConsumer: chooses the node, and writes it on the claim    scheduler
     3  provisioner  creates storage and a volume that is reserved for the claim                volumes.provisioning
     4  binder       binds both: volume.spec.claimRef ◄─► claim.spec.volumeName                 volumes.binding
     5  attacher     attaches network storage to the node. Local volumes need no attachment.

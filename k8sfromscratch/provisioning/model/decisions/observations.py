@@ -74,6 +74,7 @@ class Review:
     other_plugins: Sequence[str] = ()
     """Files of other network plugins that precede ours. The user may have added them, for example with Multus."""
     leftovers: Sequence[str] = ()
+    """Files of another cluster. Only a machine that has not joined yet is refused for them."""
     warnings: Sequence[str] = ()
 
 
