@@ -13,7 +13,17 @@ release = __version__
 root_doc = "docs/index"
 include_patterns = ["*.md", "docs/**.md", "examples/**.md", "tests/findings/README.md", "tests/README.md"]
 # Sphinx would also walk through these folders, and the lab's contain whole file systems.
-exclude_patterns = [".*", "console", "k8sfromscratch", "tests/*/*", "roles", "templates", "build", "dist"]
+exclude_patterns = [
+    ".*",
+    "console",
+    "k8sfromscratch",
+    "tests/[!f]*/*",
+    "tests/fast",
+    "roles",
+    "templates",
+    "build",
+    "dist",
+]
 
 extensions = ["myst_parser", "sphinxcontrib.mermaid", "component_reference", "python_reference", "error_reference"]
 myst_enable_extensions = ["colon_fence"]
