@@ -14,6 +14,8 @@ from k8sfromscratch.provisioning.plan import CLUSTER, Change
 WAIT_S = 120.0
 POLL_S = 0.4
 """Each reading starts a program on the master, and takes processor time from the pods that start."""
+REST_MAX_S = 2 * POLL_S
+"""The longest addition to a pause on a slow machine."""
 MOVES_MAX = 2
 """For each Deployment. A replica that returns this often has no room on the other nodes."""
 
@@ -75,7 +77,7 @@ def settle(deployment: Deployment) -> None:
             deployment.report.changes[master.name] += _describe_moves(moves)
             return _report_remaining(deployment, found)
         if master.data.timeout_factor > 1:  # without KVM, a reading takes longer than the pause
-            attempt.pause_s += min(attempt.took_s, 2 * attempt.pause_s)
+            attempt.pause_s += min(attempt.took_s, REST_MAX_S * master.data.timeout_factor)
     title = Code.ADDONS_UNAVAILABLE.mark(
         f"the add-ons' pods are not available after {within_s:g} s (see `kubectl describe pod`)"
     )
