@@ -4,6 +4,7 @@ pyinfra runs this file once for each machine. All machines finish a step before 
 one machine, and starts the services that do not run. A *procedure* runs once, and handles all machines in a safe order.
 """
 
+from k8sfromscratch.provisioning.backups.copies import restore_volumes
 from k8sfromscratch.provisioning.disruption.disruption import confirm_workloads
 from k8sfromscratch.provisioning.manifests.synchronize import apply_manifests
 from k8sfromscratch.provisioning.members.changes import (
@@ -79,6 +80,7 @@ def cluster() -> None:
         dns_pods()
     renewal()
     backup()
+    procedure(restore_volumes)
     procedure(settle_addons)
     checks()
     procedure(confirm_rollout)

@@ -11,7 +11,8 @@ from pathlib import Path
 from pyinfra.context import inventory
 
 from k8sfromscratch.deploy import cluster
-from k8sfromscratch.provisioning.backups import backups
+from k8sfromscratch.provisioning.backups import backups, partial_restore
+from k8sfromscratch.provisioning.backups import deleted_volumes as deleted
 from k8sfromscratch.provisioning.backups.restore import restore_backup
 from k8sfromscratch.provisioning.backups.take_over import take_keys
 from k8sfromscratch.provisioning.check.check import check_cluster
@@ -81,9 +82,12 @@ def backup(
     )
 
 
-def stored_backups(fetch: str = "", directory: str = ".") -> None:
-    """Lists the scheduled backups. With `fetch`, the name of one or `latest`, copies it into `directory` instead."""
-    procedure(backups.read_stored_backups(fetch, _locate(directory)))
+def stored_backups(fetch: str = "", directory: str = ".", names_file: str = "") -> None:
+    """Lists the scheduled backups. With `fetch`, the name of one or `latest`, copies it into `directory` instead.
+
+    With `names_file`, it prints nothing, and writes their names there as JSON.
+    """
+    procedure(backups.read_stored_backups(fetch, _locate(directory), _locate(names_file) if names_file else None))
 
 
 def restore(
@@ -115,6 +119,28 @@ def restore(
             problems_file=_locate(problems_file) if problems_file else None,
         )
     )
+
+
+def restore_part(file: str, prefers_deleted: bool = False) -> None:
+    """Restores a namespace or a claim. Only `kfs cluster restore` can write `file`, from a backup."""
+    procedure(partial_restore.restore_part(_locate(file), prefers_deleted=prefers_deleted))
+    procedure(confirm_workloads)
+
+
+def deleted_volumes(file: str) -> None:
+    """Writes the deleted volumes that the nodes still keep to `file`, as JSON."""
+    procedure(deleted.list_deleted_volumes(_locate(file)))
+
+
+def recover_volume(volume: str, claim: str = "") -> None:
+    """Brings a deleted volume back to `claim`, by default to its own. `volume` is its name, or that of its claim."""
+    procedure(deleted.recover_volume(volume, claim))
+    procedure(confirm_workloads)
+
+
+def erase_volume(volume: str) -> None:
+    """Erases a deleted volume now. `volume` is its name, or that of its claim."""
+    procedure(deleted.erase_volume(volume))
 
 
 def take_over(backup: str = "", identity: str = "") -> None:

@@ -98,7 +98,8 @@ def render_addons(machine: Machine) -> dict[str, str]:
     has_starter = not any(master.find_program("kube-controller-manager") for master in machine.deployment.masters)
     has_upstream_apiserver = any(master.find_program("kube-apiserver") for master in machine.deployment.masters)
     # A kubelet deletes unused images unless they are pinned. Docker has no pins, and containerd 1.6 shows them only to ours.
-    is_pinned = not any(other.settings.runtime == "docker" or other.find_program("kubelet") for other in machines)
+    has_other_kubelet = any(other.find_program("kubelet") for other in machines)
+    is_pinned = not has_other_kubelet and all(other.settings.runtime != "docker" for other in machines)
     gateway_class = f"{yaml.safe_dump(build_gateway_class())}---\n" if settings.addons.gateway_api else ""
     ingress = _render_workload(machine, "ingress", on_demand=has_starter, has_upstream_apiserver=has_upstream_apiserver)
     texts = {
@@ -112,7 +113,13 @@ def render_addons(machine: Machine) -> dict[str, str]:
             dns_address=machine.data.dns_address,
         ),
         "addon-starter": render("manifests/addon-starter.yaml"),
-        "local-path": _render_workload(machine, "local-path", on_demand=has_starter and is_pinned),
+        "local-path": _render_workload(
+            machine,
+            "local-path",
+            on_demand=has_starter and is_pinned,
+            has_other_kubelet=has_other_kubelet,
+            can_expand=has_starter and not has_other_kubelet,
+        ),
         "load-balancer": render("manifests/load-balancer.yaml.j2", addresses=settings.load_balancer_ranges.split(",")),
         "gateway-api": _dump_definitions(),
         "ingress": gateway_class + ingress,

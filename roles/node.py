@@ -13,7 +13,6 @@ from typing import Any
 from pyinfra.context import host
 
 from k8sfromscratch.components.balancer.config import BalancerFlags
-from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.components.kubelet.config import KubeletFlags
 from k8sfromscratch.components.proxy.config import ProxyFlags
@@ -24,6 +23,7 @@ from k8sfromscratch.machine_tool.layout import (
     KUBERNETES,
     PKI,
     REGISTRY_PORT,
+    VOLUMES,
 )
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.health_checks import select_checks
@@ -116,7 +116,9 @@ def _kubelet(machine: Machine) -> Part:
         shutdown_grace_period=settings.shutdown_grace_s,
         shutdown_grace_period_critical_pods=settings.shutdown_grace_s * CRITICAL_PART,
         eviction_hard=machine.eviction_hard,
-        **_select_runtime(machine),
+        local_volumes_dir=VOLUMES,
+        sized_volumes=not machine.data.shares_disk,  # images would take the space of the lab's host
+        container_runtime_endpoint=machine.runtime_endpoint,
         **(shared_disk if machine.data.shares_disk else {}),
     )
     flags, protection = _reserve_memory(machine, flags)
@@ -166,16 +168,9 @@ def _flannel(machine: Machine) -> Part:
         direct_routing=machine.settings.direct_routing,
         # A check after a change starts about 15 programs.
         iptables_resync=FlannelFlags.iptables_resync * max(machine.data.timeout_factor, 1),
-        **_select_runtime(machine),
+        container_runtime_endpoint=machine.runtime_endpoint,
     )
     return flags, [machine.pki.authority(), reader, writer]
-
-
-def _select_runtime(machine: Machine) -> dict[str, Any]:
-    """Docker has no CRI socket, but cri-dockerd has one."""
-    if machine.settings.runtime == "docker" or not machine.containerd:
-        return {"container_runtime_endpoint": DockerFlags().container_runtime_endpoint}
-    return {"container_runtime_endpoint": f"unix://{machine.containerd.socket}"}
 
 
 def _balancer(machine: Machine) -> Service:

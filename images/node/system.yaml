@@ -1,13 +1,15 @@
-# Python for our components, and the programs with which they configure the network.
-packages: [python3.13, libstdc++6, libseccomp2, ca-certificates, nftables, iptables, conntrack, iproute2, wireguard-tools, bash]
+# Python for our components, and the programs with which they configure the network and make the volumes' file systems.
+packages: [python3.13, libstdc++6, libseccomp2, ca-certificates, nftables, iptables, conntrack, iproute2, wireguard-tools, bash, btrfs-progs]
 keep:
   - usr/bin/bash
+  - usr/bin/btrfs
   - usr/bin/ip
   - usr/bin/python3.13
   - usr/bin/ss
   - usr/bin/wg
   - usr/sbin/bridge
   - usr/sbin/conntrack
+  - usr/sbin/mkfs.btrfs
   - usr/sbin/nft
   - usr/sbin/xtables-nft-multi
   - usr/lib/*/xtables
@@ -34,6 +36,8 @@ certificates: usr/share/ca-certificates/mozilla
 bytecode: usr/lib/python3.13
 commands:
   bin/bridge: usr/sbin/bridge
+  bin/btrfs: usr/bin/btrfs
+  bin/mkfs.btrfs: usr/sbin/mkfs.btrfs
   bin/conntrack: usr/sbin/conntrack
   bin/ip: usr/bin/ip
   bin/ss: usr/bin/ss

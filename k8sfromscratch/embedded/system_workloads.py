@@ -89,6 +89,7 @@ def list_shared_objects() -> Iterator[tuple[Resource, Object]]:
             "metadata": {"name": "local-path", "annotations": {DEFAULT_CLASS[0]: "true"}},
             "provisioner": LOCAL_PROVISIONER,
             "volumeBindingMode": WAIT_FOR_FIRST_CONSUMER,
+            "allowVolumeExpansion": True,
         },
     )
     yield CONFIG_MAPS, {"metadata": _metadata("coredns", {}), "data": {"Corefile": build_corefile("cluster.local")}}

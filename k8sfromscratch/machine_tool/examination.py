@@ -125,11 +125,10 @@ def _list_units() -> list[Path]:
 def _read_services(
     required: set[str], timeout_s: float
 ) -> tuple[dict[str, tuple[str, bool, str]], list[str], list[tuple[str, int, int]]]:
-    """Also returns the drop-ins of our components, and the usage of TasksMax. A timer stands for its service."""
+    """Also returns the drop-ins of our components, and the usage of TasksMax. A trigger stands for its service."""
     own = set()
     for file in _list_units():
-        timer = file.with_suffix(".timer")
-        own.add(timer.name if timer.exists() else file.name)
+        own.add(next(filter(Path.exists, map(file.with_suffix, layout.TRIGGERS)), file).name)
     names = sorted(own | required)
     services = {}
     drop_ins = []

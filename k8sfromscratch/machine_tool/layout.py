@@ -33,6 +33,8 @@ CNI_PLUGINS = "/opt/cni/bin"
 """The published manifests of network plugins install their programs here."""
 STATE = "/var/lib/k8sfromscratch"
 VOLUMES = f"{STATE}/volumes"
+MANUAL_SNAPSHOT = "manual"
+"""The purpose of the snapshots that `backup create --volumes` reads."""
 DROP_INS = f"{STATE}/drop-ins"
 """Keeps a copy of each drop-in that a deployment has removed."""
 ORIGINAL_STATE = "/var/lib/original-before-k8sfromscratch"
@@ -40,6 +42,8 @@ ORIGINAL_STATE = "/var/lib/original-before-k8sfromscratch"
 RAISED_LIMITS = "/var/lib/limits-before-k8sfromscratch"
 """Has a line `FILE EARLIER OURS` for each limit of the kernel that a deployment has raised."""
 UNITS = "/etc/systemd/system"
+TRIGGERS = (".timer", ".socket")
+"""A unit of one of these types starts the service of its name, which therefore need not run."""
 
 KUBERNETES = "/etc/kubernetes"
 PKI = f"{KUBERNETES}/pki"
@@ -60,6 +64,7 @@ ETCD_FIRST_START = "/run/k8sfromscratch-etcd/first-start.env"
 API_PORT = 6443
 BALANCER_PORT = 6444
 KUBELET_PORT = 10250
+BACKUP_PORT = 10262
 REGISTRY_PORT = 5000
 ETCD_CLIENT_PORT = 2379
 ETCD_PEER_PORT = 2380

@@ -14,6 +14,7 @@ from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import controller_of, key_of, status_of
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.core import backup_status
+from k8sfromscratch.core.lifecycle.volume_copies import RESTORE_FROM, read_copy
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, Reader, connect
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
 from k8sfromscratch.machine_tool.volumes import read_moves
@@ -62,7 +63,10 @@ def describe(timeout_s: float) -> dict[str, Any]:
     """Returns the fields of `ApiState`, with the `nodes` and the `volumes` that are bound to each name."""
     api = connect(timeout_s)
     nodes = api.list_items("/api/v1/nodes")
-    found: dict[str, Any] = {"nodes": list(map(_describe_node, nodes)), "volumes": list_bound_volumes(api, nodes)}
+    volumes = api.list_items("/api/v1/persistentvolumes")
+    found: dict[str, Any] = {"nodes": list(map(_describe_node, nodes)), "volumes": list_bound_volumes(volumes, nodes)}
+    found["copies"] = {key_of(each): (copy.time_s, copy.holder) for each in volumes if (copy := read_copy(each))}
+    found["has_restores"] = any(read_copy(volume, RESTORE_FROM) for volume in volumes)
     found["has_disrupted_workloads"] = has_disrupted_workloads(api)
     found["has_manifests"] = api.request("GET", f"{CONFIG_MAPS}/{MANIFESTS_RECORD}") is not None
     return found | {"revoked": _read_revocations(api), "moves": read_moves(api)}
@@ -72,10 +76,10 @@ def has_disrupted_workloads(api: Api) -> bool:
     return api.request("GET", f"{CONFIG_MAPS}/{DISRUPTED}") is not None
 
 
-def list_bound_volumes(api: Api, nodes: Sequence[Object]) -> dict[str, list[str]]:
+def list_bound_volumes(found: Sequence[Object], nodes: Sequence[Object]) -> dict[str, list[str]]:
     """Returns the PersistentVolumes with their claims, by the name of the node to which they are bound."""
     volumes: dict[str, list[str]] = {}
-    for volume in api.list_items("/api/v1/persistentvolumes"):
+    for volume in found:
         spec = volume["spec"]
         phase = status_of(volume).get("phase")
         if (phase, spec.get("persistentVolumeReclaimPolicy")) == ("Released", "Delete"):

@@ -138,7 +138,9 @@ def _postpone_taint(api: Api, manifest: Object, live: Object) -> Object:
     """Returns the manifest without the masters' taint, if this would keep the master's pods from their volumes."""
     has_run_pods = MASTER_ROLE in labels_of(live) and MASTER_TAINT not in _read_declared(manifest, live)["taints"]
     may_wait = has_run_pods and TAINT_WAITS in annotations_of(manifest)
-    if not may_wait or live["metadata"]["name"] not in list_bound_volumes(api, [live]):
+    if not may_wait or live["metadata"]["name"] not in list_bound_volumes(
+        api.list_items("/api/v1/persistentvolumes"), [live]
+    ):
         return manifest
     taints = [taint for taint in manifest["spec"]["taints"] if _identify(taint) != MASTER_TAINT]
     return manifest | {"spec": {"taints": taints}}
@@ -285,7 +287,7 @@ def _list_added_fields(wanted: Object, live: Object) -> list[tuple[FieldPath, st
 
 
 def _update_claim(api: Api, manifest: Object, live: Object) -> None:
-    """No volume can shrink, and those of local-path cannot grow. The error then names the remedy."""
+    """No volume can shrink, and those of some classes cannot grow. The error then names the remedy."""
     try:
         apply(api, manifest, MANAGER)
     except ApiFailure as error:

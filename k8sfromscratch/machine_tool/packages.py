@@ -19,6 +19,8 @@ from k8sfromscratch.machine_tool import layout, releases
 from k8sfromscratch.machine_tool.errors import ToolError
 
 CTR = ("ctr", "--namespace=k8s.io")
+WITH_LAYERS = ("docker-registry", "kfs-backup-agent")
+"""The services that have a layer of their own."""
 TIMEOUT_S = 60
 _URL = re.compile(r"pkg:(deb/[a-z]+|pypi|generic)/[\w.%-]+@[\w.%~:-]+(\?\w+=[\w.%~-]+(&\w+=[\w.%~-]+)*)?", re.ASCII)
 """The URLs that this module builds. Any pod can bring an image with another comment."""
@@ -74,7 +76,7 @@ def read() -> dict[str, Any]:
 
 def _list_bundled() -> list[str]:
     """Returns the URLs of the packages in the layers that the services use. The system's own are left to its tools."""
-    units = "\n".join(file.read_text() for file in Path(layout.UNITS).glob("docker-registry.service"))
+    units = "\n".join(file.read_text() for name in WITH_LAYERS for file in Path(layout.UNITS).glob(f"{name}.service"))
     layers = [layout.SYSTEM, layout.RUNTIME, *re.findall(rf"{re.escape(layout.LAYERS)}/[\w-]+", units)]
     urls = (url for layer in layers for url in releases.read_layer(Path(layer))["packages"])
     return sorted(set(filter(_URL.fullmatch, urls)))

@@ -18,6 +18,14 @@ SHARED = (
     "core/backoff.py",
     "core/protocols/etcd/messages.py",
     "core/protocols/rpc/protobuf.py",
+    "components/backup/restic.py",
+    "core/lifecycle/volume_copies.py",
+    "linux/beneath.py",
+    "linux/kernel_tables.py",
+    *(
+        f"volume_store/{name}.py"
+        for name in ("decisions/sizes", "deleted", "images", "moments", "programs", "store", "users")
+    ),
     "linux/durable_files.py",
     "linux/file_locks.py",
 )

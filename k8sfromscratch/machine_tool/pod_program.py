@@ -185,6 +185,7 @@ def write() -> None:
         with open(f"{DATA}/check", "wb", buffering=0) as file:
             file.write(b"check")
             os.fsync(file.fileno())
+        os.unlink(f"{DATA}/check")  # the node keeps a deleted volume unless it is empty
     except OSError as error:
         sys.exit(f"cannot write to the volume: {error.strerror}")
 

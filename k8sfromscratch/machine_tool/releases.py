@@ -23,6 +23,7 @@ from typing import Any
 from k8sfromscratch.linux.durable_files import replace_file
 from k8sfromscratch.linux.file_locks import lock_file
 from k8sfromscratch.machine_tool.errors import ToolError
+from k8sfromscratch.machine_tool.layout import TRIGGERS
 
 ROOT = Path("/")
 VENV = ROOT / "opt/k8sfromscratch"
@@ -311,17 +312,21 @@ def switch(
         restart([name for name, text in units.items() if text])
 
 
+def list_triggers(name: str) -> list[Path]:
+    return list(filter(Path.exists, map((ROOT / UNITS / name).with_suffix, TRIGGERS)))
+
+
 def remove_unit(name: str) -> None:
     if (ROOT / UNITS / name).exists():
-        paths = [path for path in ((ROOT / UNITS / name).with_suffix(".timer"), ROOT / UNITS / name) if path.exists()]
+        paths = [*list_triggers(name), ROOT / UNITS / name]
         run("systemctl", "--quiet", "disable", "--now", *(path.name for path in paths))
         for path in paths:
             path.unlink()
 
 
 def restart(units: list[str]) -> None:
-    """Leaves out the units that a timer starts."""
-    units = [name for name in units if not (ROOT / UNITS / name).with_suffix(".timer").exists()]
+    """Leaves out the units that a timer or a socket starts."""
+    units = [name for name in units if not list_triggers(name)]
     run("sync", "--file-system", str(VENV), str(STATE))
     if units:
         run("systemctl", "--quiet", "--no-reload", "enable", *units)

@@ -88,7 +88,7 @@ def stamp(name: str) -> str:
 
 def list_entries(path: str) -> str:
     """Returns a line of JSON for each `differences.Entry`, compressed and as base64."""
-    root = Path(layout.VOLUMES, path)
+    root = Path(layout.VOLUMES, path).resolve()
     first_names: dict[tuple[int, int], str] = {}
     compressor = zlib.compressobj(1)
     pieces = []
@@ -140,9 +140,10 @@ def apply(name: str, steps: Sequence[Mapping[str, Any]], is_last: bool) -> None:
     if (incoming / name).is_dir():
         (incoming / name).rename(root)
         sync_folders(incoming)
+    files = root.resolve()  # it can be the link to an image
     try:
         for step in steps:
-            ACTIONS[step["action"]](root, _locate(root, step["name"]), step)
+            ACTIONS[step["action"]](files, _locate(files, step["name"]), step)
     except (ValueError, OverflowError, zlib.error) as error:
         raise ToolError(f"the source has sent an invalid change: {error}") from error
     if is_last:

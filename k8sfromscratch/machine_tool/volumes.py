@@ -27,9 +27,14 @@ POLL_S = 0.2
 
 
 def list_objects() -> dict[str, list[Object]]:
-    """Returns the `nodes`, the `persistentvolumes`, the `pods` that have claims, and the new objects of `moving` volumes."""
+    """Returns the `nodes`, the `persistentvolumes` with their `persistentvolumeclaims`, the `pods` that have claims, and
+    the new objects of `moving` volumes.
+    """
     api = connect()
-    found = {plural: api.list_items(f"/api/v1/{plural}") for plural in ("nodes", "persistentvolumes", "pods")}
+    found = {
+        plural: api.list_items(f"/api/v1/{plural}")
+        for plural in ("nodes", "persistentvolumes", "persistentvolumeclaims", "pods")
+    }
     return found | {"pods": list(filter(has_claims, found["pods"])), "moving": list(read_moves(api).values())}
 
 
@@ -95,7 +100,7 @@ def end_move(name: str) -> None:
 
 def digest(path: str) -> str:
     """Returns a hash of names, owners, modes, times, links, attributes and contents. tar copies no sockets."""
-    root = Path(layout.VOLUMES, path)
+    root = Path(layout.VOLUMES, path).resolve()
     total = hashlib.sha256()
     first_names: dict[tuple[int, int], str] = {}
     waiting = [root]

@@ -113,7 +113,7 @@ RESET = {
     # Directories that a role creates for its files if they are missing. They are removed again if they are empty.
     "PARENTS": (
         *(f"/etc/{name}" for name in ("sysusers.d", "modules-load.d", "sysctl.d", "docker", "cni/net.d")),
-        *(f"/etc/systemd/system/{name}" for name in ("timers.target.wants", "system.slice.d")),
+        *(f"/etc/systemd/system/{name}" for name in ("timers.target.wants", "sockets.target.wants", "system.slice.d")),
         *(
             f"/etc/{name}"
             for name in ("NetworkManager/conf.d", "systemd/network", "firewalld/zones", "firewalld/ipsets")

@@ -122,6 +122,7 @@ unmount() {
     {
         list_mounts /var/lib/kubelet
         list_mounts /run/k8sfromscratch-containerd
+        [ -n "$KEPT" ] || list_mounts "$VOLUMES/.images"
         if is_ours containerd.service; then
             list_mounts /run/containerd/io.containerd.grpc.v1.cri
             list_mounts /run/containerd/io.containerd.runtime.v2.task/k8s.io
@@ -205,9 +206,11 @@ restore_files() {
     done
     for unit in $(cat "$RECORD/units"); do
         timer=${unit%.service}.timer
+        socket=${unit%.service}.socket
         for name in "multi-user.target.wants/$unit" "timers.target.wants/$timer" "$unit.d" "$timer" "$unit"; do
             restore "$UNITS/$name"
         done
+        case $unit in kfs-*) rm -f "$UNITS/sockets.target.wants/$socket" "$UNITS/$socket" ;; esac
         rm -f "/var/lib/systemd/timers/stamp-$timer"
     done
 }

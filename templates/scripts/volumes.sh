@@ -17,8 +17,14 @@ find_existing() (
     echo "$directory/"
 )
 
+# Deletes a copy. If it is the link to an image, the kubelet deletes that: see `volume_store`.
+erase() {
+    [ ! -L "$1" ] || { image=$(readlink "$1") && image=${image%/root/*} && { [ ! -d "$image" ] || touch "$image/erased"; }; } || exit
+    rm -rf --one-file-system "$1"
+}
+
 # du fails if a pod deletes a file meanwhile.
-measure() { if [ -d "$1" ]; then du -s -B1 "$1" 2>/dev/null | cut -f 1; else echo 0; fi; }
+measure() { if [ -d "$1" ]; then du -s -B1 "$1/" 2>/dev/null | cut -f 1; else echo 0; fi; }
 
 is_shared() { [ "$(stat -c %d "$(find_existing "$VOLUMES")")" = "$(stat -c %d "$(find_existing "$1")")" ]; }
 
@@ -29,7 +35,7 @@ measure_volumes() {
     [ ! -e "$UNITS/cri-dockerd.service" ] || images=/var/lib/docker
     echo shared $(is_shared /var/lib/kubelet && echo nodefs) $(is_shared $images && echo imagefs)
     for name in $(list_volumes "$@"); do
-        echo "$name $(measure "$VOLUMES/$name") $(find "$VOLUMES/$name" -printf '\n' 2>/dev/null | grep -c '')"
+        echo "$name $(measure "$VOLUMES/$name") $(find "$VOLUMES/$name/" -printf '\n' 2>/dev/null | grep -c '')"
     done
 }
 
@@ -55,9 +61,11 @@ await_transfer() {
     [ ! -e status ] || [ "$(cat status)" = 0 ] || { tail -n 5 errors >&2; exit 1; }
 }
 
-# tar's exit code 1 means that files have changed while it read them.
+# tar's exit code 1 means that files have changed while it read them. $3 is the purpose of a snapshot to read instead.
 begin_download() {
-    pack="tar --create --format=posix --sparse $OPTIONS --directory=$VOLUMES/$1 . || { [ \$? = 1 ] && touch changed; }"
+    source=$VOLUMES/$1
+    [ -z "${3-}" ] || source=$(dirname "$(readlink "$source")")/.$3/$1
+    pack="tar --create --format=posix --sparse $OPTIONS --directory=$source . || { [ \$? = 1 ] && touch changed; }"
     offer="$AWAIT; cat >chunk.new && mv chunk.new chunk && await \"[ ! -e chunk ]\""
     begin_transfer "{ $pack; } | gzip -1 | SHELL=/bin/sh split --bytes=${2}M --filter='$offer'"
 }
@@ -67,13 +75,12 @@ download_chunk() {
     if [ -e chunk ]; then base64 -w 8000 chunk && rm chunk; elif [ -e changed ]; then echo :changed; else echo :end; fi
 }
 
-# The copy has a hidden name until it is complete.
+# The copy has a hidden name until it is complete. After `cancel_upload`, that can be the link to a new image.
 begin_upload() {
-    cancel_upload "$1"
     mkdir -p "${VOLUMES%/*}" && (umask 077 && mkdir -p "$VOLUMES/.incoming/.$1") || exit
     collect="while await '[ -e chunk ] || [ -e end ]'; [ -e chunk ]; do cat chunk && rm chunk || exit; done"
     unpack="tar --extract --same-permissions --delay-directory-restore $OPTIONS --directory=$VOLUMES/.incoming/.$1"
-    begin_transfer "$collect | gzip -d | { $unpack && cat >/dev/null || { echo 2 >status; exit 2; }; } && sync -f $VOLUMES"
+    begin_transfer "$collect | gzip -d | { $unpack && cat >/dev/null || { echo 2 >status; exit 2; }; } && sync -f $VOLUMES/.incoming/.$1/"
 }
 
 upload_chunk() { cd $SPOOL && base64 -d >chunk.new && await_transfer '[ ! -e chunk ]' && mv chunk.new chunk; }
@@ -85,9 +92,9 @@ end_upload() {
 
 cancel_upload() {
     end_transfer
-    rm -rf --one-file-system "$VOLUMES/.incoming/.$1" || exit
+    erase "$VOLUMES/.incoming/.$1" || exit
     [ ! -d "$VOLUMES/.incoming/$1" ] || mv -T "$VOLUMES/.incoming/$1" "$VOLUMES/.incoming/.$1" || exit
-    rm -rf --one-file-system "$VOLUMES/.incoming/.$1"
+    erase "$VOLUMES/.incoming/.$1"
 }
 
 # Prints the processes that have the volume or a part of it mounted. The mounts in the kubelet's directory do not count.
@@ -97,14 +104,18 @@ list_volume_users() (
         while read -r process; do ! grep -qs kubepods "$process/cgroup" || echo "$process"; done
 )
 
-# Ends the containers that use the present directory of the volume $1, and moves it into the folder $2.
-set_volume_aside() {
-    [ -e "$VOLUMES/$1" ] || return 0
-    cd "$VOLUMES" || exit
+end_volume_users() {
     for process in $(list_volume_users "$1"); do kill -KILL "$process" 2>/dev/null; done
     awk -v name="/$1/" 'index($4 "/", name) && index($5, "/kubelet/") { print $5 }' /proc/self/mountinfo |
-        sort -ru | xargs -r umount --lazy || exit
-    mkdir -p -m 700 ".$2" && mv --backup=numbered "$1" ".$2/" && sync .
+        sort -ru | xargs -r umount --lazy
+}
+
+# Ends the containers that use the present directory of the volume $1, and moves it into the folder $2.
+# A running kubelet can start a container between these steps, so they end twice.
+set_volume_aside() {
+    [ -e "$VOLUMES/$1" ] || [ -L "$VOLUMES/$1" ] || return 0
+    cd "$VOLUMES" && end_volume_users "$1" || exit
+    mkdir -p -m 700 ".$2" && mv --backup=numbered "$1" ".$2/" && sync . && end_volume_users "$1"
 }
 
 use_uploaded_volume() {

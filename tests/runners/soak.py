@@ -49,6 +49,7 @@ def plan(driver: str) -> Parts:
             _plan_clusters("checks", 10, "damaged/test_check.py"),
             _plan_clusters("dead-machines", 20, "damaged/test_dead_machines.py", "damaged/test_lost_masters.py"),
             _plan_clusters("backups", 28, "test_backup.py", "test_backup_bucket.py", "test_external_etcd.py"),
+            _plan_clusters("user-data", 25, "test_user_data.py"),
             Group("killed", (run_pytest("20 seeds", 21, KILLED),), {"KFS_KILL_SEEDS": "20"}),
         ),
         "hostile": _plan_hostile_clients(),

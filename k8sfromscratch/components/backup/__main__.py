@@ -18,7 +18,7 @@ def main(argv: Sequence[str]) -> int:
     from k8sfromscratch.components.backup.app import ERRORS, back_up
 
     try:
-        back_up(flags, SystemClock().now())
+        back_up(flags, SystemClock().now)
     except ERRORS as error:
         print(f"backup: {error}", file=sys.stderr)
         return 1

@@ -25,10 +25,12 @@ from typing import IO, Any, Self, cast
 import pyrage
 from pydantic import AwareDatetime, BaseModel, ValidationError
 
-from k8sfromscratch.component_base.errors import Fatal
+from k8sfromscratch.components.backup.errors import BackupError
+from k8sfromscratch.core.lifecycle.volume_copies import Copy
 from k8sfromscratch.linux.durable_files import open_replacement
 
-FORMAT = 1
+FORMAT = 2
+"""Format 1 has no `copies`. A backup without any keeps that number, so that earlier releases still restore it."""
 MANIFEST, SNAPSHOT, ENCRYPTION, KEYS, CLUSTER_FILE = (
     "manifest.json",
     "snapshot.db",
@@ -41,15 +43,19 @@ AGE = b"age-encryption.org/v1\n"
 WITH_PASSPHRASE = AGE + b"-> scrypt "
 
 
-class BackupError(Fatal):
-    """A backup cannot be written or read. The message names the file and the remedy."""
-
-
 class SavedVolume(BaseModel):
     claim: str
     size_bytes: int
     is_consistent: bool
     """True if no container has used it during the backup."""
+
+
+class CopiedVolume(BaseModel):
+    """A volume whose files are in its repository, and not in the backup's file."""
+
+    claim: str
+    last: Copy | None
+    """None if no backup of it has succeeded yet."""
 
 
 def name_volume(name: str) -> str:
@@ -64,7 +70,7 @@ def list_files(content: Path) -> list[Path]:
 class Manifest(BaseModel):
     """What a restore must know before it reads the snapshot."""
 
-    format: int = FORMAT
+    format: int = 1
     cluster: str
     created: AwareDatetime
     version: str
@@ -77,6 +83,7 @@ class Manifest(BaseModel):
     volumes: dict[str, SavedVolume] = {}
     missing_volumes: dict[str, str] = {}
     """Name → claim of the volumes that the backup should contain, and that could not be read."""
+    copies: dict[str, CopiedVolume] = {}
 
 
 @dataclass(frozen=True)
@@ -160,6 +167,7 @@ class _CheckedOutput:
 
 def write_backup(content: Path, manifest: Manifest, file: Path, cipher: Cipher) -> None:
     """Packs the folder `content`, which has the layout above, into `file`. Raises BackupError, OSError."""
+    manifest.format = FORMAT if manifest.copies else manifest.format
     (content / MANIFEST).write_text(manifest.model_dump_json(indent=1))
     with tempfile.TemporaryFile(dir=content) as packed, create_file(file) as output:
         with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=3) as tar:
@@ -189,7 +197,7 @@ def read_backup(file: Path, content: Path, cipher: Cipher) -> Manifest:
             manifest = Manifest.model_validate_json((content / MANIFEST).read_bytes())
         except (tarfile.TarError, EOFError, zlib.error, FileNotFoundError, ValidationError) as error:
             raise BackupError(f"{file} is encrypted with age, but contains no backup of a cluster") from error
-    if manifest.format != FORMAT:
+    if manifest.format > FORMAT:
         raise BackupError(f"{file} has the format {manifest.format}: use release {manifest.version} or a later one")
     if missing := [
         name for name in (SNAPSHOT, KEYS, *map(name_volume, manifest.volumes)) if not (content / name).exists()

@@ -6,49 +6,134 @@ A backup has its name only when it is complete, in both places. `core.lifecycle.
 import os
 import re
 import shutil
-from collections.abc import Iterator
-from contextlib import contextmanager
+import tempfile
+import threading
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import IO, Any, Protocol
 
-from k8sfromscratch.components.backup.archive import BackupError, create_file
+from k8sfromscratch.components.backup.config import StoreFlags
+from k8sfromscratch.components.backup.errors import BackupError, DestinationFull
+from k8sfromscratch.linux.durable_files import open_replacement, sync_folders
+from k8sfromscratch.volume_store.store import measure_room
 
 S3 = "s3://"
 REQUEST_TIMEOUT = timedelta(minutes=30)
 """A download is one request."""
 RETRIES = 4
+CHUNK_BYTES = 2**20
+LAST_BYTES = 64 * 2**20
+"""Even the small files of masters leave this much of a disk free."""
+UNLIMITED_BYTES = 2**60
 _CREDENTIAL_VARIABLES = re.compile(
     r"AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN|WEB_IDENTITY_TOKEN_FILE|ROLE_\w+|CONTAINER_\w+)"
 )
+_CREATING = threading.Lock()
+"""The threads of an agent share the variables that `_hide_variables` changes."""
 
 
 class Store(Protocol):
-    """All methods raise BackupError or OSError."""
+    """Names are relative paths. All methods raise BackupError or OSError, for a missing file FileNotFoundError."""
 
     def put(self, name: str, file: Path) -> None: ...
 
+    def write(self, name: str, chunks: Iterable[bytes], size_bytes: int) -> None:
+        """Stores nothing if the iteration fails."""
+
+    def read(self, name: str, start: int, end: int) -> bytes: ...
+
+    def measure(self, name: str) -> int: ...
+
     def list_sizes(self) -> dict[str, int]:
-        """Returns the size in bytes of each file, by name."""
-        ...
+        """Returns the size in bytes of each file at the top, by name."""
+
+    def list_folders(self, folder: str) -> list[str]: ...
+
+    def list_tree(self, folder: str) -> dict[str, int]:
+        """Returns the sizes of all complete files below a folder."""
 
     def delete(self, name: str) -> None: ...
+
+    def delete_tree(self, folder: str) -> None: ...
+
+    def measure_room(self) -> int:
+        """Returns the bytes that the copies of volumes may still take."""
+
+    def require_room(self, size_bytes: int) -> None:
+        """Raises DestinationFull if they exceed `measure_room`."""
+
+
+def open_store(flags: StoreFlags) -> Store:
+    if not flags.destination.startswith(S3):
+        return Directory(Path(flags.destination))
+    return Bucket(
+        flags.destination,
+        endpoint=flags.s3_endpoint,
+        region=flags.s3_region,
+        credentials_file=flags.s3_credentials_file,
+        ca_file=flags.s3_ca_file,
+    )
 
 
 class Directory:
     def __init__(self, path: Path) -> None:
         self._path = path
+        path.mkdir(mode=0o700, parents=True, exist_ok=True)
 
     def put(self, name: str, file: Path) -> None:
-        self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with file.open("rb") as source, create_file(self._path / name) as output:
-            shutil.copyfileobj(source, output)
+        with file.open("rb") as source:
+            self.write(name, iter(partial(source.read, CHUNK_BYTES), b""), file.stat().st_size)
+
+    def write(self, name: str, chunks: Iterable[bytes], size_bytes: int) -> None:
+        if shutil.disk_usage(self._path).free < size_bytes + LAST_BYTES:
+            raise DestinationFull(f"the disk of {self._path} is full")
+        file = self._path / name
+        if not file.parent.exists():
+            file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            sync_folders(*(self._path / folder for folder in Path(name).parents))
+        with open_replacement(file, 0o600, draft=file.with_name(f".{file.name}.partial")) as output:
+            output.writelines(chunks)
+
+    def read(self, name: str, start: int, end: int) -> bytes:
+        with (self._path / name).open("rb") as stream:
+            stream.seek(start)
+            return stream.read(end - start)
+
+    def measure(self, name: str) -> int:
+        return (self._path / name).stat().st_size
 
     def list_sizes(self) -> dict[str, int]:
-        return {path.name: path.stat().st_size for path in self._path.iterdir() if path.is_file()}
+        return self._measure_files(self._path.iterdir())
+
+    def list_folders(self, folder: str) -> list[str]:
+        return [path.name for path in (self._path / folder).iterdir() if path.is_dir()]
+
+    def list_tree(self, folder: str) -> dict[str, int]:
+        return self._measure_files((self._path / folder).rglob("[!.]*"))
+
+    def _measure_files(self, paths: Iterable[Path]) -> dict[str, int]:
+        sizes = {}
+        for path in filter(Path.is_file, paths):
+            with suppress(FileNotFoundError):  # it was a draft or a lock
+                sizes[str(path.relative_to(self._path))] = path.stat().st_size
+        return sizes
 
     def delete(self, name: str) -> None:
         (self._path / name).unlink(missing_ok=True)
+
+    def delete_tree(self, folder: str) -> None:
+        with suppress(FileNotFoundError):
+            shutil.rmtree(self._path / folder)
+
+    def measure_room(self) -> int:
+        return measure_room(self._path)
+
+    def require_room(self, size_bytes: int) -> None:
+        if size_bytes > self.measure_room():
+            raise DestinationFull(f"{self._path} has reached the share of its disk that must stay free")
 
 
 class Bucket:
@@ -66,7 +151,7 @@ class Bucket:
         config |= read_credentials(Path(credentials_file)) if credentials_file else {}
         client: Any = {"allow_http": endpoint.startswith("http://"), "timeout": REQUEST_TIMEOUT}
         client |= {"root_certificate": Path(ca_file).read_bytes()} if ca_file else {}
-        with self._explaining(), _hide_variables(keeps_credentials=not credentials_file):
+        with _CREATING, self._explaining(), _hide_variables(keeps_credentials=not credentials_file):
             self._store = S3Store(
                 bucket,
                 prefix=prefix.strip("/") or None,
@@ -79,6 +164,20 @@ class Bucket:
         with self._explaining():
             self._store.put(name, file)
 
+    def write(self, name: str, chunks: Iterable[bytes], size_bytes: int) -> None:
+        with tempfile.NamedTemporaryFile() as file:
+            file.writelines(chunks)
+            file.flush()
+            self.put(name, Path(file.name))
+
+    def read(self, name: str, start: int, end: int) -> bytes:
+        with self._explaining(may_miss=True):
+            return bytes(self._store.get_range(name, start=start, end=end))
+
+    def measure(self, name: str) -> int:
+        with self._explaining(may_miss=True):
+            return self._store.head(name)["size"]
+
     def get(self, name: str, output: IO[bytes]) -> None:
         with self._explaining():
             for chunk in self._store.get(name).stream():
@@ -88,17 +187,37 @@ class Bucket:
         with self._explaining():
             return {each["path"]: each["size"] for each in self._store.list_with_delimiter()["objects"]}
 
+    def list_folders(self, folder: str) -> list[str]:
+        with self._explaining():
+            return [path.rpartition("/")[2] for path in self._store.list_with_delimiter(folder)["common_prefixes"]]
+
+    def list_tree(self, folder: str) -> dict[str, int]:
+        with self._explaining():
+            return {each["path"]: each["size"] for page in self._store.list(folder) for each in page}
+
     def delete(self, name: str) -> None:
         with self._explaining():
             self._store.delete(name)
 
+    def delete_tree(self, folder: str) -> None:
+        for name in self.list_tree(folder):
+            self.delete(name)
+
+    def measure_room(self) -> int:
+        return UNLIMITED_BYTES
+
+    def require_room(self, size_bytes: int) -> None:
+        """A bucket reports its own limits."""
+
     @contextmanager
-    def _explaining(self) -> Iterator[None]:
+    def _explaining(self, *, may_miss: bool = False) -> Iterator[None]:
         from obstore.exceptions import BaseError
 
         try:
             yield
         except (BaseError, FileNotFoundError, ValueError) as error:
+            if may_miss and isinstance(error, FileNotFoundError):
+                raise
             reason = str(error).partition("\n\nDebug source")[0]
             raise BackupError(f"{self._url}: {' '.join(reason.split())}") from error
 

@@ -58,7 +58,9 @@ from k8sfromscratch.components.kubelet.server.stats import Stats
 from k8sfromscratch.components.kubelet.shutdown import Shutdown
 from k8sfromscratch.components.kubelet.sources.objects import Sources
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import CsiVolumes
+from k8sfromscratch.components.kubelet.volumes.expansion import NodeExpansion
 from k8sfromscratch.components.kubelet.volumes.image_volumes import ImageVolumes
+from k8sfromscratch.components.kubelet.volumes.local_volumes import LocalVolumes
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes
 from k8sfromscratch.components.kubelet.volumes.plugin_registration import PluginRegistration
@@ -138,8 +140,14 @@ class _Kubelet:
         )
         cpus = self._resources.cpus
         self._cpuset_updates = CpusetUpdates(cpus, runtime, options.managers.reconcile_s) if cpus else None
+        self._local_volumes = self._make_local_volumes()
         self._persistent_volumes = PersistentVolumes(
-            client, lambda: self._reporter.node, self._csi_volumes, NfsVolumes(options.root), self._measurements
+            client,
+            lambda: self._reporter.node,
+            self._csi_volumes,
+            NfsVolumes(options.root),
+            self._measurements,
+            self._local_volumes,
         )
         self._volume_stats = VolumeStats(self._persistent_volumes, env)
         self._context = self._make_context(runtime_name)
@@ -161,6 +169,16 @@ class _Kubelet:
             self._sources,
             self._events,
             self._env,
+        )
+
+    def _make_local_volumes(self) -> LocalVolumes | None:
+        options = self._options
+        if options.local_volumes is None:
+            return None
+        expansion = NodeExpansion(self._client, self._events, self._env)
+        thresholds = options.eviction.thresholds
+        return LocalVolumes(
+            options.local_volumes, thresholds, expansion, self._events, self._env, makes_images=options.sized_volumes
         )
 
     def _make_image_collector(self) -> ImageCollector | None:
@@ -276,8 +294,13 @@ class _Kubelet:
                     self._tracer.exporter,
                     *self._rotations,
                 )
+                local = self._local_volumes
                 await run_supervised(
-                    self._env, "kubelet", self._rotate_logs, *(each.run for each in loops if each is not None)
+                    self._env,
+                    "kubelet",
+                    self._rotate_logs,
+                    *(each.run for each in loops if each is not None),
+                    *((local.keep_growing, local.keep_tidy) if local else ()),
                 )
         finally:
             await self._dra_drivers.close()

@@ -59,6 +59,12 @@ class KubeletFlags(Flags):
         "unix:///run/containerd/containerd.sock", min_length=1, description="the runtime's CRI socket"
     )
     root_dir: str = flag("/var/lib/kubelet", description="directory for volumes and other files of pods")
+    local_volumes_dir: str = flag(
+        "", description="directory with the volumes of the class local-path, which the kubelet mounts and extends"
+    )
+    sized_volumes: bool = flag(
+        False, description="give each new volume in --local-volumes-dir a file system of its claim's size"
+    )
     cluster_dns: list[str] = flag([], description="name servers for pods with dnsPolicy ClusterFirst")
     cluster_domain: str = flag("cluster.local", description="the cluster's DNS domain")
     resolv_conf: str = flag(

@@ -61,6 +61,8 @@ class KubeletOptions:
     allowed_sysctls: tuple[str, ...] = ()
     seccomp_default: bool = False
     pod_pids_max: int = 0
+    local_volumes: Path | None = None
+    sized_volumes: bool = False
     eviction: EvictionSettings = field(default_factory=EvictionSettings)
     image_limits: GarbageLimits = field(default_factory=GarbageLimits)
     shutdown: ShutdownPeriods = field(default_factory=ShutdownPeriods)
@@ -144,6 +146,8 @@ def options_from(flags: KubeletFlags, now: datetime) -> KubeletOptions:
         allowed_sysctls=tuple(flags.allowed_unsafe_sysctls),
         seccomp_default=flags.seccomp_default,
         pod_pids_max=max(flags.pod_max_pids, 0),
+        local_volumes=Path(flags.local_volumes_dir) if flags.local_volumes_dir else None,
+        sized_volumes=flags.sized_volumes,
         eviction=EvictionSettings(
             flags.thresholds(), flags.eviction_pressure_transition_period, flags.eviction_max_pod_grace_period
         ),

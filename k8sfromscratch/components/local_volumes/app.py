@@ -3,7 +3,9 @@
 `run` is the process of one node. `run_simulated_provisioner` serves the nodes of a simulated cluster.
 """
 
+import asyncio
 import contextlib
+import logging
 from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -17,11 +19,17 @@ from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.telemetry.health import health_handler, task_check
 from k8sfromscratch.components.local_volumes.backend import Directories, SimulatedDirectories
 from k8sfromscratch.components.local_volumes.provisioner import Provisioner
+from k8sfromscratch.volume_store import deleted
+from k8sfromscratch.volume_store.decisions.sizes import SHORT_BYTES
+from k8sfromscratch.volume_store.store import VolumeStore, measure_room
 
 if TYPE_CHECKING:
     from k8sfromscratch.components.local_volumes.config import ProvisionerFlags
 
+log = logging.getLogger(__name__)
+
 USER_AGENT = "local-path-provisioner"
+ERASE_S = 10.0
 
 
 async def run_simulated_provisioner(client: Client, env: Env, nodes: Collection[str]) -> None:
@@ -43,4 +51,18 @@ async def run(flags: "ProvisionerFlags", env: Env) -> None:
                 health_handler(registry, {**checks, **task_check(env)}), host=flags.bind_address, port=flags.health_port
             )
             stack.push_async_callback(server.close, 1.0)
-        await provisioner.run()
+        async with asyncio.TaskGroup() as tasks:
+            if flags.erase_deleted:
+                tasks.create_task(_erase_deleted(VolumeStore(Path(flags.path)), env))
+            await provisioner.run()
+
+
+async def _erase_deleted(store: VolumeStore, env: Env) -> None:
+    """Does what our kubelet does on its nodes. The default thresholds decide whether the node is short of space."""
+    while True:
+        try:
+            is_short = bool(deleted.list_deleted(store)) and measure_room(store.root) < SHORT_BYTES
+            await asyncio.to_thread(deleted.erase_expired, store, env.clock.now().timestamp(), is_short=is_short)
+        except OSError as error:
+            log.warning("cannot erase a deleted volume: %s", error)
+        await asyncio.sleep(ERASE_S)

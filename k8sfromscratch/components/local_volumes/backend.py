@@ -12,7 +12,10 @@ from pathlib import Path
 from typing import Protocol
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.volumes.provisioning import SIMULATED_FOLDER
 from k8sfromscratch.linux.beneath import Directory
+from k8sfromscratch.volume_store import deleted
+from k8sfromscratch.volume_store.store import VolumeStore
 
 
 class Backend(Protocol):
@@ -25,8 +28,8 @@ class Backend(Protocol):
     async def create(self, name: str) -> Object:
         """Creates storage, or finds that of an earlier attempt. Returns the volume source."""
 
-    async def delete(self, name: str) -> None:
-        """Deletes the storage with its data."""
+    async def delete(self, name: str, volume: Object, now_s: float) -> None:
+        """Takes the storage out of use. Its data may stay for a while, with the object `volume`."""
 
     async def discard(self, name: str) -> None:
         """Deletes the storage only if it contains no data."""
@@ -50,23 +53,20 @@ class Directories:
     async def create(self, name: str) -> Object:
         with self._open() as root:
             os.fchmod(root.descriptor, 0o700)  # users of the node must not reach the volumes
-            root.make_directory(name, 0o777).close()
+            if root.link_target(name) is None:  # otherwise the kubelet has given it an image
+                root.make_directory(name, 0o777).close()
             os.fsync(root.descriptor)  # the volume object must not outlive the directory after a power loss
         return {"local": {"path": str(self._root / name)}}
 
-    async def delete(self, name: str) -> None:
-        await asyncio.to_thread(self._delete, name)
-
-    def _delete(self, name: str) -> None:
-        with self._open() as root:
-            root.delete(name)
+    async def delete(self, name: str, volume: Object, now_s: float) -> None:
+        await asyncio.to_thread(deleted.keep, VolumeStore(self._root), name, volume, now_s)
 
     async def discard(self, name: str) -> None:
         with self._open() as root:
             try:
                 os.rmdir(name, dir_fd=root.descriptor)
             except OSError as error:
-                if error.errno not in (errno.ENOENT, errno.ENOTEMPTY):
+                if error.errno not in (errno.ENOENT, errno.ENOTEMPTY, errno.ENOTDIR):
                     raise
 
     def exists(self, name: str) -> bool:
@@ -75,7 +75,7 @@ class Directories:
 
     def names(self) -> Collection[str]:
         with self._open() as root:
-            return root.entries()
+            return [name for name in root.entries() if not name.startswith(".")]
 
 
 class SimulatedDirectories:
@@ -87,9 +87,9 @@ class SimulatedDirectories:
 
     async def create(self, name: str) -> Object:
         self._names.add(name)
-        return {"local": {"path": f"/simulated/{name}"}}
+        return {"local": {"path": f"{SIMULATED_FOLDER}{name}"}}
 
-    async def delete(self, name: str) -> None:
+    async def delete(self, name: str, volume: Object, now_s: float) -> None:
         self._names.discard(name)
 
     async def discard(self, name: str) -> None:

@@ -176,7 +176,7 @@ class Provisioner:
     async def _delete(self, name: str, volume: Object) -> None:
         class_name = volume_fields.storage_class_of(volume)
         try:
-            await self._backend.delete(name)
+            await self._backend.delete(name, volume, self._env.clock.now().timestamp())
         except OSError as error:
             self._count("not deleted", class_name)
             self._events.event(volume, "Warning", "VolumeFailedDelete", str(error))

@@ -28,8 +28,8 @@ AUTHORITIES = {
 """Name of the files → common name."""
 ENCRYPTION_KEY = "encryption.secret"
 ENCRYPTION_KEY_NAME = "encryption.name"
-PASSWORDS = ("registry-password.secret", "monitoring-password.secret")
-"""Exist if the setting with that name is on. A rotation replaces them together with the keys of certificates."""
+PASSWORDS = ("registry-password.secret", "monitoring-password.secret", "backup-password.secret")
+"""Exist if the feature with that name is on. A rotation replaces them together with the keys of certificates."""
 FIRST_KEY_NAME = "key1"
 """Name of the encryption key of a cluster that has never replaced it."""
 CROSS_CERTIFICATES = "cross.crt"

@@ -21,6 +21,8 @@ from k8sfromscratch.core.volumes.binding import build_claim_ref
 FINALIZER = "external-provisioner.volume.kubernetes.io/finalizer"
 """The finalizer of upstream's external provisioners."""
 HOSTNAME = "kubernetes.io/hostname"
+SIMULATED_FOLDER = "/simulated/"
+"""Begins the path of a volume that exists only by name."""
 
 
 class Action(Enum):

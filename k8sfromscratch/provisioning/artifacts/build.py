@@ -28,15 +28,21 @@ class Artifacts:
     environment: Environment
     images: tuple[Image, ...]
     registry: Layer | None = None
+    backup: Layer | None = None
 
     def image(self, name: str) -> Image:
         return next(image for image in self.images if image.name == name)
 
 
 def ensure(
-    architecture: str = "amd64", *, monitoring: bool = False, registry: bool = False, is_lab: bool = True
+    architecture: str = "amd64",
+    *,
+    monitoring: bool = False,
+    registry: bool = False,
+    backups: bool = False,
+    is_lab: bool = True,
 ) -> Artifacts:
-    """Returns the artifacts for machines of an architecture. `monitoring` adds Prometheus, and `registry` its layer.
+    """Returns the artifacts for machines of an architecture. `monitoring` adds Prometheus, and `registry` and `backups` their layers.
     `is_lab` selects the names of the images.
     """
     optional = OPTIONAL_IMAGES if monitoring else ()
@@ -46,6 +52,7 @@ def ensure(
             _ensure_environment(architecture),
             _ensure_images(architecture, optional, is_lab),
             _ensure_layer("registry", architecture) if registry else None,
+            _ensure_layer("backup", architecture) if backups else None,
         )
 
 

@@ -52,7 +52,7 @@ class BundledSystem:
     def list_files(self) -> list[Path]:
         environment = self.artifacts.environment
         parts: list[Layer | Image | None] = [environment.system, environment.runtime, self.artifacts.registry]
-        parts += self.artifacts.images
+        parts += [self.artifacts.backup, *self.artifacts.images]
         return [*environment.archives, *(part.archive for part in parts if part), *self.downloads]
 
     def relocate(self, directory: Path) -> "BundledSystem":
@@ -67,8 +67,9 @@ class BundledSystem:
         environment = replace(environment, system=move(old.system), runtime=move(old.runtime))
         images = tuple(replace(image, archive=directory / image.archive.name) for image in self.artifacts.images)
         registry = self.artifacts.registry and move(self.artifacts.registry)
+        backup = self.artifacts.backup and move(self.artifacts.backup)
         downloads = [directory / file.name for file in self.downloads]
-        return BundledSystem(Artifacts(environment, images, registry), downloads)
+        return BundledSystem(Artifacts(environment, images, registry, backup), downloads)
 
     def get_artifacts(self, *, monitoring: bool) -> Artifacts:
         images = (image for image in self.artifacts.images if monitoring or image.name not in OPTIONAL_IMAGES)

@@ -1,5 +1,6 @@
 """Writes a backup to a file of the control host, and lists or fetches the scheduled ones. Both work without a quorum."""
 
+import json
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
@@ -9,7 +10,9 @@ from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.components.backup.archive import Manifest
 from k8sfromscratch.components.etcd.engine.snapshot import read_revision
+from k8sfromscratch.core.lifecycle.backups import sort_backups
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set, list_encryption_keys
+from k8sfromscratch.provisioning.backups.copies import locate_destination
 from k8sfromscratch.provisioning.backups.opening import converting_errors, select_cipher
 from k8sfromscratch.provisioning.backups.stored import Stored, list_bucket, report_stored
 from k8sfromscratch.provisioning.backups.volume_archives import list_damaged_volumes
@@ -40,7 +43,7 @@ def create_backup(
                 "--stop-pods needs an API that runs. For --final, scale the workloads to 0 first",
                 code=Code.INVALID_ARGUMENTS,
             )
-        scheduled = deployment.settings.backups
+        scheduled = deployment.backups
         _create(
             deployment,
             file,
@@ -166,31 +169,38 @@ def _select_keys(master: Master, encryption: str) -> KeySet:
     )
 
 
-def read_stored_backups(fetch: str, directory: Path) -> Procedure:
+def read_stored_backups(fetch: str, directory: Path, names_file: Path | None = None) -> Procedure:
     """`k8sfromscratch.tasks.stored_backups` describes the arguments."""
 
     def run(deployment: Deployment) -> None:
-        setting = deployment.settings.backups
-        masters = deployment.active_masters
+        setting = deployment.backups
         if setting is None:
-            raise StepFailed(
-                "the cluster has no scheduled backups: add the setting `backups`", code=Code.BACKUP_NOT_FOUND
-            )
-        if setting.destination.startswith("s3://"):
-            found = list_bucket(setting.model_dump())
-        else:
-            listed = run_on_all(lambda master: master.remote.list_files(setting.destination), masters)
-            found = {
-                name: Stored(size_bytes, partial(master.remote.download, f"{setting.destination}/{name}"))
-                for master, files in listed.items()
-                for name, size_bytes in files.items()
-            }
-        for line in report_stored(found, deployment.data.cluster_name, fetch, directory):
+            raise StepFailed("the cluster has no scheduled backups: set `backups: true`", code=Code.BACKUP_NOT_FOUND)
+        found = list_bucket(setting.model_dump()) if setting.is_bucket else _list_on_machines(deployment)
+        lines = report_stored(found, deployment.data.cluster_name, fetch, directory)
+        if names_file is not None:
+            names_file.write_text(json.dumps(sort_backups(found, deployment.data.cluster_name)))
+            return
+        for line in lines:
             deployment.report.notify(line)
-        for master in masters:
+        for master in deployment.active_masters:
             if master.remote.has_failed(SERVICE):
                 deployment.report.notify(
                     f"The last backup of {master.name} failed: see `journalctl -u {SERVICE}.service` there."
                 )
 
     return Procedure("Stored backups | Read the destination", run)
+
+
+def _list_on_machines(deployment: Deployment) -> dict[str, Stored]:
+    """Anybody with the public key can write a backup. So those on workers count only if no master has any."""
+    for machines in (deployment.active_masters, [machine for machine in deployment.active if not machine.is_master]):
+        listed = run_on_all(lambda machine: machine.remote.list_files(locate_destination(machine)), machines)
+        found = {
+            name: Stored(size_bytes, partial(machine.remote.download, f"{locate_destination(machine)}/{name}"))
+            for machine, files in listed.items()
+            for name, size_bytes in files.items()
+        }
+        if sort_backups(found, deployment.data.cluster_name):
+            return found
+    return {}

@@ -8,9 +8,11 @@ from pathlib import Path
 
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
-from k8sfromscratch.components.backup.archive import BackupError, Cipher, Manifest
+from k8sfromscratch.components.backup.archive import Cipher, Manifest
+from k8sfromscratch.components.backup.errors import BackupError
 from k8sfromscratch.components.etcd.engine.snapshot import SnapshotError, read_revision
 from k8sfromscratch.core.lifecycle.keys import KeySet, parse_key_set
+from k8sfromscratch.provisioning.cluster.backup_keys import list_keys
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, converting_file_errors
 from k8sfromscratch.provisioning.model.decisions.restored_keys import IDENTITY
@@ -58,7 +60,8 @@ def select_cipher(recipients: Sequence[str], environ: Mapping[str, str] = os.env
 def open_backup(file: Path, identity: str = "", environ: Mapping[str, str] = os.environ) -> Iterator[Backup]:
     """Decrypts a backup into a private temporary folder, and compares the snapshot's checksum. Raises ProvisioningError.
 
-    `identity` is the path of a private key. A backup with a passphrase needs the variable `PASSPHRASE` instead.
+    `identity` is the path of a private key; by default, all keys of this computer are tried.
+    A backup with a passphrase needs the variable `PASSPHRASE` instead.
     """
     with converting_errors(), temporary_folder() as folder:
         if archive.has_passphrase(file):
@@ -69,6 +72,8 @@ def open_backup(file: Path, identity: str = "", environ: Mapping[str, str] = os.
                 )
         elif identity:
             cipher = Cipher(archive.read_identities(Path(identity).expanduser()))
+        elif own := list_keys():
+            cipher = Cipher([key for path in own for key in archive.read_identities(path)])
         else:
             raise ProvisioningError(
                 f"{file} is encrypted for a key: name the file of the private key with --identity",

@@ -19,6 +19,7 @@ from k8sfromscratch.components.backup import archive
 from k8sfromscratch.core.lifecycle.backups import format_time
 from k8sfromscratch.core.lifecycle.keys import REVOCATIONS, KeySet
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.backups.copies import select_copies
 from k8sfromscratch.provisioning.backups.decisions.restore import (
     STEPS,
     Restore,
@@ -70,6 +71,7 @@ def restore_backup(
             if keeps_volumes:
                 backup.manifest.volumes = {}
                 backup.manifest.missing_volumes = {}
+                backup.manifest.copies = {}
             problems = _restore(deployment, backup, may_replace_keys, ignored_addresses)
         if not problems:
             return
@@ -99,6 +101,9 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     keys = select_restored_keys(backup.keys, [own_keys, *copies.values()])
     revoked = _collect_revocations(deployment, [backup.keys, *copies.values(), own_keys], lost_nodes)
     volumes = RestoredVolumes(read_moved_volumes(keys.files) | observe_cluster(deployment).volume_nodes)
+    stored, unusable = select_copies(deployment, manifest)
+    sizes_bytes = {name: saved.size_bytes for name, saved in manifest.volumes.items()}
+    sizes_bytes |= {name: copy.used_bytes for name, copy in stored.items()}
     data = build_members(
         backup.folder / archive.SNAPSHOT,
         backup.folder,
@@ -106,7 +111,8 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         bump=choose_bump(backup.revision, now),
         lost_nodes=lost_nodes,
         revoked=revoked,
-        place_volumes=partial(plan_restore, volumes, deployment, manifest.volumes),
+        place_volumes=partial(plan_restore, volumes, deployment, sizes_bytes),
+        copies=stored,
     )
     targets = [
         *run_on_all(
@@ -135,13 +141,15 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     if revoked:
         keys = replace(keys, files={**keys.files, REVOCATIONS: json.dumps(revoked, indent=1)})
     machines = {machine.name: machine for machine in deployment.active}
-    uploads = {name: machines[node] for name, node in volumes.uploads.items()}
+    uploads = {name: machines[node] for name, node in volumes.uploads.items() if name not in stored}
     failures = upload_volumes(backup, uploads)
     uploads = {name: machine for name, machine in uploads.items() if name not in failures}
     _replace(deployment, data.files, keys, uploads, aside, has_other_keys)
 
     notify = deployment.report.notify
-    contents = f"with {len(uploads)} local volumes" if uploads else "without the contents of volumes"
+    contents = (
+        f"with {len(uploads) + len(stored)} local volumes" if uploads or stored else "without the contents of volumes"
+    )
     notify(
         f"Restored the state of {manifest.created:%Y-%m-%d %H:%M:%S %Z} at revision {data.revision}, {contents}. If a"
         f" master had data, they are now in {layout.ETCD_DATA}/{aside}."
@@ -161,7 +169,7 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         )
     if has_other_keys:
         notify("The cluster has the backup's keys again. If they were replaced after a leak, run `kfs cluster rotate`.")
-    return [*failures.values(), *list_missing_volumes(manifest)]
+    return [*failures.values(), *list_missing_volumes(manifest), *unusable]
 
 
 def _replace(

@@ -28,6 +28,7 @@ from k8sfromscratch.components.etcd.disk.lmdb_backend import CopyFailed, LmdbBac
 from k8sfromscratch.components.etcd.engine.engine import QUOTA_BYTES
 from k8sfromscratch.components.etcd.mvcc.key_index import Revision
 from k8sfromscratch.components.etcd.restore import NewMember, RestoreFlags, restore
+from k8sfromscratch.core.lifecycle.volume_copies import RESTORE_FROM, Copy
 from k8sfromscratch.core.protocols.etcd.types import KeyValue
 from k8sfromscratch.machine_tool import workloads
 from k8sfromscratch.machine_tool.nodes import DISRUPTED
@@ -67,11 +68,13 @@ def build_members(
     lost_nodes: Collection[str],
     revoked: Entries,
     place_volumes: Callable[[dict[str, list[Object]]], Mapping[str, str]] = lambda objects: {},
+    copies: Mapping[str, Copy] | None = None,
 ) -> RestoredData:
     """Writes the files into `folder`. `lost_nodes` and their pods are left out, so that controllers replace the pods at
     once. `revoked` is added to the revocations of the snapshot. Raises ProvisioningError, SnapshotError, OSError.
 
-    `place_volumes` gets the objects of `list_placement_objects`, and returns new nodes of volumes.
+    `place_volumes` gets the objects of `list_placement_objects`, and returns new nodes of volumes. The next deployment
+    replaces the files of each volume in `copies`.
     """
     token = secrets.token_hex(16)
     cluster = ",".join(f"{name}={url}" for name, url in peer_urls.items())
@@ -91,7 +94,7 @@ def build_members(
             if revoked:
                 _add_revocations(backend, revoked, revision)
             objects = _list_objects(backend)
-            _move_volumes(backend, place_volumes(objects))
+            _change_volumes(backend, place_volumes(objects), copies or {})
             _record_workloads(backend, objects, revision)
             _drop_lost(backend, lost_nodes)
             for name, member in members.items():
@@ -146,15 +149,18 @@ def _record_workloads(backend: LmdbBackend, objects: Mapping[str, list[Object]],
         backend.put((revision, 1), KeyValue(RECORD, orjson.dumps(config_map), revision, revision, 1))
 
 
-def _move_volumes(backend: LmdbBackend, nodes: Mapping[str, str]) -> None:
+def _change_volumes(backend: LmdbBackend, nodes: Mapping[str, str], copies: Mapping[str, Copy]) -> None:
     def write(stored_at: Revision, kv: KeyValue, changed: Object) -> None:
         backend.put(stored_at, KeyValue(kv.key, orjson.dumps(changed), kv.create_revision, kv.mod_revision, kv.version))
 
-    if not nodes:
+    if not nodes and not copies:
         return
     for stored_at, kv, volume in _read_objects(backend, "persistentvolumes"):
-        if key_of(volume) in nodes:
-            write(stored_at, kv, build_moved(volume, nodes[key_of(volume)]))
+        name = key_of(volume)
+        if name in copies:
+            volume["metadata"]["annotations"][RESTORE_FROM] = copies[name].format()
+        if name in nodes or name in copies:
+            write(stored_at, kv, build_moved(volume, nodes[name]) if name in nodes else volume)
     for stored_at, kv, claim in _read_objects(backend, "persistentvolumeclaims"):
         if node := nodes.get(spec_of(claim).get("volumeName", "")):
             claim["metadata"].setdefault("annotations", {})[SELECTED_NODE] = node

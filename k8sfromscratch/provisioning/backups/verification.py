@@ -3,9 +3,13 @@
 The apiserver has no port, and no controllers or nodes run. The backup's cluster is therefore not affected.
 """
 
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
-from k8sfromscratch.api.objects import spec_of
+import orjson
+
+from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
 from k8sfromscratch.component_base.tls import pki
@@ -26,6 +30,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.storage.interface import Storage
 
 DEFINITIONS = "apiextensions.k8s.io/customresourcedefinitions"
+SHARED = ("namespaces", "nodes", "persistentvolumes")
 
 
 @dataclass(frozen=True)
@@ -38,6 +43,29 @@ class Contents:
 
 async def read_contents(backup: Backup) -> Contents:
     """Raises ProvisioningError, SnapshotError, OSError."""
+    async with _serving(backup) as (server, storage):
+        return await _count(server, storage, backup.revision)
+
+
+async def read_namespace(backup: Backup, namespace: str) -> dict[str, list[Object]]:
+    """Returns its objects, and all of `SHARED`, by resource. It has the errors of `read_contents`."""
+    found: dict[str, list[Object]] = {}
+    async with _serving(backup) as (server, storage):
+        for served in server.catalog:
+            resource = served.stored
+            if served.custom is None and (resource.namespaced or resource.group_resource in SHARED):
+                entries = served.cache.entries(namespace if resource.namespaced else None)
+                kind = {"apiVersion": resource.api_version, "kind": resource.kind}
+                found[resource.group_resource] = [{**entry.shared(), **kind} for entry in entries]
+        for resource_name, directory in _list_custom_directories(server).items():
+            prefix = ROOT + f"{directory}/{namespace}".encode()
+            result = await storage.range(RangeOp(prefix + b"/", prefix + b"0"))
+            found[resource_name] = [orjson.loads(kv.value) for kv in result.kvs]
+    return found
+
+
+@asynccontextmanager
+async def _serving(backup: Backup) -> AsyncIterator[tuple[ApiServer, Storage]]:
     env = Env()
     data = backup.folder / "verified"
     encryption = backup.folder / ENCRYPTION
@@ -60,7 +88,7 @@ async def read_contents(backup: Backup) -> Contents:
             ) from error
         try:
             await server.start()
-            return await _count(server, storage, backup.revision)
+            yield server, storage
         finally:
             await server.stop()
     finally:
@@ -73,9 +101,7 @@ async def _count(server: ApiServer, storage: Storage, revision: int) -> Contents
     """
     built_in = {served.stored.group_resource: served for served in server.catalog if served.custom is None}
     directories = {resource: served.directory for resource, served in built_in.items()}
-    for entry in server.catalog.caches[DEFINITIONS].entries(None):
-        spec = spec_of(entry.shared())
-        directories[f"{spec['names']['plural']}.{spec['group']}"] = f"{spec['group']}/{spec['names']['plural']}"
+    directories |= _list_custom_directories(server)
     objects = {}
     for resource, directory in sorted(directories.items()):
         prefix = ROOT + directory.encode()
@@ -84,3 +110,10 @@ async def _count(server: ApiServer, storage: Storage, revision: int) -> Contents
             objects[resource] = result.count
     unreadable = (f"{resource} {key}" for resource, served in built_in.items() for key in served.cache.unreadable)
     return Contents(objects, sorted(unreadable))
+
+
+def _list_custom_directories(server: ApiServer) -> dict[str, str]:
+    specs = (spec_of(entry.shared()) for entry in server.catalog.caches[DEFINITIONS].entries(None))
+    return {
+        f"{spec['names']['plural']}.{spec['group']}": f"{spec['group']}/{spec['names']['plural']}" for spec in specs
+    }

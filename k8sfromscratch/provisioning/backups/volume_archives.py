@@ -32,9 +32,10 @@ def list_damaged_volumes(folder: Path, manifest: Manifest) -> list[str]:
 
 def list_missing_volumes(manifest: Manifest) -> list[str]:
     """Returns one line for each volume that could not be read when the backup was made."""
+    never_copied = {name: volume.claim for name, volume in manifest.copies.items() if volume.last is None}
     return [
         f"the volume {name} of the claim {claim} is not in the backup, because its files could not be read"
-        for name, claim in manifest.missing_volumes.items()
+        for name, claim in (manifest.missing_volumes | never_copied).items()
     ]
 
 

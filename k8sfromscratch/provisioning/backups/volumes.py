@@ -1,7 +1,7 @@
 """Saves the files of local volumes in a backup, and restores them. All functions raise StepFailed and OSError."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from k8sfromscratch.api.objects import controller_of, key_of
@@ -19,6 +19,7 @@ from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     LocalVolume,
     Space,
+    group_volumes,
     list_claimed_volumes,
     list_local_volumes,
     list_users,
@@ -63,20 +64,17 @@ def save_volumes(master: Master, objects: Objects, folder: Path, manifest: Manif
         with _stopping_pods(master, node, [*map(key_of, list_users(own, objects["pods"]))] if stops_pods else []):
             sizes_bytes = remote.measure_volumes([volume.name for volume in own]).sizes_bytes
             require_unused(remote, own if stops_pods else [])
-            for volume in own:
-                if volume.name in sizes_bytes:
-                    cause = _save(remote, volume, sizes_bytes[volume.name], folder, manifest)
-                elif volume in bound:
-                    cause = str(describe_missing_volume(volume))
+            for volume in [volume for volume in own if volume.name not in sizes_bytes]:
+                if volume in bound:
+                    manifest.missing_volumes[volume.name] = volume.claim
+                    causes.append(str(describe_missing_volume(volume)))
                 else:
                     deployment.report.notify(f"The backup lacks the {volume}, which has no files and no claim any more")
-                    continue
-                if cause:
-                    manifest.missing_volumes[volume.name] = volume.claim
-                    causes.append(cause)
+            for group in group_volumes([volume for volume in own if volume.name in sizes_bytes], objects["pods"]):
+                causes += _save_group(remote, group, sizes_bytes, folder, manifest)
     if used := [saved.claim for saved in manifest.volumes.values() if not saved.is_consistent]:
         deployment.report.notify(
-            f"Pods have used the volumes of {', '.join(used)} during the backup, so their files are from different moments."
+            f"Pods have used the plain directories of {', '.join(used)} during the backup, so their files are from different moments."
             " A database may not start with them: use --stop-pods"
         )
     return causes
@@ -97,19 +95,39 @@ def _stopping_pods(master: Master, node: str, pods: Sequence[str]) -> Iterator[N
     disruption.wait()
 
 
-def _save(remote: Remote, volume: LocalVolume, size_bytes: int, folder: Path, manifest: Manifest) -> str:
-    """Adds one volume to the backup. Returns the cause if its files cannot be read."""
-    is_used = remote.is_volume_used(volume.name)
+def _save_group(
+    remote: Remote, volumes: Sequence[LocalVolume], sizes_bytes: Mapping[str, int], folder: Path, manifest: Manifest
+) -> list[str]:
+    """Adds the volumes that pods use together to the backup. Returns the causes for those that cannot be read."""
+    names = [volume.name for volume in volumes]
+    causes = []
     try:
-        with archive.create_file(folder / archive.name_volume(volume.name)) as output:
-            has_changed = remote.download_volume(volume.name, output)
-    except Unreachable:
-        raise
-    except StepFailed as error:
-        return f"the {volume} cannot be read: {error}"
-    is_consistent = not (is_used or has_changed or remote.is_volume_used(volume.name))
-    manifest.volumes[volume.name] = SavedVolume(claim=volume.claim, size_bytes=size_bytes, is_consistent=is_consistent)
-    return ""
+        snapshots = remote.take_volume_snapshots(names)
+        for volume in volumes:
+            try:
+                is_consistent = _download(remote, volume.name, folder, from_snapshot=volume.name in snapshots)
+            except Unreachable:
+                raise
+            except StepFailed as error:
+                manifest.missing_volumes[volume.name] = volume.claim
+                causes.append(f"the {volume} cannot be read: {error}")
+                continue
+            size_bytes = sizes_bytes[volume.name]
+            manifest.volumes[volume.name] = SavedVolume(
+                claim=volume.claim, size_bytes=size_bytes, is_consistent=is_consistent
+            )
+    finally:
+        with suppress(StepFailed):  # the kubelet deletes them after a day
+            remote.drop_volume_snapshots(names)
+    return causes
+
+
+def _download(remote: Remote, name: str, folder: Path, *, from_snapshot: bool) -> bool:
+    """Returns true if all files are of one moment."""
+    is_used = remote.is_volume_used(name)
+    with archive.create_file(folder / archive.name_volume(name)) as output:
+        has_changed = remote.download_volume(name, output, from_snapshot=from_snapshot)
+    return from_snapshot or not (is_used or has_changed or remote.is_volume_used(name))
 
 
 def upload_volumes(backup: Backup, uploads: Mapping[str, Machine]) -> dict[str, str]:
@@ -129,7 +147,7 @@ def upload_volumes(backup: Backup, uploads: Mapping[str, Machine]) -> dict[str, 
 
 
 def plan_restore(
-    plan: RestoredVolumes, deployment: Deployment, saved: Mapping[str, SavedVolume], objects: Objects
+    plan: RestoredVolumes, deployment: Deployment, saved_bytes: Mapping[str, int], objects: Objects
 ) -> dict[str, str]:
     """Fills the plan for the snapshot's objects, and returns its `nodes`."""
     volumes = list_local_volumes(objects["persistentvolumes"])
@@ -137,7 +155,7 @@ def plan_restore(
     listed = {machine.name for machine in deployment.machines}
     measured = run_on_all(lambda machine: measure_room(machine, names), deployment.active if names else [])
     storages = {machine.name: storage for machine, storage in measured.items()}
-    waiting = plan.locate(volumes, {name: volume.size_bytes for name, volume in saved.items()}, listed, storages)
+    waiting = plan.locate(volumes, saved_bytes, listed, storages)
     needs = {volume: Space(size_bytes) for volume, size_bytes in waiting.items()}
     plan.add_placement(place(deployment, objects, needs, plan.taken_bytes))
     return plan.nodes

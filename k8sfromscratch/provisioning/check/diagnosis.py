@@ -3,12 +3,12 @@
 all machines, by SSH ─► the objects of a master's API ─► pods on the nodes without a known failure ─► clues for the failures
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, NoReturn
 
-from k8sfromscratch.api.objects import annotations_of, key_of
+from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
 from k8sfromscratch.machine_tool.objects import ANNOTATION, LAST_APPLIED
@@ -21,6 +21,7 @@ from k8sfromscratch.provisioning.check.decisions.objects import describe_missing
 from k8sfromscratch.provisioning.check.decisions.pod_test_plan import list_skipped_addons, plan_pod_test
 from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
+from k8sfromscratch.provisioning.check.decisions.volume_copies import describe_copies, judge_copies, judge_size
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, run_on_all
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
@@ -72,8 +73,8 @@ class _Inquiry:
         self._findings += judge_machines(observed)
         if self._deployment.settings.external_etcd:
             self._skipped["etcd"] = "it is your own"
-        if not self._deployment.settings.backups:
-            self._skipped["backups"] = "the file has no setting `backups`"
+        if not self._deployment.backups:
+            self._skipped["backups"] = "the cluster has none; `backups: true` turns them on"
         masters = [master for master in self._deployment.masters if _serves(self._machines[master], "kube-apiserver")]
         if not masters or "" in list_broken(self._findings):
             self._skipped |= dict.fromkeys(WITH_API, "the API does not work")
@@ -99,7 +100,7 @@ class _Inquiry:
         findings += judge_applications(applications)
         if with_pods:
             self._test_pods(master, objects, applications, addons)
-            findings += map(describe_missing_volume, _list_missing_volumes(master, examined))
+            self._examine_volumes(master, examined, now_s)
         else:
             self._skipped |= dict.fromkeys(WITH_PODS, REPAIR_FIRST)
         findings += judge_addons(objects, addons, applications.warnings, list_broken(findings))
@@ -111,6 +112,17 @@ class _Inquiry:
             self._notes["workloads"] = "only those that do not start"
         else:
             self._skipped["workloads"] = REPAIR_FIRST
+
+    def _examine_volumes(self, master: Master, machines: Sequence[Machine], now_s: float) -> None:
+        self._findings += map(describe_missing_volume, _list_missing_volumes(master, machines))
+        objects = master.remote.list_volume_objects()
+        found = run_on_all(lambda machine: [*_judge_sizes(machine, objects["persistentvolumes"])], machines)
+        self._findings += [finding for findings in found.values() for finding in findings]
+        if self._deployment.backups:
+            names = [machine.name for machine in self._deployment.machines]
+            self._findings += judge_copies(objects, names, master.name, now_s)
+            if note := describe_copies(objects, now_s):
+                self._notes["backups"] = note
 
     def _test_pods(
         self, master: Master, objects: Mapping[str, Any], applications: ApplicationObjects, addons: AddonPods
@@ -162,6 +174,13 @@ class _Inquiry:
 
         examined = [machine for machine, seen in self._machines.items() if seen.found]
         self._clues = {machine.name: clues for machine, clues in run_on_all(read, examined).items()}
+
+
+def _judge_sizes(machine: Machine, volumes: Sequence[Object]) -> Iterator[Finding]:
+    own = {each.name: each for each in list_claimed_volumes(volumes) if each.node == machine.name}
+    plain = sorted(machine.remote.list_plain_volumes([*own])) if own else []
+    for name, used_bytes in machine.remote.measure_volumes(plain).sizes_bytes.items() if plain else ():
+        yield from judge_size(own[name], used_bytes)
 
 
 def _list_missing_volumes(master: Master, machines: Sequence[Machine]) -> list[LocalVolume]:

@@ -17,6 +17,7 @@ from gevent.lock import Semaphore
 
 from k8sfromscratch import DATA_FORMAT
 from k8sfromscratch.component_base.flags import Flags
+from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.components.kubelet.decisions.thresholds import DEFAULT_HARD
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.machine_tool import layout
@@ -48,6 +49,7 @@ from k8sfromscratch.provisioning.model.host_data import HostData, Node
 from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS, merge_flags, read_flags
 from k8sfromscratch.provisioning.model.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
 from k8sfromscratch.provisioning.model.sections.programs import Program
+from k8sfromscratch.provisioning.model.sections.storage import Backups
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.plan import Change
 
@@ -170,7 +172,11 @@ class Machine(Node):
         mirror.offer_sources(self.remote.read_apt_sources)
         try:
             return build.ensure(
-                architecture, monitoring=settings.monitoring, registry=settings.registry, is_lab=self.data.is_lab
+                architecture,
+                monitoring=settings.monitoring,
+                registry=settings.registry,
+                backups=self.deployment.backups is not None,
+                is_lab=self.data.is_lab,
             )
         except (ProvisioningError, OSError) as error:
             raise StepFailed(f"this host cannot build the files for the machines: {error}") from error
@@ -182,6 +188,13 @@ class Machine(Node):
     @property
     def containerd(self) -> Containerd | None:
         return place_containerd(self.facts, self.settings.runtime)
+
+    @property
+    def runtime_endpoint(self) -> str:
+        """Docker has no CRI socket, but cri-dockerd has one."""
+        if self.settings.runtime == "docker" or not self.containerd:
+            return DockerFlags().container_runtime_endpoint
+        return f"unix://{self.containerd.socket}"
 
     @property
     def ca_file(self) -> str:
@@ -371,6 +384,10 @@ class Deployment:
     @property
     def settings(self) -> ClusterSettings:
         return self.masters[0].settings
+
+    @property
+    def backups(self) -> Backups | None:
+        return self.settings.select_backups(is_lab=self.data.is_lab)
 
     @cached_property
     def key_store(self) -> KeyStore:

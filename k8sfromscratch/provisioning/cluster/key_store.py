@@ -8,7 +8,7 @@ import json
 import shutil
 import tempfile
 import weakref
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
@@ -86,18 +86,21 @@ class KeyStore:
 
         return frozenset(list_addresses("etcd/peer-")), list_addresses("kubelet-server-")
 
-    def ensure(self, spec: str) -> KeySet:
-        """Creates the keys and certificates of a specification (JSON) once in each run."""
+    def ensure(self, spec: str, others: Mapping[str, Callable[[], str]] | None = None) -> KeySet:
+        """Creates the keys and certificates of a specification (JSON) once in each run, and the missing `others`."""
         if self._ensured is None:
             with self._converting_errors():
-                self._ensured = self._create(spec)
+                self._ensured = self._create(spec, others or {})
         return self._ensured
 
-    def _create(self, spec: str) -> KeySet:
+    def _create(self, spec: str, others: Mapping[str, Callable[[], str]]) -> KeySet:
         place = self.place
         read_key_set(place)  # completes an interrupted change
         existing = set(place.rglob("*"))
         reasons = ensure_certificates(place, spec)
+        for name in (name for name in others if place / name not in existing):
+            write_private(place / name, others[name]())
+            reasons[name] = "it is missing"
         if self._use != "empty":
             for path, reason in reasons.items():
                 action = "update" if place / path in existing else "create"

@@ -20,8 +20,10 @@ from k8sfromscratch.core.lifecycle.keys import (
     list_encryption_keys,
 )
 from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
+from k8sfromscratch.core.lifecycle.volume_copies import AGENTS_SECRET, derive_agent_key
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.machine_tool.layout import API_PORT, ENCRYPTION, PKI
+from k8sfromscratch.provisioning.cluster import backup_keys
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.logins import Login
 from k8sfromscratch.provisioning.files import PRIVATE, PUBLIC, CertificateFile, File, render
@@ -48,7 +50,9 @@ class Pki:
 
     @property
     def keys(self) -> KeySet:
-        return self._store.ensure(self._spec)
+        backups = self._settings.select_backups(is_lab=self._data.is_lab)
+        others = {backup_keys.IDENTITY: backup_keys.create_identity} if backups and not backups.recipients else {}
+        return self._store.ensure(self._spec, others)
 
     def authority(self, name: str = "ca") -> File:
         """Returns the certificate of a CA, by default the one with which clients verify the apiserver."""
@@ -71,6 +75,10 @@ class Pki:
     def login(self, setting: Literal["registry", "monitoring"]) -> Login:
         """Returns the login for the server of a setting that is on. Its password needs no escapes in a URL."""
         return Login(base64.b64decode(self._read(f"{setting}-password.secret")).hex())
+
+    def derive_agent_key(self, node: Node) -> str:
+        """Returns the key with which masters command the node's backup agent."""
+        return derive_agent_key(self._read(AGENTS_SECRET), node.name, node.address)
 
     def certificate(self, name: str, owner: str, *, at: str = "") -> list[File]:
         """Returns a certificate and its key as `AT.crt` and `AT.key` in /etc/kubernetes/pki, by default under `name`."""
@@ -110,8 +118,7 @@ class Pki:
         )
 
     def _read(self, file: str) -> str:
-        self._store.ensure(self._spec)
-        return (self._store.place / file).read_text()
+        return self.keys.files.get(file) or (self._store.place / file).read_text()
 
     def _read_trusted(self, file: str) -> str:
         return join_trusted(self.keys.files, file)
@@ -128,13 +135,15 @@ class Pki:
         """All CAs, certificates and keys of the cluster, in the format of `components.pki`."""
         days = self.lifetime / timedelta(days=1)
         dates = {"validity_days": days, "renew_before_days": days * LEFT_AT_RENEWAL}
-        logins = {"registry": self._settings.registry, "monitoring": self._settings.monitoring}
+        has_backups = self._settings.select_backups(is_lab=self._data.is_lab) is not None
+        logins = {"registry": self._settings.registry, "monitoring": self._settings.monitoring, "backup": has_backups}
         spec = {
             "authorities": [{"name": name, "common_name": common_name} for name, common_name in AUTHORITIES.items()],
             "certificates": [certificate | dates for certificate in self._certificates.values()],
             "key_pairs": [{"name": "sa", "algorithm": "rsa"}],
             "random_keys": [
                 {"name": "encryption"},
+                *([{"name": "backup"}] if has_backups else []),
                 *({"name": f"{name}-password"} for name, is_on in logins.items() if is_on),
             ],
         }

@@ -10,6 +10,7 @@ from typing import Any
 
 import yaml
 
+from k8sfromscratch.provisioning.cluster import backup_keys
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.commands.schema import build_schema
@@ -47,6 +48,11 @@ def run(arguments: argparse.Namespace) -> int:
         loader.parse_file(draft)
     except SpecError as error:
         raise SpecError(re.sub(rf"(?m)^{re.escape(str(file))}:1: ", "", str(error))) from error
+    key = None
+    if is_own:
+        identity = backup_keys.create_identity()
+        key = backup_keys.keep_key(values["name"], identity)
+        values["backups"] = {"recipients": [backup_keys.read_recipient(identity)]}
     file.with_name(SCHEMA_FILE).write_text(json.dumps(build_schema(), indent=2) + "\n")
     lines = (
         yaml.safe_dump({key: value}, sort_keys=False, default_flow_style=None if isinstance(value, list) else False)
@@ -54,10 +60,18 @@ def run(arguments: argparse.Namespace) -> int:
     )
     file.write_text(HEADER + "".join(lines))
     if arguments.json:
-        selection.print_json({"name": values["name"], "succeeded": True, "file": str(file.absolute())})
+        selection.print_json(
+            {"name": values["name"], "succeeded": True, "file": str(file.absolute())}
+            | ({"backup_key": str(key)} if key else {})
+        )
         return 0
     option = "" if file == Path(selection.FILE_NAME) else f" -f {file}"
     print(f"Wrote {file} for the provider {values['provider']}. `kfs cluster apply{option}` creates the cluster.")
+    if key:
+        print(
+            f"The cluster backs itself up each hour. Keep a copy of {key} and of {file} away from this computer: that key"
+            " opens all backups, and no other one does."
+        )
     if is_own and not arguments.masters:
         print("First replace the addresses in it with those of your machines.", file=sys.stderr)
     return 0

@@ -8,6 +8,7 @@ import argparse
 import os
 import re
 from collections.abc import Callable
+from datetime import datetime
 from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any
@@ -81,7 +82,7 @@ def _add_deployment(group: Any) -> None:
     reboot.add_argument("--update", action="store_true", help="install the system's updates before each reboot")
     _add_dry_run(reboot)
 
-    _add_volume(_add(group, "volume", "", "move the data of local volumes"))
+    _add_volume(_add(group, "volume", "", "move local volumes, and recover deleted ones"))
 
     summary = "return to the version before the last upgrade"
     _add(group, "rollback", "commands.maintenance:roll_back", summary, add_cluster, _add_yes, _add_json)
@@ -115,6 +116,16 @@ def _add_volume(parser: Parser) -> None:
     move.add_argument("claim", metavar="CLAIM", help="NAMESPACE/NAME, or the name of a claim in the namespace default")
     move.add_argument("node", nargs="?", default="", metavar="NODE", help="default: the suitable node with most room")
     _add_dry_run(move)
+
+    module = "commands.backups.deleted_volumes"
+    summary = "list the deleted volumes; a node keeps them for seven days, or until it needs their space"
+    _add(actions, "deleted", f"{module}:list_deleted", summary, add_cluster, _add_json)
+    summary = "bring a deleted volume back to its claim, which is created if it is missing"
+    recover = _add(actions, "recover", f"{module}:recover", summary, add_cluster, _add_yes, _add_json)
+    recover.add_argument("--as", dest="new_name", default="", metavar="CLAIM", help="another claim, as NAMESPACE/NAME")
+    erase = _add(actions, "erase", f"{module}:erase", "erase a deleted volume now", add_cluster, _add_yes, _add_json)
+    for action in (recover, erase):
+        action.add_argument("volume", metavar="CLAIM", help="NAMESPACE/NAME of its claim, or the name of the volume")
 
 
 def _add_power(group: Any) -> None:
@@ -204,14 +215,25 @@ def _add_keys(group: Any) -> None:
 
     _add_backup(_add(group, "backup", "", "create, list, fetch and verify encrypted backups"))
 
-    summary = "return the cluster to a backup, on the same or on new machines"
+    summary = "restore a namespace, a claim, or the whole cluster on the same or on new machines"
     restore = _add(
         group, "restore", "commands.backups.restore:run", summary, add_cluster, _add_identity, _add_bundle, _add_yes
     )
     _add_downgrade(restore)
     restore.add_argument("--keep-volumes", action="store_true", help="do not restore the files of volumes")
     restore.epilog = f"Without {FILE_NAME}, -f and --name, it writes and uses the backup's cluster file."
-    restore.add_argument("backup", type=Path, metavar="FILE", help="the backup")
+    restore.add_argument("backup", type=Path, nargs="?", metavar="FILE", help="default: the newest scheduled backup")
+    restore.add_argument("-n", "--namespace", help="restore only this namespace, while the cluster keeps running")
+    restore.add_argument("--claim", metavar="CLAIM", help="restore only the files of the claim NAMESPACE/NAME")
+    restore.add_argument(
+        "--as", dest="new_name", default="", metavar="NAME", help="another name for the namespace or claim"
+    )
+    restore.add_argument(
+        "--at",
+        type=_parse_time,
+        metavar="TIME",
+        help="use the last backup before this time, such as '2027-03-01 14:00'; without an offset, it is local time",
+    )
     restore.add_argument(
         "--replace-keys", action="store_true", help="accept a backup with other keys than the machines'"
     )
@@ -228,9 +250,18 @@ def _add_keys(group: Any) -> None:
     take.add_argument("--backup", type=Path, metavar="FILE", help="read the keys from a backup, not from the masters")
 
 
+def _parse_time(text: str) -> datetime:
+    try:
+        return datetime.fromisoformat(text.strip()).astimezone()
+    except (ValueError, OverflowError):
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is no time such as '2027-03-01 14:00' or 20270301T130000Z"
+        ) from None
+
+
 def _add_backup(parser: Parser) -> None:
     parser.epilog = (
-        "A backup contains the objects, the keys and the cluster file. Only --volumes adds the files of volumes."
+        "A backup contains the objects, the keys and the cluster file. Scheduled ones also have the local volumes."
     )
     actions = parser.add_subparsers(required=True, metavar="ACTION")
 
@@ -381,7 +412,7 @@ def _add_identity(parser: Parser) -> None:
         default="",
         type=lambda text: text and os.path.abspath(os.path.expanduser(text)),
         metavar="FILE",
-        help="private key that opens the backup; a passphrase comes from the terminal or KFS_BACKUP_PASSPHRASE",
+        help="private key that opens the backup, if this computer has not created it; a passphrase comes from the terminal or KFS_BACKUP_PASSPHRASE",
     )
 
 

@@ -78,3 +78,17 @@ class ApiCalls:
 
     def end_volume_move(self, name: str) -> None:
         self._shell.call("volumes.end_move", name=name)
+
+    # Restores: `machine_tool.restored_objects` describes these steps
+
+    def read_claims(self, keys: Sequence[str]) -> dict[str, Object]:
+        return dict(self._shell.call("restored_objects.read_claims", keys=keys))
+
+    def bind_claim(self, namespace: Object, claim: Object, volume: Object) -> None:
+        self._shell.call("restored_objects.bind", namespace=namespace, claim=claim, volume=volume)
+
+    def create_missing_objects(self, namespace: Object, objects: Sequence[Object]) -> dict[str, list[str]]:
+        return dict(self._shell.call("restored_objects.create_missing", 3600, namespace=namespace, objects=objects))
+
+    def end_volume_restore(self, name: str) -> None:
+        self._shell.call("restored_objects.end_restore", name=name)

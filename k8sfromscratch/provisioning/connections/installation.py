@@ -90,6 +90,10 @@ class ApiState:
     """True if the workloads that a command has disturbed are not confirmed yet."""
     has_manifests: bool = False
     """True if the cluster has a record of the setting `manifests`."""
+    copies: Mapping[str, tuple[int, str]] = field(default_factory=dict)
+    """Name of a volume → the time and the holder of its latest backup."""
+    has_restores: bool = False
+    """True if a volume waits for the files of a restored backup."""
 
 
 @dataclass(frozen=True)
@@ -162,7 +166,14 @@ def _parse_api(found: Mapping[str, Any]) -> ApiState:
     nodes = tuple(Node(**node | {"addresses": frozenset(node["addresses"])}) for node in found["nodes"])
     volumes = {name: tuple(volumes) for name, volumes in found["volumes"].items()}
     return ApiState(
-        nodes, volumes, found["revoked"], found["moves"], found["has_disrupted_workloads"], found["has_manifests"]
+        nodes,
+        volumes,
+        found["revoked"],
+        found["moves"],
+        found["has_disrupted_workloads"],
+        found["has_manifests"],
+        {name: (time_s, holder) for name, (time_s, holder) in found["copies"].items()},
+        found["has_restores"],
     )
 
 

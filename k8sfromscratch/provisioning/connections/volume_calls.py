@@ -1,27 +1,53 @@
-"""The calls of `Remote` for the files of local volumes. `volumes.sh` and `machine_tool.volumes` do them."""
+"""The calls of `Remote` for the files of local volumes. `volumes.sh` and the machine tool do them."""
 
 import base64
-import json
 import re
 import shlex
-import zlib
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import IO
+from typing import IO, Any, NamedTuple
 
 from pydantic import TypeAdapter
 
+from k8sfromscratch.components.backup.restic import Login
+from k8sfromscratch.core.lifecycle.volume_copies import Copy
+from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.connections.shell import Shell, build_script, checking_answer
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.long_steps import track
-from k8sfromscratch.provisioning.model.decisions.differences import Entry, Step
-from k8sfromscratch.provisioning.model.decisions.local_volumes import Storage
+from k8sfromscratch.provisioning.model.decisions.differences import Step
+from k8sfromscratch.provisioning.model.decisions.listings import Listing, parse_entry
+from k8sfromscratch.provisioning.model.decisions.local_volumes import Storage, name_claim
 
 CHUNK_MIB = 4
 """Large files travel as base64 through root's commands. With sudo, pyinfra's transfer leaves a readable copy."""
 STEP_S = 900
 HASH_S = 6 * 3600
+FETCH_S = 24 * 3600
+
+
+class Room(NamedTuple):
+    """What the image of an uploaded volume must hold."""
+
+    claim_bytes: int
+    used_bytes: int
+
+
+@dataclass(frozen=True)
+class Deleted:
+    """A volume that its node keeps after its claim."""
+
+    entry: str
+    name: str
+    deleted_s: int
+    volume: dict[str, Any]
+    """Its PersistentVolume, or nothing."""
+
+    @property
+    def claim(self) -> str:
+        return name_claim(self.volume) if self.volume else ""
 
 
 class VolumeCalls:
@@ -62,9 +88,11 @@ class VolumeCalls:
         return bool(self._run_volume_step("list_volume_users", name))
 
     @checking_answer
-    def download_volume(self, name: str, output: IO[bytes]) -> bool:
+    def download_volume(self, name: str, output: IO[bytes], *, from_snapshot: bool = False) -> bool:
         """Writes a compressed tar archive. Returns whether tar has noticed that files changed meanwhile."""
-        self._run_volume_step("begin_download", name, str(CHUNK_MIB))
+        self._run_volume_step(
+            "begin_download", name, str(CHUNK_MIB), *([layout.MANUAL_SNAPSHOT] if from_snapshot else [])
+        )
         try:
             with track(f"Downloading the volume {name}") as step:
                 while not (chunk := self._run_volume_step("download_chunk")).startswith(":"):
@@ -76,9 +104,15 @@ class VolumeCalls:
                 self._run_volume_step("end_transfer")
         return chunk == ":changed"
 
-    def upload_volume(self, name: str, archive: Path) -> None:
-        """Unpacks the result of `download_volume` beside the volumes. Removes the files after a failure."""
+    def upload_volume(self, name: str, archive: Path, room: Room | None = None) -> None:
+        """Unpacks the result of `download_volume` beside the volumes. Removes the files after a failure.
+
+        Without `room`, the copy is a plain directory, which needs none of our programs on the machine.
+        """
         try:
+            self._run_volume_step("cancel_upload", name)
+            if room:
+                self._shell.call("volume_files.create_incoming", STEP_S, name=name, **room._asdict())
             self._run_volume_step("begin_upload", name)
             with archive.open("rb") as source, track(f"Uploading the volume {name}", archive.stat().st_size) as step:
                 while chunk := source.read(CHUNK_MIB * 2**20):
@@ -89,6 +123,46 @@ class VolumeCalls:
             with suppress(StepFailed):
                 self._run_volume_step("cancel_upload", name)
             raise
+
+    def fetch_volume(self, name: str, copy: Copy, login: Login, claim_bytes: int) -> None:
+        """Has the result of `upload_volume`, but the machine reads the files from a repository."""
+        self._run_volume_step("cancel_upload", name)
+        arguments = {
+            "source": copy.volume,
+            "snapshot": copy.snapshot,
+            "used_bytes": copy.used_bytes,
+            "within_s": FETCH_S,
+        }
+        self._shell.call(
+            "volume_files.fetch_copy", FETCH_S, name=name, login=asdict(login), claim_bytes=claim_bytes, **arguments
+        )
+
+    @checking_answer
+    def take_volume_snapshots(self, names: Sequence[str]) -> set[str]:
+        """Pauses the volumes' pods for a moment. Returns nothing unless all of the volumes have an image."""
+        return set(self._shell.call("volume_files.take_snapshots", STEP_S, names=names)) & set(names)
+
+    def drop_volume_snapshots(self, names: Sequence[str]) -> None:
+        self._shell.call("volume_files.drop_snapshots", STEP_S, names=names)
+
+    @checking_answer
+    def list_plain_volumes(self, names: Sequence[str]) -> set[str]:
+        return set(self._shell.call("volume_files.list_plain", names=names)) & set(names)
+
+    @checking_answer
+    def list_stranded_volumes(self) -> list[str]:
+        """Returns the volumes that the release before the last upgrade could not mount."""
+        return list(map(str, self._shell.call("volume_files.list_stranded")))
+
+    @checking_answer
+    def list_deleted_volumes(self) -> list[Deleted]:
+        return TypeAdapter(list[Deleted]).validate_python(self._shell.call("volume_files.list_deleted"))
+
+    def recover_deleted_volume(self, entry: str, name: str) -> None:
+        self._shell.call("volume_files.recover_deleted", STEP_S, entry=entry, name=name)
+
+    def erase_deleted_volume(self, entry: str) -> None:
+        self._shell.call("volume_files.erase_deleted", HASH_S, entry=entry)
 
     def discard_upload(self, name: str) -> None:
         """Deletes the copy that is not in use yet."""
@@ -102,11 +176,13 @@ class VolumeCalls:
         return str(self._shell.call("volume_patch.stamp", HASH_S, name=name))
 
     @checking_answer
-    def list_volume_entries(self, name: str, *, is_uploaded: bool) -> list[Entry]:
+    def list_volume_entries(self, name: str, *, is_uploaded: bool) -> Listing:
+        """Raises StepFailed unless `Listing` can parse all of it."""
         packed = self._shell.call("volume_patch.list_entries", HASH_S, path=_locate(name, is_uploaded))
-        adapter = TypeAdapter(Entry)
-        lines = zlib.decompress(base64.b64decode(packed)).splitlines()
-        return [adapter.validate_python(json.loads(line)) for line in lines]
+        listing = Listing(base64.b64decode(packed))
+        for line in listing:
+            parse_entry(line)
+        return listing
 
     @checking_answer
     def read_volume_blocks(self, name: str, blocks: Sequence[tuple[str, int]]) -> list[str]:

@@ -42,7 +42,7 @@ from k8sfromscratch.provisioning.model.sections.manifests import Sources
 from k8sfromscratch.provisioning.model.sections.nodes import Labels, NodeSettings, Taints
 from k8sfromscratch.provisioning.model.sections.programs import Programs
 from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, FROM_YAML
-from k8sfromscratch.provisioning.model.sections.storage import Backups, ExternalEtcd
+from k8sfromscratch.provisioning.model.sections.storage import FROM_SWITCH, Backups, ExternalEtcd
 from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
 
 NODE_MONITOR_GRACE_PERIOD_S = 40.0
@@ -249,8 +249,10 @@ class ClusterSettings(ComponentFlags):
     scheduler_config: Annotated[str, AfterValidator(check_scheduler)] = Field(
         "", description="file with a KubeSchedulerConfiguration, whose profiles decide how pods are placed"
     )
-    backups: Annotated[Backups | None, FROM_YAML] = Field(
-        None, description="scheduled backups: `recipients`, `schedule`, `keep`, `destination`, `s3`"
+    backups: Annotated[Backups | None, FROM_SWITCH, FROM_YAML] = Field(
+        None,
+        description="scheduled backups: true, false, or `recipients`, `schedule`, `keep`, `keep_daily`, `destination` and `s3`."
+        " By default, only labs have none.",
     )
     external_etcd: Annotated[ExternalEtcd | None, FROM_YAML] = Field(
         None, description="your own etcd cluster instead of ours: `endpoints`, `ca_file`, `cert_file`, `key_file`"
@@ -291,6 +293,11 @@ class ClusterSettings(ComponentFlags):
         if self.control_plane != "separate" and any("workers" in read_flags("apiserver_flags", text) for text in texts):
             raise ValueError("apiserver_flags: --workers needs control_plane: separate")
         return self
+
+    def select_backups(self, *, is_lab: bool) -> Backups | None:
+        """Returns None if the cluster has no scheduled backups."""
+        setting = self.backups or Backups(enabled=not is_lab)
+        return setting if setting.enabled else None
 
     def __hash__(self) -> int:
         """pydantic's own hash fails for lists and mappings."""

@@ -156,19 +156,19 @@ def healthy(machine: Machine, *checks: Check) -> Commands:
     yield from ()
 
 
-def _name_timer(wanted: Service) -> str:
-    return wanted.unit.replace(".service", ".timer")
+def _name_trigger(wanted: Service, kind: str) -> str:
+    return wanted.unit.replace(".service", f".{kind}")
 
 
 @machine_operation(
-    lambda wanted, **_: {
-        Files: [*_list_paths([wanted]), f"{UNITS}/{_name_timer(wanted)}"],
-        Units: [_name_timer(wanted)],
+    lambda wanted, kind, **_: {
+        Files: [*_list_paths([wanted]), f"{UNITS}/{_name_trigger(wanted, kind)}"],
+        Units: [_name_trigger(wanted, kind)],
     }
 )
-def timer(machine: Machine, /, wanted: Service, **values: object) -> Commands:
-    """Writes a service, and starts its timer from `templates/systemd/NAME.timer.j2`, which gets the `values`."""
-    name = _name_timer(wanted)
+def triggered_service(machine: Machine, /, wanted: Service, kind: str, **values: object) -> Commands:
+    """Writes a service, and starts its `timer` or `socket` from `templates/systemd/NAME.KIND.j2` with the `values`."""
+    name = _name_trigger(wanted, kind)
     units = [wanted.unit_file, build_unit_file(name, render(f"systemd/{name}.j2", **values))]
     present = read_fact(machine, Files, [file.path for file in (*wanted.files, *units)])
     written = select_changed(machine, wanted.files, present)
@@ -180,3 +180,8 @@ def timer(machine: Machine, /, wanted: Service, **values: object) -> Commands:
         yield Steps(enable, "systemctl daemon-reload", f"systemctl restart {name}", files=[*written, *changed])
     elif written:
         yield Steps(files=written)
+
+
+def timer(name: str, wanted: Service, **values: object) -> None:
+    """Writes a service, and starts its timer from `templates/systemd/NAME.timer.j2`, which gets the `values`."""
+    triggered_service(name, wanted, "timer", **values)

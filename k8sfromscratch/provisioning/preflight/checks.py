@@ -120,6 +120,7 @@ def build_requirements(machine: Machine, *, has_fixed_ranges: bool) -> Requireme
     ranges = {"pod_cidr": settings.pod_ranges, "service_cidr": settings.service_ranges}
     # Masters also run a kubelet, so the workers' ports apply to every machine.
     groups = {"workers": True, "masters": machine.is_master, "balanced": machine.uses_balancer}
+    groups["backups"] = machine.deployment.backups is not None
     groups["external etcd"] = settings.external_etcd is not None
     return Requirements(
         frozenset(filter(groups.get, groups)),

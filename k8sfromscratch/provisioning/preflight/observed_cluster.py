@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from k8sfromscratch.api.objects import Object
+from k8sfromscratch.core.lifecycle.volume_copies import describe_age
 from k8sfromscratch.machine_tool.waiting import FOREVER
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, once, run_on_all
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine, read_known_machines
@@ -57,7 +58,14 @@ class ObservedCluster:
             for node, own in found.volumes.items()
         }
         unmovable = {volume.name: reason for volume, reason in self.moves.obstacles.items()}
-        return replace(found, volumes=volumes, unmovable=unmovable)
+        return replace(found, volumes=volumes, unmovable=unmovable, backups=self._describe_backups())
+
+    def _describe_backups(self) -> dict[str, str]:
+        now_s = self.deployment.clock.now().timestamp()
+        return {
+            name: f"{describe_age(now_s - time_s)} old, {f'on {holder}' if holder else 'in the bucket'}"
+            for name, (time_s, holder) in self._api_state.copies.items()
+        }
 
     @property
     def leaving(self) -> dict[str, Remote]:

@@ -49,6 +49,7 @@ PORTS = {
         10250: "the kubelet",
         10256: "kube-proxy's health",
     },
+    "backups": {10262: "the backup agent"},
     "balanced": {
         6444: "the load balancer of the apiservers",
         10246: "the load balancer's health",

@@ -4,11 +4,11 @@ Each machine has kept its earlier code, units and settings (`machine_tool.releas
 that version. The user's objects, keys and certificates stay as they are.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.diagnosis import fail_with, observe_machines
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
 from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.disruption.disruption import confirm
@@ -44,7 +44,18 @@ def _select_machines(deployment: Deployment) -> tuple[list[str], dict[str, Histo
             ),
             lasting,
         )
+    _refuse_stranded_volumes([machine for machine in deployment.machines if machine.name in names])
     return names, histories
+
+
+def _refuse_stranded_volumes(machines: Sequence[Machine]) -> None:
+    found = run_on_all(lambda machine: machine.remote.list_stranded_volumes(), machines)
+    if stranded := [f"{name} on {machine.name}" for machine, names in found.items() for name in names]:
+        raise StepFailed(
+            f"the rollback stops before any change: the earlier release cannot mount the volumes {', '.join(stranded)}."
+            " Delete their claims first, or stay on this release",
+            code=Code.VOLUME_AT_RISK,
+        )
 
 
 def _plan(machine: Machine) -> Iterator[Change]:

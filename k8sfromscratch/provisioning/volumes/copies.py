@@ -11,8 +11,10 @@ from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.provisioning.cluster.deployment import Machine, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import Remote
+from k8sfromscratch.provisioning.connections.volume_calls import Room
 from k8sfromscratch.provisioning.errors import StepFailed, converting_file_errors
 from k8sfromscratch.provisioning.model.decisions.differences import Step, list_steps
+from k8sfromscratch.provisioning.model.decisions.listings import select_different
 from k8sfromscratch.provisioning.model.decisions.local_volumes import LocalVolume
 from k8sfromscratch.provisioning.notices import report_activity
 
@@ -32,14 +34,14 @@ def _naming_failures(volume: LocalVolume) -> Iterator[None]:
 def copy_while_running(volume: LocalVolume, source: Remote, target: Machine) -> None:
     report_activity(f"Copying the {volume} to {target.name}, while its pods run")
     with _naming_failures(volume):
-        _upload_if_missing(volume.name, source, target.remote)
+        _upload_if_missing(volume, source, target.remote)
         _send_changes(volume.name, source, target.remote)
 
 
 def complete_copy(volume: LocalVolume, source: Remote, target: Machine) -> None:
     report_activity(f"Sending the last changes of the {volume}")
     with _naming_failures(volume):
-        _upload_if_missing(volume.name, source, target.remote)
+        _upload_if_missing(volume, source, target.remote)
         _send_changes(volume.name, source, target.remote)
         hashes = run_on_all(
             lambda remote: remote.hash_volume(volume.name, is_uploaded=remote is not source), (source, target.remote)
@@ -52,20 +54,22 @@ def complete_copy(volume: LocalVolume, source: Remote, target: Machine) -> None:
         )
 
 
-def _upload_if_missing(name: str, source: Remote, target: Remote) -> None:
+def _upload_if_missing(volume: LocalVolume, source: Remote, target: Remote) -> None:
+    name = volume.name
     if target.has_uploaded_volume(name):
         return
     with converting_file_errors(), temporary_folder() as folder:
         with (folder / "volume").open("wb") as output:
             source.download_volume(name, output)
-        target.upload_volume(name, folder / "volume")
+        room = Room(volume.claim_bytes, source.measure_volumes([name]).estimate_bytes(name))
+        target.upload_volume(name, folder / "volume", room)
 
 
 def _send_changes(name: str, source: Remote, target: Remote) -> None:
     entries = run_on_all(
         lambda remote: remote.list_volume_entries(name, is_uploaded=remote is target), (source, target)
     )
-    batches = list(_split(list_steps(entries[source], entries[target])))
+    batches = list(_split(list_steps(*select_different(entries[source], entries[target]))))
     for batch in batches:
         if writes := [step for step in batch if step["action"] == "write"]:
             blocks = source.read_volume_blocks(name, [(step["name"], step["offset"]) for step in writes])

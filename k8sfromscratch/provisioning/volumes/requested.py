@@ -18,6 +18,7 @@ from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     group_volumes,
     list_claimed_volumes,
     list_users,
+    qualify_claim,
 )
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.preflight.observed_cluster import ObservedCluster, observe_cluster
@@ -27,7 +28,7 @@ from k8sfromscratch.provisioning.volumes.hand_over import HandOver
 
 def move_claim(claim: str, node: str) -> Procedure:
     """`k8sfromscratch.tasks.move_volume` describes the arguments."""
-    claim = claim if "/" in claim else f"default/{claim}"
+    claim = qualify_claim(claim)
 
     def choose(deployment: Deployment) -> dict[LocalVolume, str]:
         return deployment.remember(move_claim, partial(_choose, deployment, claim, node))

@@ -10,3 +10,7 @@ DriverInfo:
     exec: true
     multipods: true
     singleNodeVolume: true
+    controllerExpansion: true
+    nodeExpansion: true
+    onlineExpansion: true
+    offlineExpansion: true

@@ -40,7 +40,7 @@ def build_artifacts(
         is_compiled,
         version=parse_release(dependencies, project).version,
     )
-    return Artifacts(environment, images, build_layer("registry"))
+    return Artifacts(environment, images, build_layer("registry"), build_layer("backup"))
 
 
 def build_layer(kind: str, digest: str = "1", packages: tuple[str, ...] = ()) -> Layer:

@@ -1,8 +1,10 @@
 """The calls of `Remote` for a damaged cluster: its diagnosis, a full etcd, reboots, and the data of volumes."""
 
 import io
+import json
 import stat
 import tarfile
+import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -12,7 +14,9 @@ from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.connections.remote import Check
-from k8sfromscratch.provisioning.model.decisions.differences import Entry, Step
+from k8sfromscratch.provisioning.connections.volume_calls import Room
+from k8sfromscratch.provisioning.model.decisions.differences import Step
+from k8sfromscratch.provisioning.model.decisions.listings import Listing
 from k8sfromscratch.provisioning.model.decisions.local_volumes import Storage
 from k8sfromscratch.provisioning.model.decisions.observations import (
     Clues,
@@ -165,7 +169,7 @@ class RepairCalls(MachineCalls):
         return data
 
     @reading
-    def download_volume(self, name: str, output: IO[bytes]) -> bool:
+    def download_volume(self, name: str, output: IO[bytes], *, from_snapshot: bool = False) -> bool:
         data = self._get_volume(name)
         entry = tarfile.TarInfo("./folder" * 600 if name in self._host.deep_volumes else "./data")
         entry.size = len(data)
@@ -174,13 +178,30 @@ class RepairCalls(MachineCalls):
         return False
 
     @changing
-    def upload_volume(self, name: str, archive: Path) -> None:
+    def upload_volume(self, name: str, archive: Path, room: Room | None = None) -> None:
         self._host.uploaded.pop(name, None)
         with tarfile.open(archive) as tar:
             (entry,) = tar.getmembers()
             if len(entry.name) >= 4096:
                 raise self._fail("tar: Cannot open: File name too long")
             self._host.uploaded[name] = cast("IO[bytes]", tar.extractfile(entry)).read()
+
+    @reading
+    def take_volume_snapshots(self, names: Sequence[str]) -> set[str]:
+        """All volumes of a fake machine are plain directories."""
+        return set()
+
+    @reading
+    def drop_volume_snapshots(self, names: Sequence[str]) -> None:
+        pass
+
+    @reading
+    def list_plain_volumes(self, names: Sequence[str]) -> set[str]:
+        return self._host.volumes.keys() & names
+
+    @reading
+    def list_stranded_volumes(self) -> list[str]:
+        return []
 
     @reading
     def hash_volume(self, name: str, *, is_uploaded: bool) -> str:
@@ -195,10 +216,11 @@ class RepairCalls(MachineCalls):
         return self._get_volume(name).hex()
 
     @reading
-    def list_volume_entries(self, name: str, *, is_uploaded: bool) -> list[Entry]:
+    def list_volume_entries(self, name: str, *, is_uploaded: bool) -> Listing:
         """A volume has one file with one block."""
         data = self._get_volume(name, is_uploaded=is_uploaded)
-        return [Entry("data", stat.S_IFREG, size_bytes=len(data), blocks=((0, data.hex()),))]
+        entry = {"name": "data", "kind": stat.S_IFREG, "size_bytes": len(data), "blocks": [(0, data.hex())]}
+        return Listing(zlib.compress(f"{json.dumps(entry)}\n".encode()))
 
     @reading
     def read_volume_blocks(self, name: str, blocks: Sequence[tuple[str, int]]) -> list[str]:
@@ -239,6 +261,7 @@ class RepairCalls(MachineCalls):
         return {
             "nodes": objects["nodes"],
             "persistentvolumes": [build_volume_object(name, node) for name, node in store.volumes.items()],
+            "persistentvolumeclaims": [],
             "pods": [*objects["pods"], *others],
         }
 

@@ -105,7 +105,7 @@ class System:
         """Starts or restarts a service or a timer."""
         self.stop(name)
         text = self.loaded.setdefault(name, self.files[SYSTEMD + name])
-        if name.endswith(".timer"):
+        if name.endswith((".timer", ".socket")):
             self.timers.add(name)
             return
         unit = parse_unit(text)
@@ -190,7 +190,8 @@ class System:
 
 
 def name_timer(service: str) -> str:
-    return service.replace(".service", ".timer")
+    """The socket of the backup agent has the same role."""
+    return service.replace(".service", ".socket" if service == "kfs-backup-agent.service" else ".timer")
 
 
 @lru_cache(maxsize=CACHED_MAX)

@@ -139,19 +139,21 @@ def ephemeral_volume_controller(context: Context) -> Controller:
 
 
 def volume_expander_controller(context: Context) -> Controller:
-    claims = context.informer(PERSISTENT_VOLUME_CLAIMS)
+    claims, volumes = context.informer(PERSISTENT_VOLUME_CLAIMS), context.informer(PERSISTENT_VOLUMES)
+
+    def find_volume(claim: Object | None) -> Object | None:
+        return volumes.store.get(claim["spec"].get("volumeName") or "") if claim is not None else None
 
     async def plan(key: str, now: datetime) -> Plan:
-        return volume_expander.plan(claims.store.get(key))
+        claim = claims.store.get(key)
+        return volume_expander.plan(claim, find_volume(claim), now)
 
     def keys_of_larger(old: Object | None, new: Object | None) -> Iterable[str]:
-        """Returns a claim that requests more than before."""
-        is_larger = (
-            old is not None
-            and new is not None
-            and volume_fields.requested_size(new) > volume_fields.requested_size(old)
-        )
-        return (key_of(new),) if new is not None and is_larger else ()
+        """Returns a claim that requests more than before. Ours may also have grown while no controller ran."""
+        if new is None:
+            return ()
+        is_larger = old is not None and volume_fields.requested_size(new) > volume_fields.requested_size(old)
+        return (key_of(new),) if is_larger or volume_expander.is_local(find_volume(new)) else ()
 
     triggers = (Trigger(claims, keys_of_larger),)
     return Controller("persistentvolume-expander-controller", plan, triggers, event_source="volume_expand")

@@ -12,9 +12,6 @@ from pathlib import Path
 
 from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, spec_of
-from k8sfromscratch.api.quantity import parse_bytes
-from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
-from k8sfromscratch.api.times import format_time
 from k8sfromscratch.client import Client, EventRecorder, Informer
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
@@ -25,9 +22,9 @@ from k8sfromscratch.components.kubelet.volumes.csi_drivers import CsiDrivers
 from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiLayout, CsiVolume
 from k8sfromscratch.components.kubelet.volumes.csi_mounter import CsiMounter
 from k8sfromscratch.components.kubelet.volumes.csi_requests import CsiRequests, VolumeUse
+from k8sfromscratch.components.kubelet.volumes.expansion import NodeExpansion, Resize
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.core.containers.environment import ConfigError
-from k8sfromscratch.core.volumes import expansion
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 from k8sfromscratch.node_interfaces.csi.messages import messages
 
@@ -57,6 +54,7 @@ class CsiVolumes:
         """
         self._layout = CsiLayout(root, node_name)
         self._client, self._csi_drivers, self._events, self._env = client, csi_drivers, events, env
+        self._expansion = NodeExpansion(client, events, env)
         self._attachments = Attachments(client, node, self._layout)
         self.drivers = CsiDrivers(client, env, node, csi_drivers)
         self._mounter = CsiMounter(self._layout, self.drivers, self._attachments.update)
@@ -116,44 +114,17 @@ class CsiVolumes:
             await self._expand(use)
 
     async def _expand(self, use: VolumeUse) -> None:
-        """Extends the volume on this node if its claim has grown. Reports errors at the pod and the claim."""
-        if use.persistent is None or use.is_read_only:
-            return
-        reference = use.persistent["spec"]["claimRef"]
-        try:
-            claim = await self._client.get(PERSISTENT_VOLUME_CLAIMS, reference["name"], reference["namespace"])
-            persistent = await self._client.get(PERSISTENT_VOLUMES, use.volume.name)
-            if expansion.needs_node(claim, persistent):
-                await self._expand_on_node(use, claim, persistent["spec"]["capacity"]["storage"])
-        except (ApiError, TransportError) as error:
-            log.info("volume %s is extended later: %s", use.volume.name, error)
+        async def find_resize() -> Resize | None:
+            return resize if _CAN_EXPAND in await self._requests.read_capabilities(use.volume.driver) else None
 
-    async def _expand_on_node(self, use: VolumeUse, claim: Object, size: str) -> None:
-        name = use.volume.name
-        try:
-            if _CAN_EXPAND not in await self._requests.read_capabilities(use.volume.driver):
-                return
-            claim = await self._write_status(claim, expansion.begin(claim, expansion.NODE_RESIZES, self._now()))
+        async def resize(size_bytes: int) -> None:
             request = await self._requests.build_request(use, {})
-            secrets = await self._requests.read_secret(use, "nodeExpandSecretRef")
-            await self._mounter.expand(request, parse_bytes(str(size)), secrets)
-        except (ConfigError, DriverError, OSError) as error:
-            text = f'MountVolume.NodeExpandVolume failed for volume "{name}" : {error}'
-            self._events.event(use.pod, "Warning", "FileSystemResizeFailed", text)
-            phase = expansion.NODE_INFEASIBLE if isinstance(error, DriverError) and error.is_infeasible else ""
-            await self._write_status(claim, expansion.fail(claim, phase, str(error), self._now()))
-            return
-        await self._write_status(claim, expansion.finish(claim, size))
-        for about in (use.pod, claim):
-            text = f'MountVolume.NodeExpandVolume succeeded for volume "{name}"'
-            self._events.event(about, "Normal", "FileSystemResizeSuccessful", text)
+            await self._mounter.expand(
+                request, size_bytes, await self._requests.read_secret(use, "nodeExpandSecretRef")
+            )
 
-    async def _write_status(self, claim: Object, status: Object) -> Object:
-        """Raises Conflict if the claim has changed. The next refresh then continues."""
-        return await self._client.update(PERSISTENT_VOLUME_CLAIMS, {**claim, "status": status}, subresource="status")
-
-    def _now(self) -> str:
-        return format_time(self._env.clock.now())
+        if use.persistent is not None and not use.is_read_only:
+            await self._expansion.expand(use.pod, use.persistent, find_resize)
 
     async def measure(self, volume: CsiVolume, uid: str) -> Usage | None:
         """Returns how full a pod's volume is, or None if the driver does not measure it.

@@ -4,7 +4,8 @@
 
 `PLUGINS` contains a function for each kind of volume source that needs no driver: the runtime mounts the path into the
 containers. `csi_volumes` mounts those of CSI drivers, and `nfs_volumes` those of NFS servers, also the ones that are
-defined in the pod's spec. After a volume is set up, a pod keeps it even if its claim is being deleted.
+defined in the pod's spec. `local_volumes` first mounts those of the class local-path.
+After a volume is set up, a pod keeps it even if its claim is being deleted.
 """
 
 import asyncio
@@ -24,6 +25,7 @@ from k8sfromscratch.components.kubelet.volumes.csi_layout import CsiVolume
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import CsiVolumes, Usage
 from k8sfromscratch.components.kubelet.volumes.group_ownership import set_group
 from k8sfromscratch.components.kubelet.volumes.host_paths import check_host_path, check_local_path
+from k8sfromscratch.components.kubelet.volumes.local_volumes import LocalVolumes
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import KIND as NFS
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
@@ -55,15 +57,16 @@ class PersistentVolumes:
         csi_volumes: CsiVolumes,
         nfs_volumes: NfsVolumes,
         measurements: Measurements,
+        local_volumes: LocalVolumes | None = None,
     ) -> None:
         """`node` returns this node's object, or None if it is not registered yet."""
-        self._measurements = measurements
+        self._measurements, self._local = measurements, local_volumes
         self._client, self._node, self._csi, self._nfs = client, node, csi_volumes, nfs_volumes
         self._ready: dict[str, dict[str, ReadyVolume]] = {}
         """Pod's uid -> name in `spec.volumes` -> volume."""
 
     async def set_up(self, pod: Object, volume: Object, *, is_refresh: bool) -> None:
-        """Makes one volume of the pod available. With `is_refresh`, also updates that of a CSI driver.
+        """Makes one volume of the pod available. With `is_refresh`, also updates its content and its size.
 
         Raises MountFailure.
         """
@@ -73,6 +76,8 @@ class PersistentVolumes:
             ready[volume["name"]] = await self._set_up(pod, volume)
         elif is_refresh and known.csi is not None:
             await self._csi.refresh(pod, volume, known.persistent)
+        elif is_refresh and known.persistent and self._local and self._local.has(known.persistent):
+            await self._local.expand(pod, known.persistent)
 
     async def _set_up(self, pod: Object, volume: Object) -> ReadyVolume:
         if DRIVER in volume or NFS in volume:
@@ -105,6 +110,9 @@ class PersistentVolumes:
             problem = f"persistent volume {name}: its source is not supported (supported: {supported})"
             raise MountFailure.of_claim(volume["name"], problem)
         try:
+            if self._local and self._local.has(persistent):
+                await self._local.set_up(pod, persistent)
+                await self._local.expand(pod, persistent)
             path = await PLUGINS[kind](pod, persistent)
         except (ConfigError, OSError) as error:
             raise MountFailure.of_step("MountVolume.SetUp", name, error) from error

@@ -130,7 +130,7 @@ def _judge_units(
                 yield Finding("services", name, cause, _advise_on_crash(name, unit, found, machines))
         elif service.state != "running":
             cause = f"{unit} on {name} is {service.state}"
-            yield Finding("services", name, cause, APPLY, is_isolated=unit.endswith(".timer"))
+            yield Finding("services", name, cause, APPLY, is_isolated=unit.endswith((".timer", ".socket")))
         elif not service.is_enabled:
             yield Finding("services", name, f"{unit} on {name} would not start after a reboot", APPLY, is_warning=True)
 

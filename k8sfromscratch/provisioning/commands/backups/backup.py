@@ -9,6 +9,7 @@ import shutil
 import sys
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.core.lifecycle.backups import name_backup
@@ -17,6 +18,10 @@ from k8sfromscratch.provisioning.backups.stored import list_bucket, report_store
 from k8sfromscratch.provisioning.backups.volume_archives import list_damaged_volumes, list_missing_volumes
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.model.sections.storage import Backups
+
+if TYPE_CHECKING:
+    from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
 
 CREATE = "k8sfromscratch.tasks.backup"
 STORED = "k8sfromscratch.tasks.stored_backups"
@@ -62,12 +67,17 @@ def create(arguments: argparse.Namespace) -> int:
         raise
 
 
+def require_backups(cluster: "ManagedCluster") -> Backups:
+    setting: Backups | None = cluster.spec.select_backups(is_lab=not cluster.source.lists_own_machines)
+    if setting:
+        return setting
+    raise SpecError(f"{cluster.source.path} schedules no backups: set `backups: true`")
+
+
 def read_stored(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    setting = cluster.spec.backups
-    if setting is None:
-        raise SpecError(f"{cluster.source.path} has no setting `backups`, so no backups are scheduled")
-    if setting.destination.startswith("s3://"):
+    setting = require_backups(cluster)
+    if setting.is_bucket:
         print(*report_stored(list_bucket(setting.model_dump()), cluster.name, arguments.fetch, Path.cwd()), sep="\n")
         return 0
     cluster.require_machines()
@@ -96,11 +106,16 @@ def verify(arguments: argparse.Namespace) -> int:
     print(f"Contains: snapshot, keys{', cluster file' if has_file else ''}\n")
     for resource, count in contents.objects.items():
         print(f"{count:>8}  {resource}")
-    print("\nVolumes:" if manifest.volumes else "\nThe contents of volumes are not included.")
+    print("\nVolumes:" if manifest.volumes or manifest.copies else "\nThe contents of volumes are not included.")
     for volume in manifest.volumes.values():
         print(
             f"{volume.size_bytes / 2**20:>8.0f}  MiB of {volume.claim}{'' if volume.is_consistent else ', read while in use'}"
         )
+    for copied in manifest.copies.values():
+        if last := copied.last:
+            place = f"on {last.holder}" if last.holder else "in the bucket"
+            moment = f"{datetime.fromtimestamp(last.time_s, UTC):%Y-%m-%d %H:%M:%S} UTC"
+            print(f"{last.used_bytes / 2**20:>8.0f}  MiB of {copied.claim} from {moment}, {place}")
     if problems:
         raise ProvisioningError("\n  ".join(("a restore of this backup would be incomplete:", *problems)))
     print("An apiserver has started with this backup, and has decrypted all Secrets.")

@@ -7,19 +7,37 @@ import argparse
 import shlex
 import sys
 import time
+from contextlib import closing
 
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.components.backup import archive
 from k8sfromscratch.provisioning.backups.opening import open_backup
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
+from k8sfromscratch.provisioning.commands.backups import partial_restore
 from k8sfromscratch.provisioning.commands.backups.backup import ask_passphrase
-from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.commands.backups.choice import fetch_backups
+from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 
 RESTORE = "k8sfromscratch.tasks.restore"
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if arguments.backup and arguments.at:
+        raise SpecError("--at chooses a scheduled backup: omit it or the file", code=Code.INVALID_ARGUMENTS)
+    if arguments.namespace is not None or arguments.claim is not None:
+        return partial_restore.run(arguments)
+    if arguments.new_name:
+        raise SpecError("--as needs --namespace or --claim", code=Code.INVALID_ARGUMENTS)
+    if arguments.backup:
+        return _restore_cluster(arguments)
+    with closing(fetch_backups(selection.select(arguments), arguments.at)) as files:
+        arguments.backup = next(files)
+        return _restore_cluster(arguments)
+
+
+def _restore_cluster(arguments: argparse.Namespace) -> int:
     passphrase = ask_passphrase(arguments.backup)
     with open_backup(arguments.backup, arguments.identity, passphrase) as backup:
         saved = backup.folder / archive.CLUSTER_FILE
@@ -33,8 +51,13 @@ def run(arguments: argparse.Namespace) -> int:
     cluster.variables |= passphrase
     cluster.check_deployment()
     bundle = selection.read_bundle(arguments, cluster)
-    claims = [] if arguments.keep_volumes else [volume.claim for volume in backup.manifest.volumes.values()]
-    volumes = f"also in the volumes of {', '.join(claims)}" if claims else "and volumes stay as they are"
+    claims = [volume.claim for volume in backup.manifest.volumes.values()]
+    claims += [volume.claim for volume in backup.manifest.copies.values() if volume.last]
+    volumes = (
+        f"also in the volumes of {', '.join(claims)}"
+        if claims and not arguments.keep_volumes
+        else "and volumes stay as they are"
+    )
     question = (
         f"Return the cluster {cluster.name} ({', '.join(cluster.machine_names)}) to the backup of"
         f" {backup.manifest.cluster} from {backup.manifest.created:%Y-%m-%d %H:%M:%S %Z}? All later changes are undone,"

@@ -55,7 +55,7 @@ def _plan(topology: Topology) -> Plan:
     kept = (
         *(f"machine {_describe(topology, machine)}" for machine in leaving),
         *(
-            f"{step.subject} on {step.name}"
+            f"{step.subject} on {step.name}{_offer_backup(topology, step)}"
             for step in _list_lost_volumes(topology, _list_freed_names(topology, leaving))
         ),
         *(f"the control plane of {machine.name}" for machine in demoted),
@@ -207,13 +207,22 @@ def _list_lost_volumes(topology: Topology, names: Collection[str]) -> list[Step]
     return [Step(Action.DISCARD_VOLUME, name, volume=volume) for volume, name in lost.items()]
 
 
+def _offer_backup(topology: Topology, step: Step) -> str:
+    name, _, claim = step.volume.partition(" of the claim ")
+    if not claim or name not in topology.backups:
+        return ""
+    return f" (its backup is {topology.backups[name]}: `kfs cluster restore --claim {claim}` brings it to another node)"
+
+
 def _discard_volumes(topology: Topology, names: Collection[str]) -> list[Step]:
     """Raises Refused if these nodes have volumes, and the user has not agreed to lose them."""
     steps = _list_lost_volumes(topology, names)
     if steps and not topology.may_discard_volumes:
         raise Refused(
             *(
-                Code.VOLUME_AT_RISK.mark(f"the {step.subject} would be lost with the node {step.name}")
+                Code.VOLUME_AT_RISK.mark(
+                    f"the {step.subject} would be lost with the node {step.name}{_offer_backup(topology, step)}"
+                )
                 for step in steps
             ),
             *(

@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from k8sfromscratch.api import volume_fields
@@ -16,6 +16,7 @@ from k8sfromscratch.provisioning.codes import Code
 
 DIRECTORY = "/var/lib/k8sfromscratch/volumes"
 CORDON = ("node.kubernetes.io/unschedulable", "", "NoSchedule")
+METADATA_BYTES = 1024
 SPARE_BYTES = 512 * 2**20
 """What a node keeps free beside its new volumes and its kubelet's thresholds, for the pods' images and growth."""
 
@@ -26,6 +27,7 @@ class LocalVolume:
     node: str
     claim: str
     """NAMESPACE/NAME"""
+    claim_bytes: int = field(default=0, compare=False)
 
     def __str__(self) -> str:
         return f"volume {self.name} of the claim {self.claim}"
@@ -44,6 +46,10 @@ class Storage(NamedTuple):
     shared_with: tuple[str, ...] = ("nodefs", "imagefs")
     """Which of the kubelet's file systems is that of the volumes."""
 
+    def estimate_bytes(self, name: str) -> int:
+        """Returns what a volume needs in an image, in which the metadata of its files also take space."""
+        return self.sizes_bytes.get(name, 0) + self.file_counts.get(name, 0) * METADATA_BYTES
+
 
 class Space(NamedTuple):
     """What a volume needs, or what a node can spare."""
@@ -60,12 +66,18 @@ class Placement(NamedTuple):
 def list_local_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
     """Returns those of our provisioner, unless it is about to delete them."""
     return [
-        LocalVolume(key_of(volume), annotations_of(volume)[volume_fields.LOCAL_NODE], name_claim(volume))
+        LocalVolume(
+            key_of(volume), annotations_of(volume)[volume_fields.LOCAL_NODE], name_claim(volume), _read_capacity(volume)
+        )
         for volume in volumes
         if volume_fields.LOCAL_NODE in annotations_of(volume)
         and spec_of(volume).get("local") == {"path": f"{DIRECTORY}/{key_of(volume)}"}
         and not must_delete(volume, volume_fields.LOCAL_PROVISIONER)
     ]
+
+
+def _read_capacity(volume: Object) -> int:
+    return int(volume_fields.capacity_of(volume)) if "capacity" in spec_of(volume) else 0
 
 
 def list_claimed_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
@@ -76,6 +88,11 @@ def list_claimed_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
 def name_claim(volume: Object) -> str:
     claim = spec_of(volume).get("claimRef", {})
     return f"{claim.get('namespace', '')}/{claim.get('name', '')}"
+
+
+def qualify_claim(text: str, namespace: str = "default") -> str:
+    """Returns NAMESPACE/NAME for what the user has written."""
+    return text if "/" in text else f"{namespace}/{text}"
 
 
 def list_users(volumes: Sequence[LocalVolume], pods: Sequence[Object]) -> list[Object]:
@@ -135,7 +152,7 @@ def describe_move(moved: Object, volumes: Sequence[Object]) -> InterruptedMove:
     source = annotations_of(moved).get(volume_fields.MOVED_FROM, "")
     if bound_to and bound_to != target:
         source = bound_to
-    return InterruptedMove(moved, LocalVolume(name, source, name_claim(moved)), target, bound_to)
+    return InterruptedMove(moved, LocalVolume(name, source, name_claim(moved), _read_capacity(moved)), target, bound_to)
 
 
 class MoveFiles(NamedTuple):

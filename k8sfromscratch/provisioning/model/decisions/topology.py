@@ -104,6 +104,8 @@ class Topology:
     """True if the user has agreed to lose the volumes of nodes that leave."""
     unmovable: Mapping[str, str] = field(default_factory=dict)
     """Name of a volume → why its data cannot move to another node."""
+    backups: Mapping[str, str] = field(default_factory=dict)
+    """Name of a volume → the age and the place of its latest backup."""
 
     def select(self, *roles: Role) -> list[MachineState]:
         return [machine for machine in self.machines if machine.role in roles]

@@ -9,7 +9,7 @@ class Addons(Section):
     """An add-on that is turned off is removed from the cluster. Volumes and the user's objects stay."""
 
     dns: bool = Field(True, description="the cluster's DNS server")
-    local_path: bool = Field(True, description="the default storage class, whose volumes are directories of the nodes")
+    local_path: bool = Field(True, description="the default storage class, whose volumes are on the nodes' disks")
     load_balancer: bool = Field(True, description="the pool of addresses for Services of type LoadBalancer")
     gateway_api: bool = Field(True, description="the definitions of the Gateway API")
     ingress: bool = Field(True, description="the controller for Ingresses and Gateways")

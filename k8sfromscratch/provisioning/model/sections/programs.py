@@ -50,6 +50,8 @@ _KUBELET_FIELDS = {
     "enable_system_log_query": "enableSystemLogQuery",
 }
 """Flags of our kubelet that upstream has only as fields of its KubeletConfiguration."""
+_ONLY_OURS = ("local_volumes_dir", "sized_volumes")
+"""With upstream's kubelet, local volumes are plain directories."""
 
 
 class Program(Section):
@@ -83,7 +85,7 @@ def translate_flags(service: str, argv: Sequence[str], program: Program) -> list
     model = COMPONENTS[FLAG_SETTINGS[service]].load()
     flags = model.parse(argv)
     names = dict.fromkeys([*model.read(argv), *_OTHER_DEFAULTS.get(service, ())])
-    words = [flags.format_flag(name) for name in names if name not in _KUBELET_FIELDS]
+    words = [flags.format_flag(name) for name in names if name not in (*_KUBELET_FIELDS, *_ONLY_OURS)]
     if service in ("kube-controller-manager", "kube-scheduler"):  # they need these to check clients of /metrics
         path = asdict(flags)["kubeconfig"]
         words += [f"--authentication-kubeconfig={path}", f"--authorization-kubeconfig={path}"]

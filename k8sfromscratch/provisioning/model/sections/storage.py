@@ -4,13 +4,14 @@ import re
 import ssl
 from typing import Annotated, Self
 
-from pydantic import AfterValidator, Field, ValidationInfo, field_validator, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, field_validator, model_validator
 
 from k8sfromscratch.components.etcd.initial import check_url
 from k8sfromscratch.provisioning.model.sections.credentials import SECRET, URL, Url, hide_password
 from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, LocalPath, Section, is_stored
 from k8sfromscratch.provisioning.paths import read_user_text, refuse_variable
 
+DIRECTORY = "/var/backups/k8sfromscratch"
 _UNSUITABLE = ("/tmp/", "/var/tmp/", "/run/", "/etc/", "/usr/", "/boot/", "/var/lib/etcd/", "/var/lib/k8sfromscratch/")
 """The service cannot write there, or the files would be deleted with it or with the cluster."""
 
@@ -30,7 +31,7 @@ class S3(Section):
     @field_validator("credentials_file")
     @classmethod
     def _check_credentials(cls, path: str | None) -> str | None:
-        from k8sfromscratch.components.backup.archive import BackupError  # few clusters need these
+        from k8sfromscratch.components.backup.errors import BackupError  # few clusters need these
         from k8sfromscratch.components.backup.stores import parse_credentials
 
         try:
@@ -53,17 +54,27 @@ Recipient = Annotated[str, AfterValidator(_check_recipient)]
 
 
 class Backups(Section):
-    """Backups that each master makes by itself."""
+    """Scheduled backups of the objects, the keys and the local volumes."""
 
+    enabled: bool = Field(True, description="false turns scheduled backups off; `backups: false` does the same")
     recipients: Annotated[list[Recipient], FROM_COMMAS, SECRET] = Field(
-        min_length=1, description="public keys of age or SSH; `kfs cluster backup keygen` creates one"
+        [], description="public keys of age or SSH; by default the first deployment creates a key"
     )
-    schedule: str = Field("daily", pattern=r"^[\w*][\w *:,./~+-]*$", description="times, as in systemd's OnCalendar")
-    keep: int = Field(7, ge=1, description="number of backups that each master keeps")
+    schedule: str = Field("hourly", pattern=r"^[\w*][\w *:,./~+-]*$", description="times, as in systemd's OnCalendar")
+    keep: int = Field(24, ge=1, description="number of the newest backups that each master keeps")
+    keep_daily: int = Field(7, ge=0, description="number of earlier days whose last backup it also keeps")
     destination: Url = Field(
-        "/var/backups/k8sfromscratch", description="directory on the masters, or s3://BUCKET/PREFIX"
+        "", description=f"directory on the masters, or s3://BUCKET/PREFIX; by default {DIRECTORY} on any machine"
     )
     s3: S3 = Field(default_factory=S3, description="access to the bucket")
+
+    @property
+    def place(self) -> str:
+        return self.destination or DIRECTORY
+
+    @property
+    def is_bucket(self) -> bool:
+        return self.destination.startswith("s3://")
 
     @model_validator(mode="after")
     def _check_destination(self, info: ValidationInfo) -> Self:
@@ -71,7 +82,7 @@ class Backups(Section):
             refuse_variable(self.destination)
         if re.fullmatch(r"s3://[a-z0-9][a-z0-9.-]+(/[\w.=-]+)*/?", self.destination):
             return self
-        if not re.fullmatch(r"(/[^/\n]+)+/?", self.destination):
+        if not re.fullmatch(r"(/[^/\n]+)+/?", self.place):
             raise ValueError(
                 f"destination {hide_password(self.destination)!r} must be an absolute path, or s3://BUCKET/PREFIX"
             )
@@ -82,6 +93,12 @@ class Backups(Section):
         if self.s3 != S3():
             raise ValueError("`s3` needs a destination s3://BUCKET/PREFIX")
         return self
+
+
+FROM_SWITCH = BeforeValidator(
+    lambda value: {"enabled": value} if isinstance(value, bool) else value, json_schema_input_type=Backups | bool | None
+)
+"""Lets `true` and `false` stand for the section."""
 
 
 class ExternalEtcd(Section):

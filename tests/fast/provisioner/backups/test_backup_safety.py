@@ -17,7 +17,8 @@ import pytest
 
 from k8sfromscratch.components.backup import archive, etcd_tool
 from k8sfromscratch.components.backup.app import back_up
-from k8sfromscratch.components.backup.archive import BackupError, Cipher
+from k8sfromscratch.components.backup.archive import Cipher
+from k8sfromscratch.components.backup.errors import BackupError
 from k8sfromscratch.components.etcd.disk.lmdb_backend import LmdbBackend
 from k8sfromscratch.core.lifecycle.backups import name_backup
 from k8sfromscratch.core.lifecycle.keys import KeySet, format_key_set
@@ -44,7 +45,7 @@ def host(source: Source, tmp_path: Path) -> Iterator[Folder]:
 def test_a_complete_and_private_backup_is_on_the_disk_at_each_step(host: Folder, source: Source) -> None:
     flags = replace(source.flags, destination=str(host / "/backups"), keep=1)
     with host.revealing_nothing():
-        old = back_up(flags, DAYS[0])
+        old = back_up(flags, lambda: DAYS[0])
     assert (host / "/backups").stat().st_mode & 0o777 == 0o700
     host.write(f"/backups/.{name_backup('shop', DAYS[1], 'master-1')}.partial", "of a killed run", 0o666)
 
@@ -55,7 +56,7 @@ def test_a_complete_and_private_backup_is_on_the_disk_at_each_step(host: Folder,
             assert len(named) == 2 and host.has_synced_entries("/backups")
 
     with host.watching(check):
-        new = back_up(flags, DAYS[1])
+        new = back_up(flags, lambda: DAYS[1])
     assert list(host.read_tree()) == [f"/backups/{new}"], "no file without encryption remains"
     assert host.has_private_files("/backups")
 

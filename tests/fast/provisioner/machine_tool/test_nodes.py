@@ -141,7 +141,7 @@ def test_a_released_volume_counts_unless_its_files_are_deleted(policy: str, list
     affinity = build_node_affinity({"metadata": {"name": "node-1"}})
     spec = {"persistentVolumeReclaimPolicy": policy, "nodeAffinity": affinity}
     volume = {"metadata": {"name": "db"}, "spec": spec, "status": {"phase": "Released"}}
-    assert nodes.list_bound_volumes(SimpleNamespace(list_items=lambda _: [volume]), []) == listed
+    assert nodes.list_bound_volumes([volume], []) == listed
 
 
 @pytest.mark.parametrize(("is_node_ready", "annotation"), [(False, "any"), (True, "kubernetes.io/config.mirror")])

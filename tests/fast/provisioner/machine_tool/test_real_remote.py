@@ -241,4 +241,4 @@ def test_a_member_without_a_quorum_is_no_source(tmp_path: Path, monkeypatch: pyt
             keys_file=str(machine / layout.KEYS),
         )
         with pytest.raises(etcd_tool.EtcdError, match="no quorum"):
-            back_up(flags, datetime.now(UTC))
+            back_up(flags, lambda: datetime.now(UTC))

@@ -190,3 +190,10 @@ def test_an_empty_machine_does_not_replace_a_member_that_responds_at_its_address
         naming(Code.MEMBER_ADDRESS_CONFLICT, "m3", "a3"),
         plan(master(1), master(2), machine("m3", "a3", Role.MASTER), size=3),
     )
+
+
+@pytest.mark.parametrize("prune", [False, True])
+def test_the_backup_of_a_lost_volume_is_offered_with_its_age(prune: bool) -> None:
+    more = {"volumes": {"w": (DATA,)}, "backups": {"pv-1": "5 min old, on m1"}}
+    said = plan(master(1), unread("w", "a9"), prune=prune, **more)
+    assert "its backup is 5 min old, on m1: `kfs cluster restore --claim shop/data`" in said

@@ -11,6 +11,8 @@ from k8sfromscratch.api.registry import (
 from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER
 from k8sfromscratch.components.local_volumes.backend import Directories, SimulatedDirectories
 from k8sfromscratch.components.local_volumes.provisioner import Provisioner
+from k8sfromscratch.volume_store import deleted
+from k8sfromscratch.volume_store.store import VolumeStore
 from tests.support.cluster.controller_manager.fixtures import select_controllers
 
 CONTROLLERS = select_controllers(
@@ -28,8 +30,8 @@ NODE_NAMES = ("n1-1", "n2-1")
 class InlineDirectories(Directories):
     """Deletes without a thread, which virtual time does not support."""
 
-    async def delete(self, name):
-        self._delete(name)
+    async def delete(self, name, volume, now_s):
+        deleted.keep(VolumeStore(self._root), name, volume, now_s)
 
 
 @pytest.fixture(params=["real", "simulated"])

@@ -98,5 +98,5 @@ def source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Source]:
             apiserver_unit=str(folder / "unit"),
             **{f"{name}_file": str(folder / name) for name in ("description", "keys", "cluster")},
         )
-        name = back_up(flags, datetime(2027, 1, 1, tzinfo=UTC))
+        name = back_up(flags, lambda: datetime(2027, 1, 1, tzinfo=UTC))
         yield Source(etcd, flags, folder / "identity", folder / "encryption", folder / "backups" / name)

@@ -1,12 +1,38 @@
-"""Emits an event for each claim whose volume an external controller must extend. `core.volumes.expansion` describes its steps."""
+"""Extends the volumes of the class local-path, and emits an event for those that an external controller must extend.
 
-from k8sfromscratch.api.objects import Object
-from k8sfromscratch.core.plan import NOTHING, Emit, Plan
+`core.volumes.expansion` describes the steps. A local volume has no storage outside of its node, so the controller's part
+is only the new capacity of the PersistentVolume.
+"""
+
+from datetime import datetime
+
+from k8sfromscratch.api import volume_fields
+from k8sfromscratch.api.objects import Object, annotations_of
+from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
+from k8sfromscratch.api.times import format_time
+from k8sfromscratch.core.plan import NOTHING, Emit, Plan, Update
 from k8sfromscratch.core.volumes import expansion
+from k8sfromscratch.core.volumes.provisioning import SIMULATED_FOLDER
 
 
-def plan(claim: Object | None) -> Plan:
+def is_local(volume: Object | None) -> bool:
+    return (
+        annotations_of(volume or {"metadata": {}}).get(volume_fields.PROVISIONED_BY) == volume_fields.LOCAL_PROVISIONER
+    )
+
+
+def plan(claim: Object | None, volume: Object | None, now: datetime) -> Plan:
     if claim is None or not expansion.needs_controller(claim):
         return NOTHING
-    message = "waiting for an external controller to expand this PVC"
-    return Plan((Emit(claim, "Normal", "ExternalExpanding", message),))
+    if volume is None or not is_local(volume):
+        message = "waiting for an external controller to expand this PVC"
+        return Plan((Emit(claim, "Normal", "ExternalExpanding", message),))
+    size = claim["spec"]["resources"]["requests"]["storage"]
+    begun = {**claim, "status": expansion.begin(claim, expansion.CONTROLLER_RESIZES, format_time(now), size=size)}
+    is_simulated = volume["spec"].get("local", {}).get("path", "").startswith(SIMULATED_FOLDER)
+    status = expansion.finish(begun, size) if is_simulated else expansion.wait_for_node(begun, format_time(now))
+    report = Update(PERSISTENT_VOLUME_CLAIMS, {**claim, "status": status}, subresource="status")
+    if volume_fields.capacity_of(volume) >= volume_fields.requested_size(claim):
+        return Plan((report,))
+    larger = {**volume, "spec": {**volume["spec"], "capacity": {"storage": size}}}
+    return Plan((Update(PERSISTENT_VOLUMES, larger, then=lambda stored: report),))

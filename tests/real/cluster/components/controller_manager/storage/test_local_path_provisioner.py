@@ -72,9 +72,9 @@ class KilledBackend:
         self.nodes, self.exists, self.names = inner.nodes, inner.exists, inner.names
 
     def __getattr__(self, name):
-        async def run(volume):
+        async def run(*arguments):
             await self.killer.step()
-            result = await getattr(self.inner, name)(volume)
+            result = await getattr(self.inner, name)(*arguments)
             await self.killer.step()
             return result
 

@@ -1,0 +1,111 @@
+"""Reads a namespace or one claim from a backup, as the input of `partial_restore`.
+
+It starts an apiserver, which needs an event loop. So the command does this before it starts pyinfra.
+"""
+
+import asyncio
+from collections.abc import Mapping
+from datetime import datetime
+
+from pydantic import BaseModel
+
+from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of
+from k8sfromscratch.components.backup.archive import name_volume
+from k8sfromscratch.core.lifecycle.volume_copies import SECRET, Copy, is_ephemeral, is_skipped
+from k8sfromscratch.machine_tool import workloads
+from k8sfromscratch.provisioning.backups.decisions import parts
+from k8sfromscratch.provisioning.backups.opening import Backup
+from k8sfromscratch.provisioning.model.decisions.local_volumes import list_claimed_volumes
+from k8sfromscratch.provisioning.model.decisions.workloads import Readiness, Workloads, parse_workloads, select_affected
+
+
+class SavedClaim(BaseModel):
+    target: str
+    """NAMESPACE/NAME of the claim that gets the files."""
+    claim: Object | None
+    volume: Object
+    last: Copy | None = None
+    archive: str = ""
+    """The path of its files on this host, if they are in the backup's own file."""
+    used_bytes: int = 0
+
+
+class SavedPart(BaseModel):
+    """It contains Secrets."""
+
+    created: datetime
+    secret: str
+    namespace: Object
+    objects: list[Object] | None
+    """None if only a claim is restored."""
+    claims: list[SavedClaim]
+    problems: list[str]
+    placement: dict[str, list[Object]]
+    """The namespace's pods and volumes, which decide the nodes of the volumes."""
+    record: dict[str, Readiness]
+    """The workloads that must become ready."""
+
+
+def read_part(backup: Backup, source: str, target: str) -> SavedPart | None:
+    """`source` and `target` are both a namespace, or both NAMESPACE/CLAIM. Returns None if the backup lacks the source.
+
+    Raises ProvisioningError, SnapshotError and OSError.
+    """
+    from k8sfromscratch.provisioning.backups.verification import SHARED, read_namespace  # loads a whole apiserver
+
+    namespace, _, claim = source.partition("/")
+    new_namespace = target.partition("/")[0]
+    found = asyncio.run(read_namespace(backup, namespace))
+    saved = next((each for each in found["namespaces"] if key_of(each) == namespace and not is_deleting(each)), None)
+    claims = [each for each in found["persistentvolumeclaims"] if not is_deleting(each)]
+    claims = [each for each in claims if key_of(each) == source or not (claim or is_ephemeral(each))]
+    if saved is None or (claim and not claims):
+        return None
+    inside = [each for name, objects in found.items() if name not in SHARED for each in objects]
+    part = SavedPart(
+        created=backup.manifest.created,
+        secret=backup.keys.files.get(SECRET, ""),
+        namespace=parts.build_namespace(new_namespace, saved),
+        objects=None if claim else parts.select_objects(inside, new_namespace),
+        claims=[],
+        problems=[],
+        placement={name: found[name] for name in ("namespaces", "persistentvolumes", "pods")},
+        record=_record_workloads(found, source, target),
+    )
+    for each in claims:
+        _add_claim(part, backup, each, target if claim else f"{new_namespace}/{each['metadata']['name']}")
+    return part
+
+
+def _add_claim(part: SavedPart, backup: Backup, claim: Object, target: str) -> None:
+    """A claim that has no files to lose is created like any other object."""
+    volumes = {key_of(volume): volume for volume in part.placement["persistentvolumes"]}
+    name = spec_of(claim).get("volumeName", "")
+    manifest = backup.manifest
+    if part.objects is not None and (not name or is_skipped(claim)):
+        part.objects.insert(0, parts.build_empty_claim(claim, target.partition("/")[0]))
+    elif name not in volumes or not list_claimed_volumes([volumes[name]]):
+        part.problems.append(f"the claim {key_of(claim)} had no local volume, so the backup lacks its files")
+    else:
+        saved = SavedClaim(target=target, claim=claim, volume=volumes[name])
+        if name in manifest.volumes:
+            saved.archive = str(backup.folder / name_volume(name))
+            saved.used_bytes = manifest.volumes[name].size_bytes
+        elif name in manifest.copies and (last := manifest.copies[name].last):
+            saved.last = last
+            saved.used_bytes = last.used_bytes
+        part.claims.append(saved)
+
+
+def _record_workloads(found: Mapping[str, list[Object]], source: str, target: str) -> dict[str, Readiness]:
+    """No workload uses a claim with another name."""
+    if "/" in source and source != target:
+        return {}
+    objects = {
+        plural: found.get(plural) or found.get(f"{plural}.apps", [])
+        for plural in ("nodes", "pods", *workloads.CONTROLLERS)
+    }
+    summary = Workloads(parse_workloads(workloads.summarize(objects, now_s=0)), {})
+    affected = select_affected(summary, lambda pod: "/" not in source or source in pod.claims)
+    namespace = source.partition("/")[0]
+    return {key.replace(f" {namespace}/", f" {target.partition('/')[0]}/"): ready for key, ready in affected.items()}
