@@ -29,7 +29,7 @@ from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.model.sections import storage
 from k8sfromscratch.provisioning.model.sections.storage import Backups
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
-from k8sfromscratch.provisioning.operations.facts import CommandSucceeds, Files, read_fact
+from k8sfromscratch.provisioning.operations.facts import CommandSucceeds, Files, Texts, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps
 from k8sfromscratch.provisioning.operations.node_bundle import bundle_layers
 from k8sfromscratch.provisioning.operations.services import timer, triggered_service
@@ -53,6 +53,8 @@ def backup(machine: Machine) -> None:
     if not setting:
         _removed_agent("No agent")
         return
+    if machine.is_master and setting.schedule != Backups().schedule:
+        _check_schedule(setting.schedule)
     layer = machine.artifacts.backup
     assert layer is not None
     bundle_layers("The program that copies volumes", layer)
@@ -61,6 +63,15 @@ def backup(machine: Machine) -> None:
     _install_agent(machine, flags, inputs)
     if machine.is_master:
         _install_timer(machine, setting, flags)
+
+
+def _check_schedule(schedule: str) -> None:
+    if not host.get_fact(CommandSucceeds, check=f"systemd-analyze calendar {shlex.quote(schedule)}"):
+        raise StepFailed(
+            f"backups.schedule: systemd does not understand {schedule!r}. Examples: `hourly`, `daily`,"
+            " `*-*-* 03:00`; see OnCalendar in systemd.time(7)",
+            code=Code.INVALID_SETTING,
+        )
 
 
 def _describe_store(machine: Machine, setting: Backups) -> tuple[dict[str, Any], list[File]]:
@@ -86,12 +97,6 @@ def _install_agent(machine: Machine, store: dict[str, Any], inputs: list[File]) 
 
 
 def _install_timer(machine: Machine, setting: Backups, store: dict[str, Any]) -> None:
-    if not host.get_fact(CommandSucceeds, check=f"systemd-analyze calendar {shlex.quote(setting.schedule)}"):
-        raise StepFailed(
-            f"backups.schedule: systemd does not understand {setting.schedule!r}. Examples: `hourly`, `daily`,"
-            " `*-*-* 03:00`; see OnCalendar in systemd.time(7)",
-            code=Code.INVALID_SETTING,
-        )
     texts = {
         "description": json.dumps(machine.deployment.describe(), indent=1),
         "cluster": machine.deployment.read_cluster_file(),
@@ -138,9 +143,9 @@ def _build_report(machine: Machine, schedule: str) -> list[str]:
     return [PYTHON, "-m", "k8sfromscratch.components.backup.status", machine.name, schedule]
 
 
-@machine_operation()
+@machine_operation(lambda schedule: {Texts: [STATUS]})
 def _reported(machine: Machine, schedule: str) -> Commands:
-    if not host.get_fact(CommandSucceeds, check=f"grep -qsF {shlex.quote(json.dumps(schedule))} {STATUS}"):
+    if json.dumps(schedule) not in read_fact(machine, Texts, [STATUS]).get(STATUS, ""):
         machine.announce("update", STATUS, "the schedule")
         yield shlex.join(_build_report(machine, schedule))
 

@@ -77,3 +77,11 @@ def needs() -> Callable[..., None]:
                 skip_or_fail(f"the program {program!r}")
 
     return check
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _hide_backup_keys(tmp_path_factory):
+    """Roles that run in this process must not write to the developer's own keys."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("k8sfromscratch.provisioning.paths.BACKUP_KEYS_DIR", tmp_path_factory.mktemp("backup-keys"))
+        yield

@@ -33,6 +33,7 @@ SHIPPED = CACHE_DIR / "shipped"
 STATE_DIR = Path(os.environ.get("KFS_STATE_DIR") or _find_user_directory("XDG_STATE_HOME", ".local/state")).absolute()
 CLUSTERS_DIR = STATE_DIR / "clusters"
 """Contains a directory for each cluster, with its keys and its kubeconfig."""
+BACKUP_KEYS_DIR = STATE_DIR / "backup-keys"
 SNAPSHOTS_DIR = STATE_DIR / "snapshots"
 
 _VARIABLE = r"\$[A-Za-z_]\w*|\$\{[^}]*\}|\$\([^)]*\)|%[A-Za-z_]\w{2,}%"

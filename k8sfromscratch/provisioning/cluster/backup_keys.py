@@ -13,7 +13,7 @@ IDENTITY = "backup-identity.secret"
 
 
 def list_keys() -> list[Path]:
-    return sorted((paths.STATE_DIR / "backup-keys").glob("*.key"))
+    return sorted(paths.BACKUP_KEYS_DIR.glob("*.key"))
 
 
 def create_identity() -> str:
@@ -28,7 +28,7 @@ def read_recipient(identity: str) -> str:
 
 
 def locate_key(cluster: str, identity: str) -> Path:
-    return paths.STATE_DIR / "backup-keys" / f"{cluster}-{read_recipient(identity)[-8:]}.key"
+    return paths.BACKUP_KEYS_DIR / f"{cluster}-{read_recipient(identity)[-8:]}.key"
 
 
 def keep_key(cluster: str, identity: str) -> Path:

@@ -61,13 +61,13 @@ class Files(FactBase[dict[str, FileState]]):
 
 
 class Texts(FactBase[dict[str, str]]):
-    """Beginning of each file, for `--diff`."""
+    """Beginning of each file. That of a missing one is empty."""
 
     default = dict
     BYTES_MAX = 1 << 20
 
     def command(self, items: Sequence[str]) -> str:
-        return f'for f in {shlex.join(items)}; do echo "$(head -c {self.BYTES_MAX} "$f" | base64 -w 0) $f"; done'
+        return f'for f in {shlex.join(items)}; do echo "$(head -c {self.BYTES_MAX} "$f" 2>/dev/null | base64 -w 0) $f"; done'
 
     def process(self, output: list[str]) -> dict[str, str]:
         pairs = (line.partition(" ") for line in output)

@@ -47,6 +47,9 @@ class Host(Releases):
     volumes: dict[str, bytes] = field(default_factory=dict)
     uploaded: dict[str, bytes] = field(default_factory=dict)
     volumes_aside: tuple[bytes, ...] = ()
+    deleted_volumes: dict[str, bytes] = field(default_factory=dict)
+    stranded_volumes: tuple[str, ...] = ()
+    """Volumes that the earlier release cannot mount."""
     deep_volumes: tuple[str, ...] = ()
     """Volumes with a path that is too long for the kernel."""
     pinned_volumes: tuple[str, ...] = ()

@@ -187,23 +187,6 @@ class RepairCalls(MachineCalls):
             self._host.uploaded[name] = cast("IO[bytes]", tar.extractfile(entry)).read()
 
     @reading
-    def take_volume_snapshots(self, names: Sequence[str]) -> set[str]:
-        """All volumes of a fake machine are plain directories."""
-        return set()
-
-    @reading
-    def drop_volume_snapshots(self, names: Sequence[str]) -> None:
-        pass
-
-    @reading
-    def list_plain_volumes(self, names: Sequence[str]) -> set[str]:
-        return self._host.volumes.keys() & names
-
-    @reading
-    def list_stranded_volumes(self) -> list[str]:
-        return []
-
-    @reading
     def hash_volume(self, name: str, *, is_uploaded: bool) -> str:
         return self._get_volume(name, is_uploaded=is_uploaded).hex()
 
@@ -248,7 +231,7 @@ class RepairCalls(MachineCalls):
     @reading
     def list_volume_objects(self) -> dict[str, list[Object]]:
         store = self._get_api()
-        return self._list_volume_objects(store) | {"moving": list(store.moves.values())}
+        return self._list_volume_objects(store) | {"persistentvolumeclaims": [], "moving": list(store.moves.values())}
 
     @reading
     def list_placement_objects(self) -> dict[str, list[Object]]:
@@ -261,7 +244,6 @@ class RepairCalls(MachineCalls):
         return {
             "nodes": objects["nodes"],
             "persistentvolumes": [build_volume_object(name, node) for name, node in store.volumes.items()],
-            "persistentvolumeclaims": [],
             "pods": [*objects["pods"], *others],
         }
 

@@ -12,6 +12,7 @@ from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.volume_fields import LOCAL_NODE
 from k8sfromscratch.components.etcd.disk.lmdb_backend import LmdbBackend, Meta, read_identity
 from k8sfromscratch.components.etcd.engine.snapshot import write_snapshot
+from k8sfromscratch.core.lifecycle.volume_copies import LAST_COPY, Copy
 from k8sfromscratch.core.protocols.etcd.types import KeyValue
 from k8sfromscratch.machine_tool import layout, workloads
 from k8sfromscratch.machine_tool.nodes import CORDONED
@@ -54,7 +55,10 @@ class FakeNode:
 
 def build_volume_object(name: str, node: str) -> Object:
     spec = {"local": {"path": f"{layout.VOLUMES}/{name}"}, "claimRef": {"namespace": "default", "name": name}}
-    return {"metadata": {"name": name, "annotations": {LOCAL_NODE: node}}, "spec": spec, "status": {"phase": "Bound"}}
+    spec |= {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "storageClassName": "local-path"}
+    spec |= {"persistentVolumeReclaimPolicy": "Delete"}
+    annotations = {LOCAL_NODE: node, LAST_COPY: Copy(f"volumes-00/{name}", "snapshot", 0, "", 0).format()}
+    return {"metadata": {"name": name, "annotations": annotations}, "spec": spec, "status": {"phase": "Bound"}}
 
 
 @dataclass

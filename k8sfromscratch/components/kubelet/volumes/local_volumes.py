@@ -21,8 +21,9 @@ from k8sfromscratch.volume_store.upkeep import Upkeep
 log = logging.getLogger(__name__)
 
 GROW_S = 0.25
-"""The interval while a volume has less space than its claim. A writer gets ENOSPC if it fills its free space faster."""
-TIDY_S = 5.0
+TIDY_S = 1.0
+"""The intervals while a volume has less space than its claim. A writer gets ENOSPC if it fills its free space faster."""
+IDLE_S = 5.0
 DISK_SIGNALS = ("nodefs.available", "imagefs.available")
 
 
@@ -43,6 +44,7 @@ class LocalVolumes:
         self._root, self._expansion, self._events, self._env = root, expansion, events, env
         self._upkeep = Upkeep(VolumeStore(root), find_threshold, makes_images=makes_images)
         self._prepared = asyncio.Event()
+        self._is_confined = False
 
     def has(self, persistent: Object) -> bool:
         """Returns whether this is one of our provisioner's volumes."""
@@ -70,9 +72,9 @@ class LocalVolumes:
     async def keep_growing(self) -> None:
         while True:
             self._prepared.clear()
-            is_confined = await asyncio.to_thread(self._upkeep.grow)
+            self._is_confined = await asyncio.to_thread(self._upkeep.grow)
             try:
-                await asyncio.wait_for(self._prepared.wait(), GROW_S if is_confined else TIDY_S)
+                await asyncio.wait_for(self._prepared.wait(), GROW_S if self._is_confined else IDLE_S)
             except TimeoutError:
                 continue
 
@@ -82,4 +84,4 @@ class LocalVolumes:
                 await asyncio.to_thread(self._upkeep.tidy, self._env.clock.now().timestamp())
             except OSError as error:
                 log.warning("cannot free the space of local volumes: %s", error)
-            await asyncio.sleep(TIDY_S)
+            await asyncio.sleep(TIDY_S if self._is_confined else IDLE_S)

@@ -177,7 +177,7 @@ def test_a_key_of_ssh_opens_its_backup(source: Source, tmp_path: Path) -> None:
 
 
 def test_old_backups_expire_only_after_a_new_one_is_stored(source: Source, tmp_path: Path) -> None:
-    flags = replace(source.flags, destination=str(tmp_path), keep=2)
+    flags = replace(source.flags, destination=str(tmp_path), keep=2, keep_daily=0)
     names = [back_up(flags, lambda day=day: datetime(2027, 1, day, tzinfo=UTC)) for day in (1, 2, 3)]
     assert sorted(path.name for path in tmp_path.iterdir()) == names[1:]
     assert back_up_now(replace(flags, keep=1, keys_file="/missing").argv()) == 1

@@ -43,7 +43,7 @@ def host(source: Source, tmp_path: Path) -> Iterator[Folder]:
 
 
 def test_a_complete_and_private_backup_is_on_the_disk_at_each_step(host: Folder, source: Source) -> None:
-    flags = replace(source.flags, destination=str(host / "/backups"), keep=1)
+    flags = replace(source.flags, destination=str(host / "/backups"), keep=1, keep_daily=0)
     with host.revealing_nothing():
         old = back_up(flags, lambda: DAYS[0])
     assert (host / "/backups").stat().st_mode & 0o777 == 0o700
@@ -62,9 +62,9 @@ def test_a_complete_and_private_backup_is_on_the_disk_at_each_step(host: Folder,
 
 
 def test_no_backup_expires_after_a_failure(host: Folder, source: Source) -> None:
-    flags = replace(source.flags, destination=str(host / "/backups"), keep=1)
+    flags = replace(source.flags, destination=str(host / "/backups"), keep=1, keep_daily=0)
     old = host.write(f"/backups/{name_backup('shop', DAYS[0], 'master-1')}", "the only backup")
-    for interruption in host.interrupt(partial(back_up, flags, DAYS[1]), Broken, ("fsync /backups/.", "open /backups")):
+    for interruption in host.interrupt(partial(back_up, flags, lambda: DAYS[1]), Broken, ("fsync /backups/.", "open /backups")):
         assert isinstance(interruption.error, OSError)
         assert host.read_tree() == {f"/backups/{old.name}": "the only backup"}
 
@@ -102,7 +102,7 @@ def test_an_incomplete_backup_is_refused_before_a_restore_begins(host: Folder, s
     with open_backup(source.backup, str(source.identity)) as backup:
         match lack:
             case "format":
-                backup.manifest.format += 1
+                backup.manifest.format = archive.FORMAT + 1
             case "volume":
                 backup.manifest.volumes["db"] = archive.SavedVolume(claim="a/b", size_bytes=1, is_consistent=True)
             case "keys.json":

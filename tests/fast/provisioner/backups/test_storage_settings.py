@@ -13,7 +13,7 @@ HTTPS = {"endpoints": ["https://etcd:2379"]}
 @pytest.mark.parametrize(
     ("name", "value", "expected"),
     [
-        ("backups", {"recipients": []}, "at least 1"),
+        ("backups", {"keep_daily": -1}, "greater than or equal to 0"),
         ("backups", {"recipients": [PRIVATE_KEY.split()[-1]]}, "must be a public key"),
         ("backups", {"destination": "backups"}, "must be an absolute path"),
         ("backups", {"destination": "/tmp"}, "cannot keep backups"),

@@ -46,7 +46,7 @@ def test_the_result_is_json(command: str, capsys: pytest.CaptureFixture[str], mo
 
 @pytest.mark.parametrize("header", ["", f"{RECORDED_HEADER}0123abcd\n"], ids=["written", "recorded"])
 def test_restore_leaves_a_file_that_the_user_may_edit(header: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    manifest = SimpleNamespace(volumes={}, cluster="mine", created=datetime.now(UTC))
+    manifest = SimpleNamespace(volumes={}, copies={}, cluster="mine", created=datetime.now(UTC))
     backup = SimpleNamespace(folder=Path("opened"), manifest=manifest)
     backup.folder.mkdir()
     (backup.folder / "cluster.yaml").write_text(header + FILE)

@@ -113,7 +113,8 @@ def test_a_backup_passes_over_a_master_without_a_quorum(three: Site) -> None:
 
 
 def test_scheduled_backups_are_listed_and_fetched(three: Site, tmp_path) -> None:
-    refuse(three, naming(Code.BACKUP_NOT_FOUND, "`backups`"), partial(three.run, tasks.stored_backups))
+    three.settings["backups"] = False
+    refuse(three, naming(Code.BACKUP_NOT_FOUND, "`backups: true`"), partial(three.run, tasks.stored_backups))
     three.settings["backups"] = {"recipients": [RECIPIENT]}
     names = {each: f"shop_2027010{number}T000000Z_{each}.tar.gz.age" for number, each in enumerate(THREE[:2], 1)}
     for master, name in names.items():

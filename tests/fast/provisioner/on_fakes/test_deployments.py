@@ -28,6 +28,7 @@ from tests.support.provisioner.on_fakes.fixtures import (
 
 RENEWAL = "renew-certificates.timer"
 BACKUP = "kfs-backup.timer"
+AGENT = "kfs-backup-agent.socket"
 OTHER_LOCK = ("4711", "anna@laptop")
 
 
@@ -38,7 +39,7 @@ def test_a_new_cluster_works_and_a_second_run_changes_nothing(empty: Site, names
     empty.apply()
     empty.require_health()
     assert len(empty.world.stores) == 1 and all(empty[name].is_remembered for name in names)
-    assert [empty[name].timers for name in names] == [*[{RENEWAL, BACKUP}] * (len(names) - 1), {RENEWAL}]
+    assert [empty[name].timers for name in names] == [*[{RENEWAL, AGENT, BACKUP}] * (len(names) - 1), {RENEWAL, AGENT}]
     before = empty.save()
     empty.apply()
     assert empty.save() == before and empty.list_calls() == ["master-1 apply_objects"]
@@ -49,7 +50,7 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
     start = ["Base | Remember the original state", "base", "pki", "etcd", "etcd | Members", "etcd | Room for writes"]
     start += ["control_plane", "api_address", "Members | Replaced nodes"]
     nodes = ["registry", "runtime", "node", "log_collector", "Rollout | Restart one machine at a time"]
-    end = ["renewal", "backup", "Checks | The add-ons' pods are available", "checks"]
+    end = ["renewal", "backup", "Restore | The files of volumes", "Checks | The add-ons' pods are available", "checks"]
     end += ["Rollout | The cluster is healthy", "Resize | One machine at a time"]
     end += ["Members | Volumes of machines that leave", "Members | Machines that leave", apply_manifests.title]
     end += [

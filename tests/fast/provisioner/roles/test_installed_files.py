@@ -16,12 +16,14 @@ import pytest
 from k8sfromscratch import KUBERNETES_VERSION
 from k8sfromscratch.machine_tool.api import read_manifests
 from k8sfromscratch.machine_tool.layout import KEYS, MANIFESTS
+from k8sfromscratch.roles.backup import AGENT_KEY
 from tests.fast.provisioner.roles.configurations import CONFIGURATIONS, Deploy
 
 RECORDS = Path(__file__).with_name("installed")
 MASKS = {
     r"(?s)-----BEGIN ([A-Z ]+)-----.*?-----END \1-----": r"<\1>",
     r"(-data: |secret: |KFS_INPUTS=|password: |web\.yml: |admin:(?=\$))\S+": r"\1<masked>",
+    r"age1[0-9a-z]{58}": "<recipient>",
     r"registries-[0-9a-f]{12}": "registries-<hash>",
     r"(?m)^\s*(#.*)?\n": "",
     re.escape(KUBERNETES_VERSION): "<version>",
@@ -37,7 +39,7 @@ def install(name: str, deploy: Deploy) -> Cluster:
         host.name: {
             mask(path)[0]: [
                 " ".join(host.modes.get(path, ["program"])),
-                *mask("" if path == KEYS else content),
+                *mask("" if path in (KEYS, AGENT_KEY) else content),
             ]
             for path, content in sorted(host.files.items())
             if not path.startswith(("/opt", "/var"))

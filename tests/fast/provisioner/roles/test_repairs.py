@@ -291,7 +291,7 @@ def test_an_unused_docker_gets_our_unit_and_our_images(master: SimulatedHost) ->
 def test_an_optional_service_comes_and_goes_with_its_setting(
     fresh: SimulatedHost, role: Role, settings: dict[str, Any], name: str
 ) -> None:
-    usual = fresh.data
+    fresh.data = usual = fresh.data | {"backups": False}
     assert run_role(role, fresh) == []
     fresh.data = usual | settings
     run_role(role, fresh)
@@ -344,7 +344,7 @@ def test_health_is_not_awaited_before_a_pending_restart(master: SimulatedHost) -
             "ip route",
             naming(Code.ADDRESS_MISSING, "192.0.2.10", "master-1"),
         ),
-        (backup, {"backups": {"recipients": [RECIPIENT]}}, "calendar", naming(Code.INVALID_SETTING, "'daily'")),
+        (backup, {"backups": {"schedule": "daily"}}, "calendar", naming(Code.INVALID_SETTING, "'daily'")),
         (base, {"manifests": ["/no/such.yaml"]}, "", "/no/such.yaml does not exist"),
     ],
 )

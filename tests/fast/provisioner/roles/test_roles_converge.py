@@ -129,7 +129,14 @@ def test_the_kubeconfig_is_not_written_before_the_administrator_has_rights(maste
 
 def test_each_file_of_the_roles_goes_back_in_a_rollback_or_has_a_reason_to_stay(deploy: Deploy) -> None:
     """`machine_tool.releases` runs on the machines, and cannot import the names of the roles' files."""
-    keys = ("etc/kubernetes/pki/*", "*.kubeconfig", "*admin.conf", "*/keys.json", "*/encryption.yaml")
+    keys = (
+        "etc/kubernetes/pki/*",
+        "*.kubeconfig",
+        "*admin.conf",
+        "*/keys.json",
+        "*/backup-agent.key",
+        "*/encryption.yaml",
+    )
     staying = (*keys, f"{releases.UNITS}/*", "etc/*.d/*k8sfromscratch*", "etc/kubernetes/backup/*", "*/external-etcd/*")
     staying += tuple(path[1:] for path in system.NETWORK_MANAGER_FILES)
     masters = [

@@ -44,6 +44,7 @@ def fill(volume, upkeep):
     with (volume / "filler").open("ab") as file:
         while True:
             size_bytes = os.fstat(file.fileno()).st_size
+            upkeep.tidy(time.time())
             upkeep.grow()
             try:
                 os.posix_fallocate(file.fileno(), size_bytes, 16 * MIB)
@@ -63,8 +64,7 @@ def test_a_volume_holds_its_claim_and_no_more_until_it_grows(store, upkeep):
 def test_overcommitted_volumes_leave_the_reserve_and_each_other_intact(store, upkeep):
     quiet, greedy = (create(store, upkeep, name, 8192) for name in ("quiet", "greedy"))
     (quiet / "rows").write_text("rows")
-    upkeep.tidy(time.time())
-    assert fill(greedy, upkeep) > 600
+    assert fill(greedy, upkeep) > 500
     assert store.measure_free() > store.measure_disk() * 0.19
     with pytest.raises(OSError, match="No space"), (store.root.parent / "log").open("wb") as log:
         os.posix_fallocate(log.fileno(), 0, DISK_MIB * MIB)

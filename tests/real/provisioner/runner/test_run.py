@@ -82,7 +82,7 @@ KFS = """
 import sys
 from pathlib import Path
 from k8sfromscratch.provisioning.orphans import end_with_parent
-from tests.fast.provisioner.runner.test_run import deploy
+from tests.support.provisioner.runner.run import deploy
 end_with_parent()
 deploy(Path(sys.argv[1]), sys.argv[2], ("a",))
 """
