@@ -21,6 +21,7 @@ SHARED = (
     "components/backup/restic.py",
     "core/lifecycle/volume_copies.py",
     "linux/beneath.py",
+    "linux/btrfs_usage.py",
     "linux/kernel_tables.py",
     *(
         f"volume_store/{name}.py"

@@ -17,6 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from k8sfromscratch.linux.btrfs_usage import read_taken_bytes
 from k8sfromscratch.linux.durable_files import replace_file, sync_folders
 from k8sfromscratch.volume_store.programs import run_program
 
@@ -25,6 +26,8 @@ OPTIONS = "loop,nodatacow,nodiscard,noatime"
 RESERVING = ("ext4", "xfs", "overlay")
 """The file systems on which an allocated block can always be overwritten. Those with copy-on-write need new space."""
 COPYING = "copying-"
+SYSTEM_BYTES = 5 * 2**20
+"""The beginning of the image, and the block group that maps the others."""
 
 
 def find_obstacle(directory: Path) -> str:
@@ -120,7 +123,8 @@ class Image:
     def measure(self) -> tuple[int, int]:
         """Returns the size of the mounted file system, and the bytes of it that are not available."""
         found = os.statvfs(self.root)
-        return found.f_blocks * found.f_frsize, (found.f_blocks - found.f_bavail) * found.f_frsize
+        size_bytes = found.f_blocks * found.f_frsize
+        return size_bytes, min(read_taken_bytes(self.root) + SYSTEM_BYTES, size_bytes)
 
     def resize(self, size_bytes: int) -> None:
         """A reduction moves the blocks behind the new end, which can take minutes."""

@@ -102,7 +102,7 @@ class _Job:
             pause_s = time.monotonic() - began_s
             for name, image in images.items():
                 stored[name] = self._copy(name, image.locate_snapshots(PURPOSE))
-                stored[name].used_bytes = max(stored[name].used_bytes, image.measure()[1])
+                stored[name].used_bytes = image.measure()[1]
         finally:
             moments.drop_snapshots(self._store, names, PURPOSE)
         return Result(stored=stored, problem=problem, pause_s=pause_s)
@@ -133,6 +133,7 @@ class _Job:
         found = restic.back_up(folder, name, parent, self._order.time_s, left_s, is_draft=is_draft)
         entries = found["total_files_processed"] + found["dirs_new"] + found["dirs_changed"] + found["dirs_unmodified"]
         used_bytes = found["total_bytes_processed"] + entries * BLOCK_BYTES
+        used_bytes = min(used_bytes, shutil.disk_usage(folder).used)  # restic counts the holes of sparse files
         return Stored(snapshot=found["snapshot_id"], used_bytes=used_bytes, sent_bytes=found["data_added_packed"])
 
     def _run_command(self, command: Command) -> str:
