@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from k8sfromscratch.volume_store.decisions.sizes import MIB
+from k8sfromscratch.volume_store.decisions.sizes import has_room_for_snapshot
 from k8sfromscratch.volume_store.images import Image
 from k8sfromscratch.volume_store.programs import run_program
 from k8sfromscratch.volume_store.store import VolumeStore
@@ -22,7 +22,6 @@ from k8sfromscratch.volume_store.users import find_freezers
 
 PAUSE_S = 15
 """With the default settings, a liveness probe fails for at least 20 s before the kubelet restarts the container."""
-SNAPSHOT_BYTES = 16 * MIB
 ROOM_S = 12
 """A full image waits this long for the kubelet, which adds space for the snapshot."""
 POLL_S = 0.005
@@ -84,16 +83,11 @@ def prepare_snapshots(store: VolumeStore, names: Collection[str], purpose: str) 
     for image in images.values():
         image.announce_snapshot(purpose)
     deadline_s = time.monotonic() + ROOM_S
-    while any(map(_is_full, images.values())) and time.monotonic() < deadline_s:
+    while not all(has_room_for_snapshot(*each.measure()) for each in images.values()) and time.monotonic() < deadline_s:
         time.sleep(100 * POLL_S)
     for image in images.values():
         image.sync()
     return images
-
-
-def _is_full(image: Image) -> bool:
-    size_bytes, used_bytes = image.measure()
-    return size_bytes - used_bytes < min(SNAPSHOT_BYTES, size_bytes // 8)
 
 
 def take_snapshots(images: Mapping[str, Image], purpose: str) -> None:

@@ -68,7 +68,7 @@ class Upkeep:
     def _create(self, name: str, limit_bytes: int) -> None:
         room_bytes = self._measure_room()
         size_bytes = sizes.plan_first_size(limit_bytes, self._list_demands(), room_bytes)
-        if size_bytes > room_bytes + self._store.measure_disk() // 50:  # the reserve has a margin
+        if size_bytes > room_bytes + sizes.find_margin(self._store.measure_disk()):
             raise OSError(errno.ENOSPC, "The node's disk has no room for another volume", str(self._store.root))
         self._store.replace_empty(name, Image.create(self._store.root / IMAGES, name, size_bytes, limit_bytes))
 
@@ -79,9 +79,14 @@ class Upkeep:
 
     def _grow(self) -> bool:
         demands = self._list_demands()
-        for name, size_bytes in sizes.plan_sizes(demands, self._measure_room()).items() if demands else ():
+        planned = sizes.plan_sizes(demands, self._measure_room()) if demands else {}
+        for name, demand in demands.items():
             image = Image(Path(name))
-            if size_bytes > demands[name].size_bytes and image != self._shrinking:
+            size_bytes = planned.get(name, 0)
+            if not size_bytes and image.list_purposes():
+                room_bytes = self._measure_room() + sizes.find_margin(self._store.measure_disk())
+                size_bytes = sizes.plan_room_for_snapshot(demand, room_bytes)
+            if size_bytes > demand.size_bytes and image != self._shrinking:
                 with self._reporting(image):
                     image.resize(size_bytes)
         return any(demand.size_bytes < demand.limit_bytes for demand in demands.values())

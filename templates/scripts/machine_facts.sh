@@ -102,6 +102,8 @@ command -v ss >/dev/null || cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | while
     [ "$state" != 0A ] || echo "port=$((0x${where##*:})) unknown"
 done
 ss -H -l -t -n -p 2>/dev/null | while read -r _ _ _ where _ who; do
+    # systemd listens for a service that starts on demand.
+    case $who in *'"systemd"'*) ! grep -qs "^ListenStream=.*:${where##*:}$" /etc/systemd/system/kfs-*.socket || continue ;; esac
     # A child that a service has just forked has its sockets too, and can be the first of the list.
     rest=$who
     while [ "$rest" != "${rest#*pid=}" ]; do

@@ -23,6 +23,8 @@ def maintain(
     restic = destinations.open_repository(holder, volume)
     try:
         snapshots = restic.list_snapshots(STEP_S)
+        if not snapshots:  # the first copy has failed
+            return ""
         times_s = [snapshot.time_s for snapshot in snapshots if not snapshot.is_draft]
         kept_s = select_kept(times_s, flags.keep, flags.keep_daily) | select_needed(times_s, backups_s)
         expired = {snapshot.id for snapshot in snapshots if snapshot.is_draft or snapshot.time_s not in kept_s}

@@ -24,6 +24,8 @@ KEPT_FREE_BYTES = 256 * MIB
 """A volume in use never shrinks below this free space, so that a neighbor that fills the disk does not stop it at once."""
 STEP_BYTES = 32 * MIB
 """A smaller change is not worth a resize, unless the image reaches its limit with it."""
+SNAPSHOT_BYTES = 16 * MIB
+"""A snapshot can fail with less free space."""
 DEFAULT_THRESHOLD = 0.15
 """With a smaller share of its disk free, a kubelet with the default flags reports DiskPressure."""
 SHORT_BYTES = 1024 * MIB
@@ -60,6 +62,22 @@ def find_room_for_copy(used_bytes: int) -> int:
 def find_reserve(threshold_bytes: int, disk_bytes: int) -> int:
     """Returns the space that volumes and backups leave free. `threshold_bytes` is that of DiskPressure."""
     return threshold_bytes + disk_bytes // 20
+
+
+def find_margin(disk_bytes: int) -> int:
+    """Returns the part of the reserve that a full disk still gives to a new volume or to a snapshot."""
+    return disk_bytes // 50
+
+
+def has_room_for_snapshot(size_bytes: int, used_bytes: int) -> bool:
+    return size_bytes - used_bytes >= min(SNAPSHOT_BYTES, size_bytes // 8)
+
+
+def plan_room_for_snapshot(demand: Demand, room_bytes: int) -> int:
+    """Returns the new size of an image that is too full for a snapshot, or 0."""
+    size_bytes = max(_round_up(demand.used_bytes + SNAPSHOT_BYTES * 3 // 2), RESIZED_BYTES_MIN)
+    fits = size_bytes <= min(demand.size_bytes + room_bytes, max(demand.limit_bytes, RESIZED_BYTES_MIN))
+    return size_bytes if fits and not has_room_for_snapshot(demand.size_bytes, demand.used_bytes) else 0
 
 
 def find_spare(demands: Mapping[str, Demand], room_bytes: int) -> int:

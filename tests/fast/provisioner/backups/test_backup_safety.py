@@ -64,7 +64,9 @@ def test_a_complete_and_private_backup_is_on_the_disk_at_each_step(host: Folder,
 def test_no_backup_expires_after_a_failure(host: Folder, source: Source) -> None:
     flags = replace(source.flags, destination=str(host / "/backups"), keep=1, keep_daily=0)
     old = host.write(f"/backups/{name_backup('shop', DAYS[0], 'master-1')}", "the only backup")
-    for interruption in host.interrupt(partial(back_up, flags, lambda: DAYS[1]), Broken, ("fsync /backups/.", "open /backups")):
+    for interruption in host.interrupt(
+        partial(back_up, flags, lambda: DAYS[1]), Broken, ("fsync /backups/.", "open /backups")
+    ):
         assert isinstance(interruption.error, OSError)
         assert host.read_tree() == {f"/backups/{old.name}": "the only backup"}
 

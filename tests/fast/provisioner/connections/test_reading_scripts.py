@@ -92,12 +92,15 @@ def test_a_port_is_ours_if_any_of_its_processes_is(machine: FolderMachine) -> No
         6443: '("sh",pid=9,fd=3),("python",pid=71,fd=3)',
         2379: '("etcd",pid=7,fd=3),("etcd",pid=710,fd=3)',
         10250: '("python",pid=71,fd=4)',
+        10262: '("systemd",pid=1,fd=40)',
+        10249: '("systemd",pid=1,fd=41)',
     }
     lines = [f"LISTEN 0 128 0.0.0.0:{port} 0.0.0.0:* users:({users})\n" for port, users in owners.items()]
     for program, output in {"uname": "", "findmnt": "", "systemd-detect-virt": "", "ss": "".join(lines)}.items():
         machine.replace_program(program, output)
     machine.write("/proc/71/cmdline", f"{machine.root}/opt/k8sfromscratch/bin/python")
-    assert machine.remote.read_facts([]).ports == {2379: "etcd"}
+    machine.write("/etc/systemd/system/kfs-backup-agent.socket", "[Socket]\nListenStream=10.0.0.1:10262\n")
+    assert machine.remote.read_facts([]).ports == {2379: "etcd", 10249: "systemd"}
 
 
 @pytest.mark.usefixtures("server")

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from k8sfromscratch.volume_store import deleted
-from k8sfromscratch.volume_store.decisions.sizes import MIB
+from k8sfromscratch.volume_store.decisions.sizes import MIB, has_room_for_snapshot
 from k8sfromscratch.volume_store.store import VolumeStore
 from k8sfromscratch.volume_store.upkeep import UNLINKED_S, Upkeep
 
@@ -72,6 +72,19 @@ def test_overcommitted_volumes_leave_the_reserve_and_each_other_intact(store, up
         file.write(os.urandom(64 * MIB))
         os.fsync(file.fileno())
     assert (quiet / "rows").read_text() == "rows"
+
+
+def test_a_volume_that_has_filled_the_disk_gets_room_for_a_snapshot(store, upkeep):
+    volume = create(store, upkeep, "greedy", 8192)
+    fill(volume, upkeep)
+    with pytest.raises(OSError, match="No space"), (volume / "rest").open("wb", buffering=0) as file:
+        while file.write(bytes(MIB)):
+            pass
+    image = store.find_image(volume)
+    image.announce_snapshot("test")
+    upkeep.grow()
+    assert has_room_for_snapshot(*image.measure())
+    image.take_snapshot("test", "greedy")
 
 
 def test_a_volume_with_files_stays_a_plain_directory(store, upkeep):

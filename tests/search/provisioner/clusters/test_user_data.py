@@ -33,7 +33,7 @@ spec:
       - name: db
         image: {find_reference("patroni")}
         imagePullPolicy: Never
-        command: [sh, -c, '[ -d $PGDATA ] || initdb; chmod 700 $PGDATA; exec postgres -k /tmp']
+        command: [sh, -c, '[ -d $PGDATA ] || initdb; chmod 700 $PGDATA; postgres -k /tmp & wait $!']
         env: [{{name: PGDATA, value: /data/db}}, {{name: PGHOST, value: /tmp}}, {{name: PGDATABASE, value: postgres}}]
         readinessProbe: {{exec: {{command: [pg_isready]}}, periodSeconds: 1, timeoutSeconds: 10}}
         volumeMounts: [{{name: data, mountPath: /data}}]
@@ -139,6 +139,7 @@ def test_overcommitted_volumes_fill_the_disk_and_damage_nothing(shop):
     assert int(re.search(r"(\d+) bytes", printed)[1]) > 4 * 2**30
     shop.stop_load()
     assert shop.transact() > 50
+    shop.back_up()
     conditions = {each["type"]: each["status"] for each in shop.cluster.get("node", "worker-1")["status"]["conditions"]}
     assert conditions["DiskPressure"] == "False"
     assert shop.cluster.get("pod", "db-0", "--namespace=shop")["status"]["containerStatuses"][0]["restartCount"] == 0
