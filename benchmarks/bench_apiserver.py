@@ -27,9 +27,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from apiserver_peers import CLIENT_TOKEN, Cluster, Peer, running, upstream_apiserver
 from loads.http_load import WATCHERS
 from measuring import Figures, children_cpu_s, medians_of
+from peers.apiservers import CLIENT_TOKEN, Cluster, Peer, running, upstream_apiserver
 from reporting.table import Row, fill, format_table, report
 
 from tests.support.response_memory.cases import SHAPES, parse_case

@@ -23,9 +23,9 @@ from pathlib import Path
 from typing import Any
 
 import orjson
-from apiserver_peers import CLIENT_TOKEN, Cluster, Peer, running
 from loads import http_load
 from loads.http_load import pod, pod_name
+from peers.apiservers import CLIENT_TOKEN, Cluster, Peer, running
 
 from k8sfromscratch.api.encoding.protobuf_messages import MEDIA_TYPE as PROTOBUF
 from k8sfromscratch.component_base.clock import Env

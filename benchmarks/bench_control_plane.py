@@ -23,8 +23,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from subprocess import Popen
 
-from apiserver_peers import NAMESPACE, QUICK, Cluster, Peer, client_flags, running, write_kubeconfig
 from measuring import cpu_s, process, rss_mb, server_python, total_memory_mb
+from peers.apiservers import NAMESPACE, QUICK, Cluster, Peer, client_flags, running, write_kubeconfig
 
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import DEPLOYMENTS, JOBS, NODES, SERVICE_ACCOUNTS

@@ -25,9 +25,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from etcd_peers import Cluster, Peer, running
 from loads.etcd_load import CONNECTIONS, PACED, READ_KEYS, STREAMS
 from measuring import Figures, children_cpu_s, medians_of
+from peers.etcd_servers import Cluster, Peer, running
 from reporting.table import Row, fill, format_table, report
 
 from k8sfromscratch.core.protocols.etcd.messages import messages as m

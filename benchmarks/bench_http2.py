@@ -19,8 +19,8 @@ from pathlib import Path
 
 import hpack
 import uvloop
-from apiserver_peers import CLIENT_TOKEN, Cluster, Peer, running
 from loads.http_load import CONFIG_MAPS, PODS, pod, pod_name
+from peers.apiservers import CLIENT_TOKEN, Cluster, Peer, running
 
 from k8sfromscratch.core.protocols.rpc import http2
 

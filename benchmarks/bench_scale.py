@@ -27,9 +27,9 @@ from subprocess import Popen
 from typing import BinaryIO, cast
 
 import uvloop
-from apiserver_peers import NAMESPACE, client_flags, running, write_kubeconfig
 from bench_control_plane import MODES, READ_EVERY_S, UPSTREAM, read_again_and_again, start_clients
 from measuring import Figures, cpu_s, medians_of, process, rss_mb
+from peers.apiservers import NAMESPACE, client_flags, running, write_kubeconfig
 from reporting.table import Row, drop_goals, fill, report
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true

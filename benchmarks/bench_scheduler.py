@@ -23,8 +23,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from apiserver_peers import NAMESPACE, QUICK, Peer, client_flags, running, upstream_apiserver, write_kubeconfig
 from measuring import Figures, cpu_s, process, server_python
+from peers.apiservers import NAMESPACE, QUICK, Peer, client_flags, running, upstream_apiserver, write_kubeconfig
 from reporting.table import Row, fill, report
 
 from k8sfromscratch.api.errors import NotFound

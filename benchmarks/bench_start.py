@@ -16,8 +16,8 @@ import time
 from pathlib import Path
 from typing import Any
 
-from apiserver_peers import Peer, running, upstream_apiserver
 from measuring import Figures, cpu_s, free_port, medians_of, process, rss_mb, server_python
+from peers.apiservers import Peer, running, upstream_apiserver
 from reporting.table import Row, fill, report
 
 from k8sfromscratch import Cluster

@@ -10,9 +10,9 @@ import argparse
 import tempfile
 from pathlib import Path
 
-from apiserver_peers import Peer, running
 from bench_apiserver import generate_load
 from measuring import Figures, cpu_s, medians_of, rss_mb
+from peers.apiservers import Peer, running
 
 PHASES = ("create", "patch")
 

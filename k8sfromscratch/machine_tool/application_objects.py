@@ -10,8 +10,8 @@ from typing import Any
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of, status_of
 from k8sfromscratch.machine_tool.api import Reader
+from k8sfromscratch.machine_tool.check_pods.pod_test_objects import NAME
 from k8sfromscratch.machine_tool.pod_test import list_ready_endpoints
-from k8sfromscratch.machine_tool.pod_test_objects import NAME
 
 PODS_MAX = 100
 EVENTS_MAX = 5000

@@ -16,7 +16,8 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.core import backup_status
-from k8sfromscratch.machine_tool import facts, layout, limits, pod_program, probe, releases
+from k8sfromscratch.machine_tool import facts, layout, limits, probe, releases
+from k8sfromscratch.machine_tool.check_pods import pod_program
 
 CONNECT_S = 3.0
 COMMAND_S = 10.0

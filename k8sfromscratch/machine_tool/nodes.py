@@ -65,7 +65,7 @@ def describe(timeout_s: float) -> dict[str, Any]:
     nodes = api.list_items("/api/v1/nodes")
     volumes = api.list_items("/api/v1/persistentvolumes")
     found: dict[str, Any] = {"nodes": list(map(_describe_node, nodes)), "volumes": list_bound_volumes(volumes, nodes)}
-    found["copies"] = {key_of(each): (copy.time_s, copy.holder) for each in volumes if (copy := read_copy(each))}
+    found["copies"] = {key_of(volume): (copy.time_s, copy.holder) for volume in volumes if (copy := read_copy(volume))}
     found["has_restores"] = any(read_copy(volume, RESTORE_FROM) for volume in volumes)
     found["has_disrupted_workloads"] = has_disrupted_workloads(api)
     found["has_manifests"] = api.request("GET", f"{CONFIG_MAPS}/{MANIFESTS_RECORD}") is not None

@@ -38,7 +38,7 @@ MAIN = b"import sys\nfrom k8sfromscratch.machine_tool.main import main\nmain(sys
 def pack_tool() -> tuple[str, bytes]:
     """Returns a name that identifies the content, and the zip file."""
     contents = {"__main__.py": MAIN}
-    for module in (*sorted(Path(__file__).parent.glob("*.py")), *(PACKAGE / name for name in SHARED)):
+    for module in (*sorted(Path(__file__).parent.rglob("*.py")), *(PACKAGE / name for name in SHARED)):
         name = module.relative_to(PACKAGE.parent)
         contents |= {(folder / "__init__.py").as_posix(): b"" for folder in name.parents[:-1]}
         contents[name.as_posix()] = module.read_bytes()

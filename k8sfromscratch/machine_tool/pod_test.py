@@ -22,13 +22,13 @@ from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import spec_of, status_of
 from k8sfromscratch.api.pods.problems import describe_reason, explain_pod, find_cause, select_events, shorten
 from k8sfromscratch.core.backoff import pace_s
-from k8sfromscratch.machine_tool import pod_program, pod_test_namespace
-from k8sfromscratch.machine_tool import pod_test_objects as objects
 from k8sfromscratch.machine_tool.api import Api, Object, connect
+from k8sfromscratch.machine_tool.check_pods import pod_program, pod_test_namespace
+from k8sfromscratch.machine_tool.check_pods import pod_test_objects as objects
+from k8sfromscratch.machine_tool.check_pods.pod_program import DNS_PORT, PORT
+from k8sfromscratch.machine_tool.check_pods.pod_test_namespace import NAMESPACES
+from k8sfromscratch.machine_tool.check_pods.pod_test_objects import LABEL, NAME, ORDINARY, PROGRAM, WRITER
 from k8sfromscratch.machine_tool.errors import ToolError
-from k8sfromscratch.machine_tool.pod_program import DNS_PORT, PORT
-from k8sfromscratch.machine_tool.pod_test_namespace import NAMESPACES
-from k8sfromscratch.machine_tool.pod_test_objects import LABEL, NAME, ORDINARY, PROGRAM, WRITER
 from k8sfromscratch.machine_tool.waiting import repeat
 
 INGRESS = "ingress-nginx-controller"

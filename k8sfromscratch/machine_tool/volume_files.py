@@ -90,13 +90,13 @@ def list_stranded() -> list[str]:
 def list_deleted() -> list[dict[str, Any]]:
     """Returns the fields of `provisioning.connections.volume_calls.Deleted`."""
     return [
-        {"entry": each.entry.name, "name": each.name, "deleted_s": each.deleted_s, "volume": each.read_object()}
-        for each in deleted.list_deleted(_open_store())
+        {"entry": volume.entry.name, "name": volume.name, "deleted_s": volume.deleted_s, "volume": volume.read_object()}
+        for volume in deleted.list_deleted(_open_store())
     ]
 
 
 def _find_deleted(store: VolumeStore, entry: str) -> deleted.DeletedVolume | None:
-    return next((each for each in deleted.list_deleted(store) if each.entry.name == entry), None)
+    return next((volume for volume in deleted.list_deleted(store) if volume.entry.name == entry), None)
 
 
 def erase_deleted(entry: str) -> None:

@@ -70,7 +70,7 @@ MECHANISMS = {
         is_sleep,
         PROVISIONER,
         {
-            "machine_tool/pod_program.py": (2, "is the command of a pod, which has none of our modules"),
+            "machine_tool/check_pods/pod_program.py": (2, "is the command of a pod, which has none of our modules"),
             "provisioning/keys/rotation.py": (1, "pauses once, because nothing shows that pods have read their token"),
         },
         (
@@ -96,8 +96,10 @@ MECHANISMS = {
             "native_runtime/images.py": (2, "adds and hides the directories of layers, under the store's lock"),
             "provisioning/manifests/downloads.py": (1, "moves a file whose name helm chooses"),
             "provisioning/providers/image_store.py": (1, "moves a directory out of its scratch space"),
+            "volume_store/store.py": (3, "moves volumes, and renames their subvolumes"),
             # These methods have the same names, but belong to no path.
             "components/proxy/packet_rules.py": (1, "replaces rules"),
+            "machine_tool/volume_files.py": (1, "renames a volume of a VolumeStore"),
             "provisioning/backups/take_over.py": (1, "replaces the keys of a KeyStore"),
             "provisioning/keys/key_copies.py": (1, "replaces the keys of a KeyStore"),
             "provisioning/keys/rotation.py": (1, "replaces the keys of a KeyStore"),

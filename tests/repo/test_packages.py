@@ -15,6 +15,7 @@ from tests.support.runtimes import private_containerd
 ROOT = Path(__file__).resolve().parents[2]
 
 PACKAGES = {
+    "mkfs.btrfs": "btrfs-progs",
     "mkfs.ext4": "e2fsprogs",
     "/usr/lib/cni/bridge": "containernetworking-plugins",
     "age": "age",

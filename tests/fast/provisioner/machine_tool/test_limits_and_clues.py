@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.machine_tool import clues, limits, pod_program
+from k8sfromscratch.machine_tool import clues, limits
+from k8sfromscratch.machine_tool.check_pods import pod_program
 
 RULESET = """
 table ip kube-proxy {

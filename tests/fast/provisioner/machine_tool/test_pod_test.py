@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch.machine_tool import pod_test, pod_test_namespace
+from k8sfromscratch.machine_tool import pod_test
 from k8sfromscratch.machine_tool.api import Api
+from k8sfromscratch.machine_tool.check_pods import pod_test_namespace
 from k8sfromscratch.machine_tool.pod_test import PodTest, list_serving_nodes
 from k8sfromscratch.provisioning.model.decisions.observations import PodTestPlan, PodTestResult
 from tests.support.programs.etcd_cluster import until

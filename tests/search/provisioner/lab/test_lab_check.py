@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from k8sfromscratch.machine_tool.pod_test_objects import LABEL
+from k8sfromscratch.machine_tool.check_pods.pod_test_objects import LABEL
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.support.provisioner.lab.fixtures import Lab
 

@@ -9,7 +9,7 @@ from importlib.resources import files
 
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
-from k8sfromscratch.machine_tool.pod_program import DATA, PORT
+from k8sfromscratch.machine_tool.check_pods.pod_program import DATA, PORT
 
 NAME = "kfs-check"
 LABEL = "k8sfromscratch.io/check"

@@ -15,8 +15,8 @@ from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import is_deleting, spec_of
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.machine_tool.api import TIMEOUT_FACTOR, Api, Object, connect
+from k8sfromscratch.machine_tool.check_pods.pod_test_objects import LABEL, NAME
 from k8sfromscratch.machine_tool.errors import ToolError
-from k8sfromscratch.machine_tool.pod_test_objects import LABEL, NAME
 from k8sfromscratch.machine_tool.waiting import repeat
 
 NAMESPACES = "/api/v1/namespaces"

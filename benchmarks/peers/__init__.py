@@ -1,0 +1,1 @@
+"""Starts our servers and those of other projects in the same way."""
