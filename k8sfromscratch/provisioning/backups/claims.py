@@ -105,12 +105,14 @@ class ClaimRefills:
         target = refill.saved.target
         refill.live_claim = claim
         if name := spec_of(claim or {}).get("volumeName"):
-            refill.live_volume = next((each for each in volumes if key_of(each) == name), None)
+            refill.live_volume = next((volume for volume in volumes if key_of(volume) == name), None)
             if not refill.live_volume or not list_local_volumes([refill.live_volume]):
                 raise _refuse(f"the claim {target} has no local volume: delete it, or use --as", Code.INVALID_ARGUMENTS)
             refill.name = name
             return
-        reserved = [each for each in volumes if name_claim(each) == target and "uid" not in spec_of(each)["claimRef"]]
+        reserved = [
+            volume for volume in volumes if name_claim(volume) == target and "uid" not in spec_of(volume)["claimRef"]
+        ]
         if found := list_local_volumes(reserved):
             refill.name = found[0].name
             refill.machine = self._find_active(found[0].node)
@@ -121,7 +123,7 @@ class ClaimRefills:
         return next((machine for machine in self._deployment.active if machine.name == name), None)
 
     def _choose_nodes(self, live: Objects, placement: Objects) -> None:
-        """The volumes of a pod must be on one node. So they stay where they are, or where they were, if that responds."""
+        """The volumes of a pod must be on one node. So they keep their current or their earlier node, if it responds."""
         homeless = {}
         homes: dict[str, Machine] = {}
         for refill in self._refills:

@@ -83,7 +83,7 @@ def _restore_annotated(deployment: Deployment) -> None:
     if deployment.backups is None or (before is not None and not before.has_restores):
         return
     volumes = [
-        each for each in master.remote.list_volume_objects()["persistentvolumes"] if read_copy(each, RESTORE_FROM)
+        volume for volume in master.remote.list_volume_objects()["persistentvolumes"] if read_copy(volume, RESTORE_FROM)
     ]
     aside = f"before-{format_time(deployment.clock.now())}"
 

@@ -31,9 +31,9 @@ def list_deleted_volumes(file: Path) -> Procedure:
 
     def run(deployment: Deployment) -> None:
         rows = [
-            {"claim": each.claim, "volume": each.name, "node": machine.name, "deleted_s": each.deleted_s}
-            | {"size": spec_of(each.volume).get("capacity", {}).get("storage", "")}
-            for machine, each in find_deleted(deployment)
+            {"claim": volume.claim, "volume": volume.name, "node": machine.name, "deleted_s": volume.deleted_s}
+            | {"size": spec_of(volume.volume).get("capacity", {}).get("storage", "")}
+            for machine, volume in find_deleted(deployment)
         ]
         missed = [machine.name for machine in deployment.machines if not machine.is_active]
         file.write_text(json.dumps({"volumes": rows, "not_reached": missed}))
@@ -77,11 +77,11 @@ def erase_volume(name: str) -> Procedure:
     def run(deployment: Deployment) -> None:
         (machine, found), *others = _select(deployment, name)
         if others:
-            names = ", ".join(each.name for _, each in ((machine, found), *others))
-            if any(each.name != found.name for _, each in others):
+            names = ", ".join(volume.name for _, volume in ((machine, found), *others))
+            if any(volume.name != found.name for _, volume in others):
                 raise StepFailed(f"{name} had several volumes: name one of {names}", code=Code.INVALID_ARGUMENTS)
-        for holder, each in ((machine, found), *others):
-            holder.remote.erase_deleted_volume(each.entry)
-            deployment.report.notify(f"Erased the volume {each.name} on {holder.name}. Its backups expire as usual.")
+        for holder, volume in ((machine, found), *others):
+            holder.remote.erase_deleted_volume(volume.entry)
+            deployment.report.notify(f"Erased the volume {volume.name} on {holder.name}. Its backups expire as usual.")
 
     return Procedure("Volumes | Erase", run, check=lambda machine: hold_lock(machine.deployment))

@@ -24,7 +24,7 @@ def find_deleted(deployment: Deployment) -> list[tuple[Machine, Deleted]]:
     """Returns the deleted volumes of all machines that respond, the newest last."""
     found = run_on_all(lambda machine: machine.remote.list_deleted_volumes(), deployment.active)
     return sorted(
-        ((machine, each) for machine, own in found.items() for each in own), key=lambda pair: pair[1].deleted_s
+        ((machine, volume) for machine, own in found.items() for volume in own), key=lambda pair: pair[1].deleted_s
     )
 
 
@@ -38,9 +38,11 @@ def restore_part(file: Path, *, prefers_deleted: bool) -> Procedure:
 
 
 def _restore(deployment: Deployment, part: SavedPart, prefers_deleted: bool) -> None:
-    deleted = {each.name: (machine, each) for machine, each in find_deleted(deployment)} if prefers_deleted else {}
+    deleted = (
+        {volume.name: (machine, volume) for machine, volume in find_deleted(deployment)} if prefers_deleted else {}
+    )
     wanted = [Refill(saved, deleted.get(key_of(saved.volume))) for saved in part.claims]
-    problems = part.problems + [_explain_absence(each.saved) for each in wanted if not _has_files(each)]
+    problems = part.problems + [_explain_absence(refill.saved) for refill in wanted if not _has_files(refill)]
     if problems and (part.objects is None or len(problems) > len(part.problems)):
         title = Code.BACKUP_INCOMPLETE.mark("the restore stops before any change:")
         raise StepFailed("\n  - ".join((title, *problems)))

@@ -56,12 +56,16 @@ def read_part(backup: Backup, source: str, target: str) -> SavedPart | None:
     namespace, _, claim = source.partition("/")
     new_namespace = target.partition("/")[0]
     found = asyncio.run(read_namespace(backup, namespace))
-    saved = next((each for each in found["namespaces"] if key_of(each) == namespace and not is_deleting(each)), None)
-    claims = [each for each in found["persistentvolumeclaims"] if not is_deleting(each)]
-    claims = [each for each in claims if key_of(each) == source or not (claim or is_ephemeral(each))]
+    saved = next((obj for obj in found["namespaces"] if key_of(obj) == namespace and not is_deleting(obj)), None)
+    claims = [saved_claim for saved_claim in found["persistentvolumeclaims"] if not is_deleting(saved_claim)]
+    claims = [
+        saved_claim
+        for saved_claim in claims
+        if key_of(saved_claim) == source or not (claim or is_ephemeral(saved_claim))
+    ]
     if saved is None or (claim and not claims):
         return None
-    inside = [each for name, objects in found.items() if name not in SHARED for each in objects]
+    inside = [obj for name, objects in found.items() if name not in SHARED for obj in objects]
     part = SavedPart(
         created=backup.manifest.created,
         secret=backup.keys.files.get(SECRET, ""),
@@ -72,8 +76,8 @@ def read_part(backup: Backup, source: str, target: str) -> SavedPart | None:
         placement={name: found[name] for name in ("namespaces", "persistentvolumes", "pods")},
         record=_record_workloads(found, source, target),
     )
-    for each in claims:
-        _add_claim(part, backup, each, target if claim else f"{new_namespace}/{each['metadata']['name']}")
+    for saved_claim in claims:
+        _add_claim(part, backup, saved_claim, target if claim else f"{new_namespace}/{saved_claim['metadata']['name']}")
     return part
 
 

@@ -177,7 +177,7 @@ class _Inquiry:
 
 
 def _judge_sizes(machine: Machine, volumes: Sequence[Object]) -> Iterator[Finding]:
-    own = {each.name: each for each in list_claimed_volumes(volumes) if each.node == machine.name}
+    own = {volume.name: volume for volume in list_claimed_volumes(volumes) if volume.node == machine.name}
     plain = sorted(machine.remote.list_plain_volumes([*own])) if own else []
     for name, used_bytes in machine.remote.measure_volumes(plain).sizes_bytes.items() if plain else ():
         yield from judge_size(own[name], used_bytes)

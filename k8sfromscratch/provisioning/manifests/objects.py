@@ -105,7 +105,8 @@ def _kustomize(location: str) -> str:
 
 def _refuse_other_formats(path: Path) -> None:
     """kubectl would read the files of a kustomization or a chart below `path` as manifests, and skip some documents."""
-    for file in sorted(path.rglob("*.y*ml")) if path.is_dir() else filter(Path.is_file, [path]):
+    files = sorted([*path.rglob("*.y*ml"), *path.rglob("Kustomization")]) if path.is_dir() else [path]
+    for file in filter(Path.is_file, files):
         try:
             content = file.read_bytes()
         except OSError:

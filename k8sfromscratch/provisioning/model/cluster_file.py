@@ -194,6 +194,8 @@ class ClusterFile:
         """
         location = tuple(map(str, problem["loc"]))
         found = [self.lines.get(location[:length]) for length in range(len(location), 0, -1)]
+        if location in (("masters",), ("workers",)):  # the short form of a pool's count
+            found.append(self.lines.get(("pools", location[0].removesuffix("s"), "count")))
         if not location:
             words = (word.rstrip(".:") for word in re.findall(r"[\w./:-]{3,}", describe_problem(problem)))
             found = [self.word_lines.get(word) for word in words]

@@ -8,6 +8,7 @@ To add a setting, add a field to `ClusterSettings` and read it in a role from `m
 it has a variable LAB_*, and the reference page lists it. docs/contributing/add_a_setting.md has all steps.
 """
 
+import re
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from pathlib import Path
@@ -52,6 +53,8 @@ NODE_MONITOR_GRACE_PERIOD_S = 40.0
 def describe_problem(problem: Any) -> str:
     """Returns the field, if it has one, and the message of an error of pydantic."""
     field = ".".join(map(str, problem["loc"]))
+    if problem["type"] == "extra_forbidden":  # YAML reads `password:secret` as one name
+        field = re.sub(r"([:= ]).+", r"\1(hidden)", field, flags=re.DOTALL)
     message = str(problem["msg"]).removeprefix("Value error, ")
     if isinstance(value := problem["input"], str):
         message = message.replace(value, hide_password(value))

@@ -92,7 +92,8 @@ def _advise(deployment: Deployment) -> Iterator[str]:
     )
     if any(master not in failed for master in deployment.masters):
         skip = "add --skip-unreachable, or " if all(machine.is_unreachable for machine in failed) else ""
-        yield f"to continue without {', '.join(machine.name for machine in failed)}, {skip}exclude them with --limit"
+        names = ", ".join(machine.name for machine in failed)
+        yield f"to continue without {names}, {skip}exclude {'them' if len(failed) > 1 else 'it'} with --limit"
 
 
 def _check_pin(deployment: Deployment) -> list[str]:

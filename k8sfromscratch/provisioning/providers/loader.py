@@ -73,6 +73,7 @@ def load_spec(path: Path | None = None, environ: Environment = os.environ) -> Cl
 
 
 def parse_file(file: ClusterFile) -> ClusterSpec | OwnMachines:
+    read_provider(file)
     return parse_machines(file) if file.lists_own_machines else parse_spec(file)
 
 

@@ -55,7 +55,7 @@ class Stored(BaseModel):
 
 
 class Result(BaseModel):
-    """`stored` has all volumes or none. It can have them despite a `problem` of a command."""
+    """`stored` is empty, or has all volumes. It can have them despite a `problem` of a command."""
 
     stored: dict[str, Stored] = {}
     problem: str = ""

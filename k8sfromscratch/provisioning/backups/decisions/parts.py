@@ -25,13 +25,13 @@ _BINDING = ("pv.kubernetes.io/", "volume.kubernetes.io/", "volume.beta.kubernete
 
 def select_objects(objects: Iterable[Object], namespace: str) -> list[Object]:
     """Returns the objects to create in `namespace`, those that others need first."""
-    objects = [each for each in objects if not is_deleting(each)]
-    selecting = {key_of(each) for each in objects if each["kind"] == "Service" and spec_of(each).get("selector")}
+    objects = [obj for obj in objects if not is_deleting(obj)]
+    selecting = {key_of(obj) for obj in objects if obj["kind"] == "Service" and spec_of(obj).get("selector")}
     wanted = [
-        each for each in objects if _is_wanted(each) and (each["kind"] != "Endpoints" or key_of(each) not in selecting)
+        obj for obj in objects if _is_wanted(obj) and (obj["kind"] != "Endpoints" or key_of(obj) not in selecting)
     ]
-    wanted.sort(key=lambda each: (each["kind"] not in FIRST, not each["metadata"].get("ownerReferences")))
-    return [_adapt(clean(each, namespace), each["metadata"]["namespace"]) for each in wanted]
+    wanted.sort(key=lambda obj: (obj["kind"] not in FIRST, not obj["metadata"].get("ownerReferences")))
+    return [_adapt(clean(obj, namespace), obj["metadata"]["namespace"]) for obj in wanted]
 
 
 def _is_wanted(found: Object) -> bool:
@@ -71,7 +71,9 @@ def _adapt(wanted: Object, earlier_namespace: str) -> Object:
         moved = {"namespace": wanted["metadata"]["namespace"]}
         subjects = wanted.get("subjects", ())
         return wanted | {
-            "subjects": [each | moved if each.get("namespace") == earlier_namespace else each for each in subjects]
+            "subjects": [
+                subject | moved if subject.get("namespace") == earlier_namespace else subject for subject in subjects
+            ]
         }
     return wanted
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 def fetch_backups(cluster: "ManagedCluster", latest: datetime | None) -> Generator[Path, None, None]:
     """Yields the backups up to this time, the newest first. Each file exists until the next one is requested.
 
-    Raises ProvisioningError if there is none.
+    Raises ProvisioningError if no backup fits.
     """
     setting = require_backups(cluster)
     found = list_bucket(setting.model_dump()) if setting.is_bucket else None

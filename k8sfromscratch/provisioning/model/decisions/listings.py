@@ -40,7 +40,9 @@ def select_different(source: Listing, copy: Listing) -> tuple[list[Entry], list[
     in_copy = set(map(_digest, copy))
     equal = {digest for line in source if (digest := _digest(line)) in in_copy and _is_file(line)}
     in_copy.clear()
-    changed, outdated = ([parse_entry(line) for line in each if _digest(line) not in equal] for each in (source, copy))
+    changed, outdated = (
+        [parse_entry(line) for line in lines if _digest(line) not in equal] for lines in (source, copy)
+    )
     return changed, outdated
 
 

@@ -66,6 +66,7 @@ def test_only_a_chart_may_have_no_objects(write) -> None:
     ("name", "text", "message"),
     [
         ("kustomization.yaml", "resources: [map.yaml]", "web/kustomization.yaml is a kustomization: list"),
+        ("Kustomization", "resources: [map.yaml]", "web/Kustomization is a kustomization: list"),
         ("two.yaml", (2 * (ALONE % (MAP % ""))).replace("\n", "\r"), "web/two.yaml ends lines with CR alone"),
         ("Chart.yaml", "{apiVersion: v2, name: web}", "web/Chart.yaml belongs to a Helm chart: list"),
     ],
