@@ -31,7 +31,10 @@ def parse(path: Path, text: str | bytes) -> Any:
         ("name: a\n\nworkers: -1\n", ":3: workers: Input should be greater than or equal to 0 (got -1)"),
         ("name: a\npools:\n  worker: {count: 010}\n", ":3: workers: "),
         ("provider: SSH\nmasters: [10.0.0.1]\n", ":1: provider: 'SSH' is none of"),
-        ("masters: [{address: 10.0.0.1}]\nssh: {password:hunter2}\n", ":2: ssh.password:(hidden): Extra inputs"),
+        (
+            "masters: [{name: a, address: 10.0.0.1}]\nssh: {password:hunter2}\n",
+            ":2: ssh.password:(hidden): Extra inputs",
+        ),
         ("name: a\nwrokers: 1\n", ":2: wrokers: Extra inputs are not permitted: do you mean workers?"),
         (
             "name: a\naddons: {ingres: false}\n",

@@ -173,7 +173,8 @@ def test_each_backup_under_load_restores_a_consistent_database(shop):
         let_pass(draw.uniform(0, 2))
         shop.back_up()
     shop.stop_load()
-    assert re.search(r"shop/data-db-0: \d+ \w+ old, on (master-1|worker-2)", shop.cluster.kfs("check").stdout)
+    checked = shop.cluster.kfs("check", status=1)  # the timer is stopped
+    assert re.search(r"shop/data-db-0: \d+ \w+ old, on (master-1|worker-2)", checked.stdout)
     listed = shop.cluster.kfs("backup", "list")
     times = re.findall(r"_(\d{8}T\d{6}Z)_", listed.stdout + listed.stderr)[-BACKUPS:]
     counts = []
