@@ -19,7 +19,7 @@ from k8sfromscratch import DATA_FORMAT, __version__
 from k8sfromscratch.components.backup import archive, etcd_tool
 from k8sfromscratch.components.backup.app import back_up
 from k8sfromscratch.components.backup.config import BackupFlags
-from k8sfromscratch.core.lifecycle.keys import ENCRYPTION_KEY, MACHINES, KeySet
+from k8sfromscratch.core.lifecycle.keys import ENCRYPTION_KEY, MACHINES, KeySet, format_key_set
 from k8sfromscratch.core.protocols.etcd.messages import messages as m
 from k8sfromscratch.embedded.python_api.threaded import BlockingCluster
 from k8sfromscratch.machine_tool import cluster_state, layout, members, nodes
@@ -238,7 +238,7 @@ def test_a_member_without_a_quorum_is_no_source(tmp_path: Path, monkeypatch: pyt
             destination=str(machine / "/var/backups"),
             apiserver_unit=str(machine / layout.UNITS / "kube-apiserver.service"),
             description_file=str(machine.write("/description", json.dumps(description))),
-            keys_file=str(machine / layout.KEYS),
+            keys_file=str(machine.write(layout.KEYS, format_key_set(KeySet("shop", 1, 1, None, {})))),
         )
         with pytest.raises(etcd_tool.EtcdError, match="no quorum"):
             back_up(flags, lambda: datetime.now(UTC))
