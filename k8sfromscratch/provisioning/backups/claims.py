@@ -44,6 +44,7 @@ class Refill:
     saved: SavedClaim
     deleted: tuple[Machine, Deleted] | None = None
     """Without it, the files are those of the backup."""
+    may_replace: bool = True
     name: str = ""
     """Of the PersistentVolume that gets them."""
     machine: Machine | None = None
@@ -105,6 +106,8 @@ class ClaimRefills:
         target = refill.saved.target
         refill.live_claim = claim
         if name := spec_of(claim or {}).get("volumeName"):
+            if not refill.may_replace:
+                raise _refuse(f"the claim {target} exists: choose another name, or delete it", Code.INVALID_ARGUMENTS)
             refill.live_volume = next((volume for volume in volumes if key_of(volume) == name), None)
             if not refill.live_volume or not list_local_volumes([refill.live_volume]):
                 raise _refuse(f"the claim {target} has no local volume: delete it, or use --as", Code.INVALID_ARGUMENTS)
@@ -188,7 +191,7 @@ class ClaimRefills:
             moved = build_moved(refill.live_volume, refill.target.name)
             self.api.begin_volume_moves([moved])
             HandOver(self._cluster, self.api, node, refill.target, closed=[node]).switch([moved])
-        kept = f" Its earlier files are in {DIRECTORY}/.before-* of {node}." if node not in self.lost_nodes else ""
+        kept = f" Its earlier files are in {DIRECTORY}/.{self._aside} of {node}." if node not in self.lost_nodes else ""
         self._deployment.report.notify(f"The claim {refill.saved.target} has its files on {refill.target.name}.{kept}")
 
     def _use_files(self, refill: Refill) -> None:

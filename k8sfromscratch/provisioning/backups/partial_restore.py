@@ -41,7 +41,7 @@ def _restore(deployment: Deployment, part: SavedPart, prefers_deleted: bool) -> 
     deleted = (
         {volume.name: (machine, volume) for machine, volume in find_deleted(deployment)} if prefers_deleted else {}
     )
-    wanted = [Refill(saved, deleted.get(key_of(saved.volume))) for saved in part.claims]
+    wanted = [Refill(saved, deleted.get(key_of(saved.volume)), may_replace=not part.is_copy) for saved in part.claims]
     problems = part.problems + [_explain_absence(refill.saved) for refill in wanted if not _has_files(refill)]
     if problems and (part.objects is None or len(problems) > len(part.problems)):
         title = Code.BACKUP_INCOMPLETE.mark("the restore stops before any change:")
@@ -51,12 +51,12 @@ def _restore(deployment: Deployment, part: SavedPart, prefers_deleted: bool) -> 
     now_s = deployment.clock.now().timestamp()
     for refill in wanted:
         time_s = refill.saved.last.time_s if refill.saved.last else part.created.timestamp()
-        moment = "its deletion" if refill.deleted else f"{describe_age(now_s - time_s)} ago"
-        deployment.report.notify(f"The files of {refill.saved.target} are those of {moment}.")
+        source = "its deleted volume, with all writes" if refill.deleted else f"{describe_age(now_s - time_s)} ago"
+        deployment.report.notify(f"The files of {refill.saved.target} are from {source}.")
     if part.objects is not None:
         result = refills.api.create_missing_objects(part.namespace, part.objects)
         problems += result["problems"]
-        deployment.report.notify(f"Created {len(result['created'])} objects in the namespace {key_of(part.namespace)}.")
+        deployment.report.notify(f"New objects in the namespace {key_of(part.namespace)}: {len(result['created'])}.")
         if existing := result["existing"]:
             more = f" and {len(existing) - NAMES_SHOWN} more" if len(existing) > NAMES_SHOWN else ""
             deployment.report.notify(f"These exist, and stay as they are: {', '.join(existing[:NAMES_SHOWN])}{more}.")
@@ -79,5 +79,5 @@ def report_lost_nodes(deployment: Deployment, names: Collection[str]) -> None:
     """Only the user knows that a machine is lost. If it is only cut off, its pods must not run twice."""
     for name in sorted(names):
         deployment.report.notify(
-            f"The pods of {name} start elsewhere when it has left: remove it from the file, and run `kfs cluster apply --prune`."
+            f"The pods of {name} start elsewhere after `kfs cluster apply --prune` with a file that does not list it."
         )

@@ -44,6 +44,8 @@ class SavedPart(BaseModel):
     """The namespace's pods and volumes, which decide the nodes of the volumes."""
     record: dict[str, Readiness]
     """The workloads that must become ready."""
+    is_copy: bool = False
+    """It gets another name, so a claim with that name has nothing to do with it."""
 
 
 def read_part(backup: Backup, source: str, target: str) -> SavedPart | None:
@@ -75,6 +77,7 @@ def read_part(backup: Backup, source: str, target: str) -> SavedPart | None:
         problems=[],
         placement={name: found[name] for name in ("namespaces", "persistentvolumes", "pods")},
         record=_record_workloads(found, source, target),
+        is_copy=source != target,
     )
     for saved_claim in claims:
         _add_claim(part, backup, saved_claim, target if claim else f"{new_namespace}/{saved_claim['metadata']['name']}")

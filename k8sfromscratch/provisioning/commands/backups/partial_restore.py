@@ -4,7 +4,6 @@ import argparse
 import logging
 import re
 import sys
-import time
 from contextlib import closing
 
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
@@ -67,19 +66,20 @@ def run(arguments: argparse.Namespace) -> int:
 def _restore(
     cluster: ManagedCluster, part: SavedPart, subject: str, source: str, target: str, arguments: argparse.Namespace
 ) -> int:
-    claims = ", ".join(saved.target for saved in part.claims)
-    question = (
-        f"Restore {subject}{f' as {target}' if target != source else ''} from the backup of"
-        f" {part.created:%Y-%m-%d %H:%M:%S %Z}?"
-        + (f" The pods of {claims} restart, and their present files are kept aside." if claims else "")
-    )
+    is_copy = target != source
+    prefers_deleted = not (arguments.at or arguments.backup or is_copy)
+    subject += f" as {target}" if is_copy else ""
+    question = f"Restore {subject} from the backup of {part.created:%Y-%m-%d %H:%M:%S %Z}?"
+    if part.claims and not is_copy:
+        claims = ", ".join(saved.target for saved in part.claims)
+        question += f" If a claim exists ({claims}), its pods restart, and its present files are kept aside."
+    if part.claims and prefers_deleted:
+        question += " A deleted volume that its node still keeps is used instead of its backup."
     if not selection.confirm(question, arguments):
         return selection.NOT_CONFIRMED
-    began_s = time.monotonic()
     with temporary_folder() as folder:
         write_private(folder / "part.json", part.model_dump_json())
-        prefers_deleted = not (arguments.at or arguments.backup) and target == source
         status = cluster.run_on_running(RESTORE_PART, file=folder / "part.json", prefers_deleted=prefers_deleted)
     if status == 0:
-        print(f"Restored {subject} after {time.monotonic() - began_s:.1f} s.")
+        print(f"Restored {subject}.")
     return status

@@ -26,13 +26,13 @@ COPY = Copy("volumes-00/db", "snapshot", 0, "master-1", 10)
 def restore(site, tmp_path):
     site["master-1"].files[locate_copy(COPY)] = "saved"
 
-    def run(target="default/db", last=COPY, objects=None, **options):
+    def run(target="default/db", last=COPY, objects=None, is_copy=False, **options):
         volume = build_volume_object("db", "worker-1")
         claims = [SavedClaim(target=target, claim=None, volume=volume, last=last)]
         placement = {"namespaces": [], "persistentvolumes": [volume], "pods": []}
         namespace = {"metadata": {"name": "default"}}
         fields = {"namespace": namespace, "objects": objects, "claims": claims, "problems": [], "placement": placement}
-        part = SavedPart(created=datetime.now(UTC), secret="secret", record={}, **fields)
+        part = SavedPart(created=datetime.now(UTC), secret="secret", record={}, is_copy=is_copy, **fields)
         (tmp_path / "part").write_text(part.model_dump_json())
         site.run(partial(tasks.restore_part, str(tmp_path / "part"), prefers_deleted=True), **options)
 
@@ -50,9 +50,13 @@ def test_a_bound_claim_gets_the_copy_and_keeps_its_files_aside(site, restore):
 
 
 def test_another_name_leaves_the_claim_running(site, restore):
-    restore("default/copy")
+    restore("default/copy", is_copy=True)
     assert sorted(site["worker-1"].volumes.values()) == [ROWS, b"saved"]
     assert not any("drain" in call for call in site.list_calls())
+
+
+def test_a_copy_never_replaces_another_claim(site, restore):
+    refuse(site, naming(Code.INVALID_ARGUMENTS, "default/db exists"), partial(restore, is_copy=True))
 
 
 def test_the_volume_of_a_lost_machine_goes_to_another_node(site, restore):
