@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
@@ -18,6 +19,7 @@ from tests.support.provisioner.clusters.waiting import let_pass, wait_until
 pytestmark = pytest.mark.timeout(3600)
 
 BACKUPS = 20
+IMPORT = "until systemctl --quiet is-active kubelet; do sleep 1; done; ctr -n k8s.io images import -"
 DATABASE = f"""
 apiVersion: apps/v1
 kind: StatefulSet
@@ -78,9 +80,7 @@ class Shop:
     def load_image(self, machines):
         for name in (name for name in machines.addresses if name.startswith("worker")):
             with self.image.open("rb") as stream:
-                subprocess.run(
-                    machines.access(name).argv("ctr --namespace k8s.io images import -"), stdin=stream, check=True
-                )
+                subprocess.run(machines.access(name).argv(IMPORT), stdin=stream, check=True, timeout=600)
 
     def kubectl(self, *words, **options):
         return self.cluster.kubectl("--namespace=shop", *words, **options)
@@ -221,11 +221,13 @@ def test_a_bucket_and_the_key_bring_everything_back(shop, clusters, tmp_path):
         shop.machines.remove()
         shutil.rmtree(cluster.environment["KFS_STATE_DIR"])
 
-        shop.load_image(new)
         cluster.machines = new
         ssh = {"user": new.user, "key": str(new.key), "known_hosts": str(new.known_hosts)}
         cluster.write(masters=[new.listed("master-1")], workers=[new.listed("worker-1")], ssh=ssh)
-        shop.restore(f"--identity={key}")
+        with ThreadPoolExecutor() as pool:  # it stands for a registry
+            loaded = pool.submit(shop.load_image, new)
+            shop.restore(f"--identity={key}")
+            loaded.result()
         assert shop.verify("db") == rows
         shop.back_up()
         assert json.loads(cluster.kfs("check", "--json").stdout)["succeeded"]
