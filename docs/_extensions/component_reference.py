@@ -35,7 +35,7 @@ from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 COMPONENTS = Path(components.__path__[0])
 METRIC_TYPES = ("counter", "gauge", "histogram")
-SUBCOMMANDS = {"PkiFlags": " ensure", "RenewFlags": " renew"}
+SUBCOMMANDS = {"AgentFlags": ".agent", "PkiFlags": " ensure", "RenewFlags": " renew"}
 """The word between the program and its flags, by the name of the `Flags` class."""
 
 
@@ -53,8 +53,10 @@ def find_flags() -> Iterator[tuple[str, type[Flags]]]:
             continue
         name = ".".join(path.relative_to(COMPONENTS).with_suffix("").parts)
         module = importlib.import_module(f"{components.__name__}.{name}")
-        for value in vars(module).values():
-            if isinstance(value, type) and issubclass(value, Flags) and value.__module__ == module.__name__:
+        classes = [value for value in vars(module).values() if isinstance(value, type) and issubclass(value, Flags)]
+        own = [value for value in classes if value.__module__ == module.__name__]
+        for value in own:
+            if not any(value in other.__bases__ for other in own):
                 yield name.removesuffix(".config") + SUBCOMMANDS.get(value.__name__, ""), value
 
 

@@ -218,7 +218,7 @@ def test_an_addon_keeps_the_users_replicas_and_can_be_removed(site: Site) -> Non
     assert deploy(build_removal(second)) == []
 
 
-def test_a_claim_of_an_addon_that_cannot_be_resized_names_the_remedy(site: Site) -> None:
+def test_a_claim_of_an_addon_grows_and_a_smaller_size_names_the_remedy(site: Site) -> None:
     def deploy(disk_gb: int) -> list[str]:
         text = render(
             "manifests/monitoring.yaml.j2", image="a", configuration="", configuration_hash="", disk_gb=disk_gb
@@ -227,13 +227,13 @@ def test_a_claim_of_an_addon_that_cannot_be_resized_names_the_remedy(site: Site)
 
     deploy(2)
     site.cluster.wait_for("deployment/prometheus", "Available", namespace="monitoring")
-    for disk_gb in (1, 3):
-        with pytest.raises(ApiFailure, match="set its size back to 2Gi, or turn the add-on off"):
-            deploy(disk_gb)
+    with pytest.raises(ApiFailure, match="set its size back to 2Gi, or turn the add-on off"):
+        deploy(1)
     assert deploy(2) == []
+    assert any(change.endswith("PersistentVolumeClaim/prometheus") for change in deploy(3))
     list(converge(site.api, read_manifests(render("manifests/monitoring-removed.yaml")), is_dry=False))
     site.cluster.wait_for("namespace/monitoring", "deleted")
-    assert "create PersistentVolumeClaim/prometheus" in deploy(3)
+    assert "create PersistentVolumeClaim/prometheus" in deploy(1)
 
 
 def test_an_addon_waits_until_it_starts_and_never_again(site: Site) -> None:

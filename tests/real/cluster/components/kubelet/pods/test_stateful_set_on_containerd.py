@@ -96,7 +96,8 @@ def test_a_new_stateful_set_finds_the_data_of_the_last_one(run_story, tmp_path):
             assert len(list((tmp_path / "volumes").iterdir())) == 3
             await cluster.client.delete_collection(PERSISTENT_VOLUME_CLAIMS, "default")
             await cluster.until(lambda: is_empty(cluster, PERSISTENT_VOLUMES))
-            assert list((tmp_path / "volumes").iterdir()) == []
+            assert [entry.name for entry in (tmp_path / "volumes").iterdir()] == [".deleted"]
+            assert len([*(tmp_path / "volumes/.deleted").glob("*/starts")]) == 3
 
     async def exists(cluster, name):
         try:
