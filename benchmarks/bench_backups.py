@@ -151,16 +151,22 @@ def measure_copies(lab: Lab, count: int, size_bytes: int) -> None:
         first, first_bytes, _ = lab.back_up()
         lab.kfs("ssh", "worker-1", python, stdin=CHANGE)
         later, later_bytes, pause_s = lab.back_up()
+        print(f"{count} files of {size_bytes} bytes: pause {pause_s:.2f} s")
+        print(
+            f"  the later backup: {later_bytes / first_bytes:.1%} of the bytes, {later.cpu_s / first.cpu_s:.2f} of the processor time"
+        )
+        report("first backup", first)
+        report("later backup", later)
         with measuring() as restore:
             lab.kfs("restore", "--claim=data-db-0", "--as=copy", "--yes")
+        report("restore", restore)
         with measuring() as move:
             lab.kfs("volume", "move", "data-db-0", "worker-2", "--yes")
-    print(f"{count} files of {size_bytes} bytes: pause {pause_s:.2f} s")
-    print(
-        f"  the later backup: {later_bytes / first_bytes:.1%} of the bytes, {later.cpu_s / first.cpu_s:.2f} of the processor time"
-    )
-    for name, usage in {"first backup": first, "later backup": later, "restore": restore, "move": move}.items():
-        print(f"  {name}: {usage.took_s:.0f} s, processor {usage.cpu_s:.0f} s, {usage.memory_mb:.0f} MB", flush=True)
+        report("move", move)
+
+
+def report(name: str, usage: Usage) -> None:
+    print(f"  {name}: {usage.took_s:.0f} s, processor {usage.cpu_s:.0f} s, {usage.memory_mb:.0f} MB", flush=True)
 
 
 def measure_pgbench(lab: Lab) -> None:

@@ -8,6 +8,8 @@ if TYPE_CHECKING:
 
 KEEPALIVE_INTERVAL_S = 5
 UNANSWERED_S = 20
+REKEY_BYTES = 2**40
+"""paramiko hangs if a command ends during a key exchange that it has begun itself. The server begins them instead."""
 
 
 def keep_alive(client: "SSHClient | None") -> None:
@@ -16,6 +18,7 @@ def keep_alive(client: "SSHClient | None") -> None:
     if transport is None:
         return
     transport.set_keepalive(KEEPALIVE_INTERVAL_S)
+    transport.packetizer.REKEY_BYTES = REKEY_BYTES
     connection: Any = transport.sock
     # A connection through another machine (ProxyJump, ProxyCommand) is not a socket.
     if hasattr(connection, "setsockopt"):
