@@ -10,7 +10,7 @@ if the API can work without it.
 from collections.abc import Iterator, Sequence
 
 from k8sfromscratch import __version__
-from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
+from k8sfromscratch.machine_tool.layout import API_PORT, BACKUP_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
 from k8sfromscratch.provisioning.artifacts.package_changes import describe_downgrades
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
 from k8sfromscratch.provisioning.cluster.lock import hold_lock
@@ -174,6 +174,8 @@ def _check_firewall(machine: Machine) -> list[str]:
     ports = [KUBELET_PORT] if peer.is_master else []
     if machine.is_master:
         ports += [API_PORT, *((ETCD_CLIENT_PORT, ETCD_PEER_PORT) if peer.is_master else ())]
+    if machine.deployment.backups is not None:
+        ports.append(BACKUP_PORT)
     try:
         found = peer.remote.probe_ports([machine.address], ports, CONNECT_S * machine.data.timeout_factor)
     except StepFailed:

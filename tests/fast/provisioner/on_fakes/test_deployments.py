@@ -154,6 +154,13 @@ def test_a_firewall_stops_a_new_machine(site: Site) -> None:
     assert "worker-1" not in refuse(site, naming(Code.FIREWALL_BLOCKS, "master-2: master-1", "2380, 10250"))
 
 
+def test_a_firewall_must_let_backups_pass(site: Site) -> None:
+    site.list_machines(*ONE, "worker-2")
+    site.settings["backups"] = True
+    site["worker-2"].blocked_ports = (10262,)
+    refuse(site, naming(Code.FIREWALL_BLOCKS, "worker-2", "10262"))
+
+
 def test_the_pods_range_may_overlap_routes_only_of_the_users_running_plugin(empty: Site) -> None:
     empty.settings["cni"] = "none"
     empty.list_machines("master-1")
