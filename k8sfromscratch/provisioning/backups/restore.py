@@ -156,13 +156,7 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     )
     if uploads:
         notify(f"If a volume had files, they are now in {layout.VOLUMES}/.{aside} of its node.")
-    for name, node in volumes.nodes.items():
-        notify(f"The volume {name} is now on {node}, which is not its node in the backup.")
-    for volume in volumes.lost:
-        notify(
-            f"The {volume} was on {volume.node}, so its pods cannot start. If that machine runs, list it again, or move the"
-            " data with `kfs cluster apply --prune`. Otherwise give the pods a new claim"
-        )
+    _report_places(deployment, volumes)
     if lost_nodes:
         notify(
             f"Left out the nodes {', '.join(lost_nodes)}, which the list lacks, and their pods. They are locked out."
@@ -170,6 +164,17 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
     if has_other_keys:
         notify("The cluster has the backup's keys again. If they were replaced after a leak, run `kfs cluster rotate`.")
     return [*failures.values(), *list_missing_volumes(manifest), *unusable]
+
+
+def _report_places(deployment: Deployment, volumes: RestoredVolumes) -> None:
+    notify = deployment.report.notify
+    for name, node in volumes.nodes.items():
+        notify(f"The volume {name} is now on {node}, which is not its node in the backup.")
+    for volume in volumes.lost:
+        notify(
+            f"The {volume} was on {volume.node}, so its pods cannot start. If that machine runs, list it again, or move the"
+            " data with `kfs cluster apply --prune`. Otherwise give the pods a new claim"
+        )
 
 
 def _replace(
