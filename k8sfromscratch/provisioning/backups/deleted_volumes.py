@@ -64,9 +64,8 @@ def recover_volume(name: str, claim: str) -> Procedure:
             raise StepFailed(f"the claim of {name} is unknown: name one with --as", code=Code.INVALID_ARGUMENTS)
         target = qualify_claim(claim or found.claim)
         volume = {"metadata": {"annotations": {LOCAL_NODE: machine.name}}, "spec": UNKNOWN | spec_of(found.volume)}
-        refills = ClaimRefills(
-            deployment, [Refill(SavedClaim(target=target, claim=None, volume=volume), (machine, found))]
-        )
+        saved = SavedClaim(target=target, claim=None, volume=volume)
+        refills = ClaimRefills(deployment, [Refill(saved, (machine, found), may_replace=target == found.claim)])
         refills.run(build_namespace(target.partition("/")[0]), "", {})
         report_lost_nodes(deployment, refills.lost_nodes)
 

@@ -39,8 +39,8 @@ def list_deleted(arguments: argparse.Namespace) -> int:
 def recover(arguments: argparse.Namespace) -> int:
     claim = arguments.new_name and check_claim(arguments.new_name)
     question = (
-        f"Bring the deleted volume of {arguments.volume} back to {claim or 'its claim'}? If that claim has a volume, its"
-        " pods restart, and its present files are kept aside."
+        f"Bring the deleted volume of {arguments.volume} back to {claim or 'its claim'}? If its own claim has a new volume,"
+        " its pods restart, and its present files are kept aside."
     )
     return _run(arguments, question, RECOVER, claim=claim)
 

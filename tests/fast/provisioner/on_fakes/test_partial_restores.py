@@ -102,6 +102,12 @@ def test_a_deleted_volume_replaces_a_new_one_on_another_node(site):
     assert not is_cordoned(site)
 
 
+def test_a_deleted_volume_never_replaces_that_of_another_claim(site):
+    site["worker-2"].deleted_volumes["old"] = b"deleted"
+    recover = partial(site.run, partial(tasks.recover_volume, "old", "default/db"))
+    refuse(site, naming(Code.INVALID_ARGUMENTS, "default/db exists"), recover)
+
+
 def test_only_a_deleted_volume_can_be_erased(site):
     refuse(site, naming(Code.VOLUME_NOT_FOUND, "db"), partial(site.run, partial(tasks.erase_volume, "db")))
     site["worker-2"].deleted_volumes["old"] = b"deleted"
