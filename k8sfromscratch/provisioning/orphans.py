@@ -9,7 +9,7 @@ import os
 import signal
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from k8sfromscratch.machine_tool.waiting import FOREVER, wait_until
@@ -17,17 +17,24 @@ from k8sfromscratch.machine_tool.waiting import FOREVER, wait_until
 PARENT_VARIABLE = "KFS_PARENT_PID"
 """Contains the ID of a parent without which `kfs cluster` must not continue. The Makefile sets it."""
 POLL_S = 0.2
-_GUARD = 'read -r _ || kill "$0"'
-"""Reads a line if the guard is no longer needed. If its parent ends, it reads the end of the pipe instead."""
+_GUARD = 'read -r pid && [ "$pid" ] && ! read -r _ && kill "$pid"'
+"""Reads the child's ID, and then an empty line when the guard is no longer needed. If its parent ends, it reads the end
+of the pipe instead."""
 
 
 @contextmanager
-def guard(pid: int) -> Iterator[None]:
-    """Sends SIGTERM to the child `pid` if this process ends during the block."""
-    words = ["/bin/sh", "-c", _GUARD, str(pid)]
-    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as shell:
+def guard() -> Iterator[Callable[[], object]]:
+    """Yields the `preexec_fn` for one `Popen`, whose child gets SIGTERM if this process ends during the block.
+
+    The guard starts first, and the child reports its own ID before its program runs. In any other order, a kill between
+    the two starts would leave the program running.
+    """
+    quiet = subprocess.DEVNULL
+    with subprocess.Popen(["/bin/sh", "-c", _GUARD], stdin=subprocess.PIPE, stdout=quiet, stderr=quiet) as shell:
+        assert shell.stdin is not None
+        pipe = shell.stdin.fileno()
         try:
-            yield
+            yield lambda: os.write(pipe, b"%d\n" % os.getpid())
         finally:
             shell.communicate(b"\n")
 

@@ -88,10 +88,10 @@ def attempt(
     pipe = subprocess.PIPE
     try:
         with (
+            guard() as enroll,
             subprocess.Popen(
-                words, stdin=pipe, stdout=pipe, stderr=pipe, encoding="utf-8", cwd=cwd, env=env
+                words, stdin=pipe, stdout=pipe, stderr=pipe, encoding="utf-8", cwd=cwd, env=env, preexec_fn=enroll
             ) as process,
-            guard(process.pid),
         ):
             try:
                 output, errors = process.communicate(stdin or "", timeout_s)
@@ -126,7 +126,10 @@ def _start(argv: Sequence[str | Path], *, stdin: int, stdout: int) -> Iterator[s
     if not is_installed(str(argv[0])):
         raise _build_missing_tool_error(str(argv[0]))
     with tempfile.TemporaryFile() as errors:
-        with subprocess.Popen(argv, stdin=stdin, stdout=stdout, stderr=errors) as process, guard(process.pid):
+        with (
+            guard() as enroll,
+            subprocess.Popen(argv, stdin=stdin, stdout=stdout, stderr=errors, preexec_fn=enroll) as process,
+        ):
             yield process
         if process.returncode != 0:
             errors.seek(0)

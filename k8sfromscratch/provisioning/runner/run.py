@@ -188,6 +188,7 @@ class Pyinfra:
         with (
             progress.log.open("ab") as log,
             os.fdopen(read_fd) as events,
+            guard() as enroll,
             subprocess.Popen(
                 [*self.build_command(words, data), "--yes", f"--config={FILES / 'config.py'}"],
                 cwd=self.cwd,
@@ -197,8 +198,8 @@ class Pyinfra:
                 stderr=subprocess.STDOUT,
                 pass_fds=[write_fd],
                 bufsize=0,
+                preexec_fn=enroll,
             ) as child,
-            guard(child.pid),
         ):
             os.close(write_fd)
             assert child.stdin is not None

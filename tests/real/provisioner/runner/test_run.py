@@ -107,3 +107,19 @@ def test_pyinfra_and_its_programs_end_if_the_command_is_killed(tmp_path: Path, s
         command.kill()
         assert select.select([pipe], [], [], 20)[0] and not pipe.read(), "the step's program still runs"
     until(lambda: has_ended(pyinfra), "pyinfra still runs")
+
+
+SLOW_STARTS = """
+import sys, time
+from k8sfromscratch.provisioning import shell
+sys.addaudithook(lambda event, _: event == "subprocess.Popen" and time.sleep(0.5))
+program = ["sh", "-c", "exec 3>pipe; kill -9 $PPID; exec sleep 50"]
+"""
+
+
+@pytest.mark.parametrize("call", ["shell.run(program)", "list(shell.stream(program))", "shell.feed(program, [])"])
+def test_a_program_ends_if_its_parent_is_killed_in_the_moment_of_its_start(tmp_path: Path, call: str) -> None:
+    os.mkfifo(tmp_path / "pipe")
+    words = [sys.executable, "-c", f"{SLOW_STARTS}import os; os.chdir({str(tmp_path)!r}); {call}"]
+    with subprocess.Popen(words, cwd=ROOT), (tmp_path / "pipe").open() as pipe:
+        assert select.select([pipe], [], [], 20)[0] and not pipe.read(), "the program still runs"
