@@ -96,7 +96,7 @@ class _Backup:
         await asyncio.to_thread(self.store, copied)
         backups_s = list_times(self._stored_names, self._description["cluster"])
         for name in copies.changed.keys() & volumes.keys():
-            arguments = (destinations, copies.changed[name], name, copied[name].last, backups_s)
+            arguments = (destinations, copies.changed[name], name, copied[name].last, backups_s, name in copies.failed)
             if problem := await asyncio.to_thread(expiry.maintain, *arguments):
                 await copies.record(volumes[name], None, problem)
         existing = {key_of(volume): read_copy(volume) for volume in (await client.list(PERSISTENT_VOLUMES))["items"]}

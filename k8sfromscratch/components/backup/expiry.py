@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping
 
 from k8sfromscratch.components.backup.agents import Agent
+from k8sfromscratch.components.backup.decisions.maintenance import is_due
 from k8sfromscratch.components.backup.destinations import Destinations
 from k8sfromscratch.components.backup.errors import BackupError
 from k8sfromscratch.components.backup.restic import Locked
@@ -13,7 +14,12 @@ STEP_S = 20 * 60
 
 
 def maintain(
-    destinations: Destinations, holder: Agent, volume: str, last: Copy | None, backups_s: Collection[int]
+    destinations: Destinations,
+    holder: Agent,
+    volume: str,
+    last: Copy | None,
+    backups_s: Collection[int],
+    has_failed: bool,
 ) -> str:
     """Returns the problem of a repository, or an empty text. `backups_s` are the times of the stored backups.
 
@@ -28,8 +34,11 @@ def maintain(
         times_s = [snapshot.time_s for snapshot in snapshots if not snapshot.is_draft]
         kept_s = select_kept(times_s, flags.keep, flags.keep_daily) | select_needed(times_s, backups_s)
         expired = {snapshot.id for snapshot in snapshots if snapshot.is_draft or snapshot.time_s not in kept_s}
+        expired -= {last.snapshot if last else ""}
+        if not is_due(times_s, len(expired), flags.keep, last.used_bytes if last else 0, has_failed=has_failed):
+            return ""
         restic.verify_sample(STEP_S)  # nothing is deleted from a damaged repository
-        if expired := expired - {last.snapshot if last else ""}:
+        if expired:
             restic.forget(sorted(expired), STEP_S)
     except Locked:
         print(f"the repository of {volume} is in use, so its old copies stay until the next backup")

@@ -8,7 +8,7 @@ import time
 from collections.abc import Sequence
 
 from k8sfromscratch.api.errors import NotFound
-from k8sfromscratch.api.objects import Object, key_of
+from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS
 from k8sfromscratch.client import Client
 from k8sfromscratch.components.backup.agent.copy_job import Command, Order, Source
@@ -36,6 +36,8 @@ class VolumeCopies:
         self.problems: list[str] = []
         self.changed: dict[str, Agent] = {}
         """The holder of each repository that this run has tried to add to."""
+        self.failed: set[str] = set()
+        """The volumes with a problem in this run or in the previous one."""
 
     async def copy_all(self) -> None:
         """Raises ApiError and TransportError."""
@@ -102,6 +104,8 @@ class VolumeCopies:
         return Source(name=name, login=destinations.build_login(holder, name, is_for_node=True), parent=parent)
 
     async def record(self, volume: Object, copy: Copy | None, problem: str) -> None:
+        if problem or COPY_ERROR in annotations_of(volume):
+            self.failed.add(key_of(volume))
         annotations = {COPY_ERROR: problem[:500] or None} | ({LAST_COPY: copy.format()} if copy else {})
         try:
             await self._client.patch(PERSISTENT_VOLUMES, key_of(volume), {"metadata": {"annotations": annotations}})
