@@ -3,15 +3,17 @@
 A request that gets no connection, or a status such as 503, is repeated after growing pauses, or after `Retry-After`.
 """
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-from functools import cache, partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+import math
+import shutil
+from functools import cache
+from typing import IO, TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 from urllib.request import url2pathname
 
 from k8sfromscratch import __version__
 from k8sfromscratch.component_base.tls.lenient import create_default_context
+from k8sfromscratch.provisioning.long_steps import LongStep
+from k8sfromscratch.provisioning.parallel import raise_if_canceled
 
 if TYPE_CHECKING:
     import requests
@@ -22,6 +24,8 @@ RETRIES = 4
 """The pauses between them are 0, 2, 4 and 8 s."""
 SILENT_RETRIES = 2
 """A server that does not respond costs a whole time limit for each attempt."""
+TRANSFERS = 3
+"""For a transfer that breaks off. requests repeats only the requests that get no content."""
 PAUSE_S = 1
 RETRY_AFTER_MAX_S = 60
 TEMPORARY_STATUSES = (408, 429, 500, 502, 503, 504)
@@ -29,28 +33,42 @@ CONNECTIONS = 4
 CHUNK_BYTES = 1 << 18
 
 
-class Download(NamedTuple):
-    size_bytes: int
-    """0 if it is unknown."""
-    chunks: Iterator[bytes]
+def download(url: str, file: IO[bytes], step: LongStep, bytes_max: float = math.inf) -> None:
+    """Writes a URL with the scheme http, https or file to an empty file, and counts the bytes in `step`.
 
-
-@contextmanager
-def open_download(url: str) -> Iterator[Download]:
-    """Starts to read a URL with the scheme http, https or file. It and the chunks raise OSError or ValueError."""
+    Stops reading a response after `bytes_max`. Raises OSError, ValueError and `parallel.Canceled`.
+    """
     if url.startswith("file:"):
-        with open(url2pathname(urlsplit(url).path), "rb") as file:
-            yield Download(0, iter(partial(file.read, CHUNK_BYTES), b""))
+        with open(url2pathname(urlsplit(url).path), "rb") as source:
+            shutil.copyfileobj(source, file)
+        step.done_bytes += file.tell()
         return
-    with open_session().get(url, stream=True, timeout=(CONNECT_S, SILENCE_S)) as response:
-        response.raise_for_status()
-        yield Download(int(response.headers.get("Content-Length", 0)), response.iter_content(CHUNK_BYTES))
+    from requests import RequestException  # loads slowly, and a filled cache does not need it
+
+    for transfer in range(1, TRANSFERS + 1):
+        raise_if_canceled()
+        with open_session().get(url, stream=True, timeout=(CONNECT_S, SILENCE_S)) as response:
+            response.raise_for_status()
+            step.total_bytes = step.total_bytes or int(response.headers.get("Content-Length", 0))
+            try:
+                for chunk in response.iter_content(CHUNK_BYTES):
+                    raise_if_canceled()
+                    step.done_bytes += file.write(chunk)
+                    if file.tell() > bytes_max:
+                        break
+                return
+            except RequestException:
+                if transfer == TRANSFERS:
+                    raise
+        step.done_bytes -= file.tell()
+        file.seek(0)
+        file.truncate()
 
 
 @cache
 def open_session() -> "requests.Session":
     """All downloads share a few connections. Opening one takes longer than sending most packages."""
-    import requests  # loads slowly, and a filled cache does not need it
+    import requests
     from urllib3 import Retry
 
     context = create_default_context()  # requests would ignore the CAs of this host, and reject those of many proxies

@@ -7,6 +7,7 @@ included. The signature also shows which of the mirrors in `mirror` works.
 """
 
 import hashlib
+import io
 import logging
 import lzma
 import os
@@ -36,7 +37,7 @@ from k8sfromscratch.provisioning.artifacts.mirror import VARIABLE as MIRROR_VARI
 from k8sfromscratch.provisioning.artifacts.mirror import list_main_urls, list_security_urls
 from k8sfromscratch.provisioning.artifacts.tree import Tree
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.downloads import CONNECTIONS, open_download
+from k8sfromscratch.provisioning.downloads import CONNECTIONS, download
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.long_steps import LongStep, track
 from k8sfromscratch.provisioning.parallel import raise_if_canceled
@@ -51,8 +52,6 @@ SUITE = "trixie"
 RELEASES = {"bookworm": "12", "trixie": "13"}
 KEYS = PACKAGE / "images" / "keys"
 """Debian's public keys, from its package debian-archive-keyring."""
-ATTEMPTS = 3
-"""For a transfer that breaks off. `downloads` repeats the requests that get no content."""
 FILE_BYTES_MAX = 1 << 30
 """Limits the memory for a mirror's response. Our largest package has 32 MB."""
 
@@ -225,32 +224,18 @@ def _fetch_checked(url: str, sha256: str, step: LongStep | None = None) -> Path:
 
 
 def _fetch(url: str, step: LongStep | None = None) -> bytes:
-    step = step or LongStep(url)
-    problem: Exception | None = None
-    for _ in range(ATTEMPTS):
-        raise_if_canceled()
-        content = bytearray()
-        has_response = False
-        try:
-            with open_download(url) as download:
-                has_response = True
-                for chunk in download.chunks:
-                    raise_if_canceled()
-                    content += chunk
-                    step.done_bytes += len(chunk)
-                    if len(content) > FILE_BYTES_MAX:
-                        break
-            return bytes(content)
-        except (OSError, ValueError) as error:
-            step.done_bytes -= len(content)
-            problem = error
-            if not has_response:
-                break
-    other = f"check the mirror in {MIRROR_VARIABLE}" if os.environ.get(MIRROR_VARIABLE) else f"set {MIRROR_VARIABLE}"
-    raise ProvisioningError(
-        hide_secrets(
-            f"cannot download {url}: {str(problem).removesuffix(f' for url: {url}')}: check this host's network and"
-            f" http_proxy, {other}, or use a bundle (`kfs cluster bundle`)"
-        ),
-        code=Code.DOWNLOAD_FAILED,
-    ) from problem
+    content = io.BytesIO()
+    try:
+        download(url, content, step or LongStep(url), FILE_BYTES_MAX)
+    except (OSError, ValueError) as error:
+        other = (
+            f"check the mirror in {MIRROR_VARIABLE}" if os.environ.get(MIRROR_VARIABLE) else f"set {MIRROR_VARIABLE}"
+        )
+        raise ProvisioningError(
+            hide_secrets(
+                f"cannot download {url}: {str(error).removesuffix(f' for url: {url}')}: check this host's network and"
+                f" http_proxy, {other}, or use a bundle (`kfs cluster bundle`)"
+            ),
+            code=Code.DOWNLOAD_FAILED,
+        ) from error
+    return content.getvalue()

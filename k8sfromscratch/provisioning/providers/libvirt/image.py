@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 
 from k8sfromscratch.linux.durable_files import new_file
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
-from k8sfromscratch.provisioning.downloads import open_download
+from k8sfromscratch.provisioning.downloads import download
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.paths import CACHE_DIR
@@ -105,13 +105,8 @@ def _identify(file: Path) -> str:
 
 def _download(url: str, folder: Path) -> Path:
     file = folder / f"download{Path(urlsplit(url).path).suffix}"
-    with (
-        open_download(url) as download,
-        file.open("wb") as output,
-        track("Downloading the cloud image", download.size_bytes) as step,
-    ):
-        for chunk in download.chunks:
-            step.done_bytes += output.write(chunk)
+    with file.open("wb") as output, track("Downloading the cloud image") as step:
+        download(url, output, step)
     return file
 
 

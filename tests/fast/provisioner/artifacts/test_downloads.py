@@ -41,7 +41,10 @@ def server(monkeypatch):
         server.shutdown()
 
 
-@pytest.mark.parametrize("fetch", [lambda url, _: _fetch(url), lambda url, folder: _download(url, folder).read_bytes()])
+FETCHES = [lambda url, _: _fetch(url), lambda url, folder: _download(url, folder).read_bytes()]
+
+
+@pytest.mark.parametrize("fetch", FETCHES)
 def test_attempts_have_growing_pauses_and_our_name(server, tmp_path, fetch):
     server.answers = [(503, b"busy"), (429, b"busy"), (502, b"busy"), (200, b"file")]
     assert fetch(server.url, tmp_path) == b"file"
@@ -49,9 +52,18 @@ def test_attempts_have_growing_pauses_and_our_name(server, tmp_path, fetch):
     assert {agent.partition("/")[0] for agent in server.agents} == {"k8sfromscratch"}
 
 
-def test_a_package_that_breaks_off_is_requested_again(server):
+@pytest.mark.parametrize("fetch", FETCHES)
+def test_a_transfer_that_breaks_off_is_requested_again(server, tmp_path, monkeypatch, fetch):
+    monkeypatch.setattr(downloads, "CHUNK_BYTES", 1)
     server.answers = [(200, b"fi"), (200, b"file")]
-    assert _fetch(server.url) == b"file"
+    assert fetch(server.url, tmp_path) == b"file"
+
+
+def test_the_last_broken_transfer_is_reported(server):
+    server.answers = [(200, b"fi")] * downloads.TRANSFERS
+    with pytest.raises(ProvisioningError, match="cannot download"):
+        _fetch(server.url)
+    assert not server.answers
 
 
 def test_a_missing_file_is_requested_once_and_the_error_has_no_password(server):
