@@ -16,7 +16,6 @@ import os
 import posixpath
 import shutil
 import sys
-import tarfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -33,6 +32,7 @@ from k8sfromscratch.provisioning.artifacts.bytecode import OPTIONS, Compiler, co
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.project import Project
+from k8sfromscratch.provisioning.artifacts.tree import Tree
 from k8sfromscratch.provisioning.artifacts.wheelhouse import NODE_PYTHON, Wheelhouse
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.parallel import run_in_parallel
@@ -160,7 +160,8 @@ def _ensure_part(tree: Path, packages: str, build: Callable[[], None]) -> None:
     if not tree.exists():
         build()
     if not archive.exists():
-        _write_archive(tree / packages[1:], archive)
+        with new_file(archive) as fresh:
+            fresh.write_bytes(igzip.compress(Tree.read(tree / packages[1:]).pack(), compresslevel=1, mtime=0))
     layers.prune(tree.parent, (tree,), _match_siblings(tree))
     layers.prune_files(archive, _match_siblings(tree))
 
@@ -275,20 +276,3 @@ def _build_project(code: Project, tree: Path, compiler: Compiler | None) -> None
         if compiler is not None:
             compile_files(compiler, root, changed)
         (root / VENV[1:] / "project.stamp").write_text(f"{code.hash}\n")
-
-
-def _write_archive(site: Path, archive: Path) -> None:
-    def normalize(entry: tarfile.TarInfo) -> tarfile.TarInfo:
-        entry.uid = 0
-        entry.gid = 0
-        entry.uname = "root"
-        entry.gname = "root"
-        entry.mtime = 0
-        return entry
-
-    with (
-        new_file(archive) as fresh,
-        igzip.GzipFile(fresh, "wb", compresslevel=1, mtime=0) as compressed,
-        tarfile.open(fileobj=compressed, mode="w", format=tarfile.GNU_FORMAT) as tar,
-    ):
-        tar.add(site, arcname=".", filter=normalize)

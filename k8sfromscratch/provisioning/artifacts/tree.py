@@ -40,7 +40,7 @@ def make_link(target: str) -> Entry:
 
 @dataclass
 class Tree:
-    """`entries` has paths without a leading slash as keys. It contains the parent directory of each entry."""
+    """`entries` has paths without a leading slash as keys. `drop` and `select` need the parent directory of each entry."""
 
     entries: dict[str, Entry] = field(default_factory=dict)
 

@@ -9,11 +9,11 @@ archive on a second disk without a file system. The image unpacks /dev/vdb befor
 import hashlib
 import io
 import json
-import tarfile
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address
 from pathlib import Path
 
+from k8sfromscratch.provisioning.artifacts.tree import Tree, make_file
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -91,15 +91,11 @@ def archive(contents: Mapping[str, tuple[int, str | bytes]]) -> bytes:
     """Packs files that belong to root into a tar archive: path → (mode, content). Its size is a multiple of the sector
     size, and equal files result in equal bytes.
     """
-    stream = io.BytesIO()
-    with tarfile.open(fileobj=stream, mode="w") as tar:
-        for name, (mode, content) in sorted(contents.items()):
-            data = content.encode() if isinstance(content, str) else content
-            entry = tarfile.TarInfo(name.lstrip("/"))
-            entry.mode = mode
-            entry.size = len(data)
-            tar.addfile(entry, io.BytesIO(data))
-    return stream.getvalue()
+    tree = Tree()
+    for name, (mode, content) in contents.items():
+        # `Tree.add` would add the parents, whose modes would replace those of the machine's directories.
+        tree.entries[name.lstrip("/")] = make_file(content.encode() if isinstance(content, str) else content, mode)
+    return tree.pack()
 
 
 def cloud_init(

@@ -46,8 +46,8 @@ def test_a_host_without_the_machines_python_sends_sources_that_everyone_can_read
         os.umask(umask)
     assert not made.compiled
     with tarfile.open(made.dependencies) as dependencies, tarfile.open(made.project) as project:
-        assert [name for name in dependencies.getnames() if name.endswith(".py")] == ["./common.py"]
-        assert project.getnames() == [".", "./k8sfromscratch", "./k8sfromscratch/a.py"]
+        assert [name for name in dependencies.getnames() if name.endswith(".py")] == ["common.py"]
+        assert project.getnames() == ["k8sfromscratch", "k8sfromscratch/a.py"]
         found = {(entry.isdir(), entry.mode, entry.uid) for entry in (*dependencies, *project)}
     assert found == {(True, 0o755, 0), (False, 0o644, 0)}
 
