@@ -12,7 +12,7 @@ import subprocess
 import tarfile
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import IO, Protocol
+from typing import IO
 
 from k8sfromscratch.core.images.names import parse_image_name
 from k8sfromscratch.machine_tool.layout import CTR
@@ -44,25 +44,11 @@ class Transfer:
     size_bytes: int
 
 
-class ImageStore(Protocol):
-    """The images of one container runtime."""
-
-    load: str
-    """The command that imports an archive from its standard input."""
-
-    def list_images(self, command: Command) -> list[PresentImage]: ...
-
-    def identify(self, image: ArchivedImage) -> str:
-        """Returns the digest by which the runtime identifies the image."""
-        ...
-
-    def find_missing(self, command: Command, images: Sequence[ArchivedImage]) -> list[Part]:
-        """Returns the layers that the runtime does not have."""
-        ...
-
-
 class ContainerdImages:
+    """The images of one container runtime. `DockerImages` has the same methods."""
+
     load = f"{CTR} images import -"
+    """The command that imports an archive from its standard input."""
 
     def list_images(self, command: Command) -> list[PresentImage]:
         images = []
@@ -73,9 +59,11 @@ class ContainerdImages:
         return images
 
     def identify(self, image: ArchivedImage) -> str:
+        """Returns the digest by which the runtime identifies the image."""
         return image.manifest.digest
 
     def find_missing(self, command: Command, images: Sequence[ArchivedImage]) -> list[Part]:
+        """Returns the layers that the runtime does not have."""
         known = set(_read(command, f"{CTR} content list --quiet").split())
         return [layer for layer in _layers(images) if layer.digest not in known]
 
@@ -104,6 +92,9 @@ class DockerImages:
             if tuple(_read_layer_ids(image)[: count + 1]) not in known
         }
         return [layer for layer in _layers(images) if layer.digest in missing]
+
+
+ImageStore = ContainerdImages | DockerImages
 
 
 def _read(command: Command, script: str) -> str:
@@ -173,31 +164,26 @@ def _import(
     on_progress: Callable[[int, int], None],
 ) -> Transfer:
     total_bytes = sum(layer.size_bytes for layer in layers)
+    sent_bytes = 0
+
+    def report(portion_bytes: int) -> None:
+        nonlocal sent_bytes
+        sent_bytes += portion_bytes
+        on_progress(sent_bytes, total_bytes)
+
     process = subprocess.Popen(load, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
     assert process.stdin is not None and process.stderr is not None
     with process:
-        sent = _Sent(total_bytes, on_progress)
-        sent.add(0)
+        report(0)
         try:
             with process.stdin as stream:
-                write_images(stream, images, layers, sent.add)
+                write_images(stream, images, layers, report)
         except BrokenPipeError:
             pass  # the program's error output contains the reason
         problem = process.stderr.read().decode(errors="replace").strip()
     if process.returncode != 0:
         raise CommandFailed(f"the images were not imported: {problem}")
     return Transfer(len(layers), total_bytes)
-
-
-@dataclass
-class _Sent:
-    total_bytes: int
-    on_progress: Callable[[int, int], None]
-    count_bytes: int = 0
-
-    def add(self, count_bytes: int) -> None:
-        self.count_bytes += count_bytes
-        self.on_progress(self.count_bytes, self.total_bytes)
 
 
 def write_images(

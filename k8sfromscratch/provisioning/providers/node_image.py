@@ -135,7 +135,7 @@ def ensure(debian: str, runtime: str) -> Path:
     with cache_lock("node-image"):
         if not image.exists():
             with new_directory(image) as building:
-                _build(debian, runtime, building)
+                _install(debian, building, list_packages(debian, runtime), CONTAINER_FILES, INSTALL)
             current = [path(release, other) for release in DOCKER_PACKAGES for other in ("containerd", "docker")]
             layers.prune(image.parent, current)
         layers.hold([image])  # no machine protects it before its creation
@@ -151,10 +151,6 @@ def name_architecture(processor: str) -> str:
     if processor not in ARCHITECTURES:
         raise MissingTool(f"the processor is {processor}, but machines need one of {', '.join(ARCHITECTURES)}")
     return ARCHITECTURES[processor]
-
-
-def _build(debian: str, runtime: str, root: Path) -> None:
-    _install(debian, root, list_packages(debian, runtime), CONTAINER_FILES, INSTALL)
 
 
 def make_root(

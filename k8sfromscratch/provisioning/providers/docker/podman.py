@@ -20,7 +20,7 @@ from docker import DockerClient
 from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import MissingTool, SpecError
-from k8sfromscratch.provisioning.providers.base import MachineStore, Part
+from k8sfromscratch.provisioning.providers.base import Part
 from k8sfromscratch.provisioning.providers.docker import daemon
 from k8sfromscratch.provisioning.providers.docker.provider import SYSTEMD_OPTIONS, DockerProvider
 from k8sfromscratch.provisioning.providers.docker.store import DockerStore
@@ -44,9 +44,7 @@ class PodmanStore(DockerStore):
 class PodmanProvider(DockerProvider):
     # Podman 4.3 ignores `device_cgroup_rules`, without which no privileged pod starts.
     container_options = SYSTEMD_OPTIONS | {"privileged": True, "cap_add": [], "cap_drop": []}
-
-    def get_store(self) -> MachineStore:
-        return PodmanStore(self)
+    store_class = PodmanStore
 
     @cached_property
     def client(self) -> DockerClient:

@@ -15,7 +15,7 @@ import uuid
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any, ClassVar
@@ -38,7 +38,6 @@ from k8sfromscratch.provisioning.providers.docker.store import DockerStore
 from k8sfromscratch.provisioning.providers.host_ports import LOOPBACK, HostPort
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.record import LabRecord
-from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 BOOT_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 20
@@ -76,12 +75,11 @@ class DockerProvider(Provider):
         **SYSTEMD_OPTIONS,
         "extra_hosts": {boot.HOST_ALIAS: "host-gateway"},
     }
+    store_class: ClassVar[type[DockerStore]] = DockerStore
 
-    def __init__(
-        self, spec: ClusterSpec, state_directory: StateDirectory, variables: Mapping[str, str] = os.environ
-    ) -> None:
-        super().__init__(spec, state_directory, variables)
-        self._filter = {"label": f"{CLUSTER_LABEL}={spec.name}"}
+    @property
+    def _filter(self) -> dict[str, Any]:
+        return {"label": f"{CLUSTER_LABEL}={self.spec.name}"}
 
     @cached_property
     def client(self) -> DockerClient:
@@ -323,7 +321,7 @@ class DockerProvider(Provider):
         self._is_prepared = False
 
     def get_store(self) -> MachineStore:
-        return DockerStore(self)
+        return self.store_class(self.spec, self.client, partial(self.create, is_new=False))
 
     @property
     def _network(self) -> str:

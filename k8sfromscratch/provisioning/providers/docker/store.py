@@ -8,10 +8,9 @@ A machine that is created from such an image unpacks the file during its first b
 save` returns for these images, so it contains their common layers once.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Protocol
 
 from docker import DockerClient
 from docker.errors import NotFound
@@ -29,42 +28,31 @@ REPOSITORY = "repository"
 IMAGES = "images.tar"
 
 
-class Machines(Protocol):
-    """What the store needs of `DockerProvider`."""
-
-    spec: ClusterSpec
-
-    @property
-    def client(self) -> DockerClient: ...
-
-    def qualify(self, name: str) -> str: ...
-
-    def create(self, machine: MachineSpec, image_name: str, *, is_new: bool) -> None: ...
-
-
 class DockerStore(MachineStore):
-    def __init__(self, provider: Machines) -> None:
-        self._provider = provider
+    def __init__(self, spec: ClusterSpec, client: DockerClient, create: Callable[[MachineSpec, str], None]) -> None:
+        """`create` creates the container of a machine from an image that contains its name and keys."""
+        self._spec = spec
+        self._client = client
+        self._create = create
 
     def get_architecture(self) -> str:
         with explained("report its architecture"):
-            return str(self._provider.client.info()["Architecture"])
+            return str(self._client.info()["Architecture"])
 
     def save(self, machine: str, directory: Path) -> None:
-        client = self._provider.client
-        name = self._provider.qualify(machine)
+        name = f"{self._spec.name}-{machine}"
         paths = " ".join(path.lstrip("/") for path in boot.VOLUMES.values())
         with explained(f"save the machine {machine}"):
-            container = client.containers.get(name)
+            container = self._client.containers.get(name)
             root = container.commit(changes=[f"LABEL {IMAGE_LABEL}=true"])
             daemon.derive_image(
-                client,
+                self._client,
                 str(root.id),
                 f"{_get_repository(directory)}:{machine}",
                 # The file exists if the machine has not booted since it was restored.
                 f"[ -e {boot.SAVED_VOLUMES} ] || (umask 077; {boot.TAR} -cf {boot.SAVED_VOLUMES} -C / {paths})",
                 container_name=f"{name}.saving",
-                labels={CLUSTER_LABEL: self._provider.spec.name},
+                labels={CLUSTER_LABEL: self._spec.name},
                 mounts=[Mount(path, f"{name}-{volume}", read_only=True) for volume, path in boot.VOLUMES.items()],
                 cap_add=["SYS_ADMIN"],  # to read the attributes of overlays
                 network_mode="none",
@@ -73,8 +61,8 @@ class DockerStore(MachineStore):
 
     def check(self, directory: Path) -> None:
         with explained("list its images"):
-            for machine in self._provider.spec.machines:
-                if not daemon.has_image(self._provider.client, name := f"{_get_repository(directory)}:{machine.name}"):
+            for machine in self._spec.machines:
+                if not daemon.has_image(self._client, name := f"{_get_repository(directory)}:{machine.name}"):
                     raise ProvisioningError(
                         f"Docker no longer has the image {name} of this snapshot, for example after `docker system"
                         " prune`: restore an exported file, or save a new snapshot"
@@ -82,8 +70,7 @@ class DockerStore(MachineStore):
 
     def restore(self, machine: str, directory: Path) -> None:
         with explained(f"restore the machine {machine}"):
-            image = f"{_get_repository(directory)}:{machine}"
-            self._provider.create(self._provider.spec.machine(machine), image, is_new=False)
+            self._create(self._spec.machine(machine), f"{_get_repository(directory)}:{machine}")
 
     def export_parts(self, directory: Path) -> Iterator[Part]:
         yield REPOSITORY, [_get_repository(directory).encode()]
@@ -91,30 +78,29 @@ class DockerStore(MachineStore):
 
     def _save_images(self, directory: Path) -> Iterator[bytes]:
         with explained("export the images of the snapshot"):
-            yield from self._provider.client.api.get_image(_get_repository(directory))
+            yield from self._client.api.get_image(_get_repository(directory))
 
     def import_part(self, directory: Path, name: str, chunks: Iterable[bytes]) -> None:
         if name == REPOSITORY:
             (directory / REPOSITORY).write_bytes(b"".join(chunks))
             return
-        client = self._provider.client
         loaded = (directory / REPOSITORY).read_text()
         with explained("import the images of the snapshot"):
             # The exported snapshot can still exist in this Docker. Each snapshot needs its own names.
             if self._list_tags(loaded):
                 (directory / REPOSITORY).unlink()
-            for message in client.api.load_image(chunks):
+            for message in self._client.api.load_image(chunks):
                 if "error" in message:
                     raise CommandFailed(f"Docker cannot import the images of the snapshot: {message['error']}")
-            for machine in self._provider.spec.machines:
-                client.api.tag(f"{loaded}:{machine.name}", _get_repository(directory), machine.name)
+            for machine in self._spec.machines:
+                self._client.api.tag(f"{loaded}:{machine.name}", _get_repository(directory), machine.name)
             self._untag_loaded(directory)
 
     def delete(self, directory: Path) -> None:
         with explained("delete the images of the snapshot"):
             self._untag_loaded(directory)
             self._untag(_get_repository(directory))
-            self._provider.client.images.prune(filters={"dangling": True, "label": IMAGE_LABEL})
+            self._client.images.prune(filters={"dangling": True, "label": IMAGE_LABEL})
 
     def _untag_loaded(self, directory: Path) -> None:
         if (file := directory / REPOSITORY).exists():
@@ -125,11 +111,11 @@ class DockerStore(MachineStore):
         """Removes the names. Docker keeps an image as long as a machine uses it."""
         for tag in self._list_tags(repository):
             with suppress(NotFound):
-                self._provider.client.api.remove_image(tag, force=True)
+                self._client.api.remove_image(tag, force=True)
 
     def _list_tags(self, repository: str) -> list[str]:
         """Podman puts a registry before each name, and its filter for names then finds nothing."""
-        tags = (tag for image in self._provider.client.api.images() for tag in image["RepoTags"] or ())
+        tags = (tag for image in self._client.api.images() for tag in image["RepoTags"] or ())
         return [tag for tag in tags if f"/{repository}:" in f"/{tag}"]
 
 

@@ -15,7 +15,7 @@ def test_a_new_image_removes_old_recipes_but_not_the_image_of_another_release(
     """Another lab may have built its image, and have no machine yet."""
     monkeypatch.setattr(node_image, "CACHE_DIR", tmp_path)
     monkeypatch.setattr(node_image, "cache_lock", lambda part: nullcontext())
-    monkeypatch.setattr(node_image, "_build", lambda debian, runtime, root: (root / "etc").mkdir())
+    monkeypatch.setattr(node_image, "_install", lambda debian, root, *_: (root / "etc").mkdir())
     (tmp_path / "node-image" / "old-recipe").mkdir(parents=True)
     built = {node_image.ensure(debian, "containerd") for debian in ("bookworm", "trixie")}
     assert set((tmp_path / "node-image").iterdir()) == built
