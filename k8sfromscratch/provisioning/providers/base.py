@@ -133,8 +133,6 @@ class MemoryStore(MachineStore):
 class Provider(ABC):
     """Creates machines of one type. The defaults of the class attributes are those of virtual machines."""
 
-    inventory: ClassVar[str] = "inventories/lab.py"
-    """pyinfra's inventory of the machines."""
     programs: ClassVar[Mapping[str, str]] = {}
     """The programs that this host needs, and the Debian package of each."""
     default_timeout_factor: ClassVar[int] = 6

@@ -16,7 +16,7 @@ machine. Each machine must also respond to SSH, because the host may have been r
 import os
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -78,18 +78,11 @@ def mark_stopped(name: str) -> None:
         (directory / "up" / name).unlink(missing_ok=True)
 
 
-def deploy_if_all_run(
-    name: str,
-    spec: ClusterSpec,
-    responds: Callable[[str], bool] = lambda address: answers_ssh(
-        address, timeout_factor=VagrantProvider.default_timeout_factor
-    ),
-    deploy: Callable[[], int] = _apply,
-) -> int:
+def deploy_if_all_run(name: str, spec: ClusterSpec) -> int:
     """Returns the exit code of the deployment, or 0 if no deployment was necessary."""
     with _lock_directory() as directory:
         (directory / "up" / name).write_text(vagrant.machine_id(os.environ, name))
-        missing = [machine.name for machine in spec.machines if not _is_up(directory, machine, responds)]
+        missing = [machine.name for machine in spec.machines if not _is_up(directory, machine)]
         if missing:
             print(f"{name} is running. Waiting for {', '.join(missing)} before the cluster is deployed")
             return 0
@@ -99,7 +92,7 @@ def deploy_if_all_run(
             return 0
         last.unlink(missing_ok=True)
         print(f"All {len(spec.machines)} machines are running: deploying the cluster", flush=True)
-        status = deploy()
+        status = _apply()
         if status in (0, NOT_CONFIRMED):  # the hook of the next machine must not repeat the question
             last.write_text(run)
         return status
@@ -114,13 +107,13 @@ def remove_machine_files(name: str) -> None:
             StateDirectory(directory.absolute()).remove()
 
 
-def _is_up(directory: Path, machine: MachineSpec, responds: Callable[[str], bool]) -> bool:
+def _is_up(directory: Path, machine: MachineSpec) -> bool:
     stamp = directory / "up" / machine.name
     try:
         return (
             stamp.exists()
             and stamp.read_text() == vagrant.machine_id(os.environ, machine.name)
-            and responds(str(machine.address))
+            and answers_ssh(str(machine.address), timeout_factor=VagrantProvider.default_timeout_factor)
         )
     except NotReady:
         return False  # removed without the hooks

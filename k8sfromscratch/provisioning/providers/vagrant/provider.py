@@ -35,7 +35,6 @@ AS_VAGRANT = {"LAB_PROVIDER": "vagrant"}
 
 
 class VagrantProvider(Provider):
-    inventory = "inventories/vagrant.py"
     programs = {"vagrant": "vagrant vagrant-libvirt"}
 
     def __init__(

@@ -13,7 +13,7 @@ from tests.support.provisioner.lab.fixtures import Lab
 
 def pyinfra(lab: Lab, *words: str) -> str:
     done = subprocess.run(
-        [sys.executable, "-m", "pyinfra", lab.provider.inventory, "deploy.py", *words],
+        [sys.executable, "-m", "pyinfra", lab.inventory, "deploy.py", *words],
         cwd=ROOT,
         stdin=subprocess.DEVNULL,
         capture_output=True,

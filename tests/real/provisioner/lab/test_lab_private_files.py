@@ -58,7 +58,7 @@ def test_a_deployment_repairs_readable_files(lab: Lab) -> None:
         lab.ssh(master, f"chmod 644 {' '.join(exposed)}")
         subprocess.run(["chmod", "go+rX", *here], check=True)
         assert set(find_secrets(lab, master)) == exposed, "the scan finds secrets"
-        words = ("pyinfra", lab.provider.inventory, "deploy.py", "-y")
+        words = ("pyinfra", lab.inventory, "deploy.py", "-y")
         status, said = run_python(*words, environment={}, timeout_s=600 * lab.timeout_factor)
         assert status == 0, said
         assert find_secrets(lab, master) == []

@@ -69,6 +69,7 @@ class Lab:
         self.timeout_factor = provider.timeout_factor
         self.masters = [machine.name for machine in self.spec.machines if machine.role == "master"]
         self.workers = [machine.name for machine in self.spec.machines if machine.role == "worker"]
+        self.inventory = "inventories/vagrant.py" if self.spec.provider == "vagrant" else "inventories/lab.py"
         self._kubectl = [str(program), f"--kubeconfig={provider.kubeconfig}"]
 
     def node_address(self, machine: str) -> str:

@@ -5,6 +5,7 @@ deletes the cluster's files.
 import os
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
@@ -43,7 +44,8 @@ class Vagrant:
             self.deploys.write_text(f"{self.deploys.read_text()}{name} ")
             return exit_code
 
-        return vagrant_hooks.deploy_if_all_run(name, SPEC, self.answering.__contains__, deploy)
+        with patch.object(vagrant_hooks, "_apply", deploy):
+            return vagrant_hooks.deploy_if_all_run(name, SPEC)
 
     def destroy(self, name: str) -> None:
         (self.directory / "machines" / name / "libvirt" / "id").unlink()
@@ -54,7 +56,9 @@ class Vagrant:
 def made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Vagrant:
     monkeypatch.setenv("VAGRANT_DOTFILE_PATH", str(tmp_path))
     monkeypatch.setenv("KFS_VAGRANT_RUN", "1")
-    return Vagrant(tmp_path)
+    made = Vagrant(tmp_path)
+    monkeypatch.setattr(vagrant_hooks, "answers_ssh", lambda address, **_: address in made.answering)
+    return made
 
 
 def test_the_last_machine_that_starts_deploys(made: Vagrant, capfd: pytest.CaptureFixture[str]) -> None:
@@ -78,7 +82,7 @@ def test_the_deployment_is_kfs_cluster_apply_and_asks_its_question_once(
     monkeypatch.setattr("subprocess.run", decline)
     for name in NAMES:
         made.make(name)
-    statuses = [vagrant_hooks.deploy_if_all_run(name, SPEC, made.answering.__contains__) for name in NAMES * 2]
+    statuses = [vagrant_hooks.deploy_if_all_run(name, SPEC) for name in NAMES * 2]
     assert statuses == [0, 0, NOT_CONFIRMED, 0, 0, 0]
     assert runs == [(["cluster", "apply", f"--file={LAB_FILE}"], "vagrant")]
 
