@@ -4,5 +4,5 @@
 `spec`                                     the configuration of the lab
 `base`, `traits`, `table`                  the interface of a provider, and the table of all providers
 `nspawn`, `docker`, `libvirt`, `vagrant`   one package for each type of machine
-`cluster`                                  deploys to the machines
+`snapshots`                                saves and restores the machines
 """
