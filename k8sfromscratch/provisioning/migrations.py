@@ -28,5 +28,11 @@ def migrate_cluster_file(values: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def migrate_lab_record(fields: Mapping[str, Any]) -> dict[str, Any]:
-    """Releases up to 0.37.2 write the unused field `left`."""
-    return {name: value for name, value in fields.items() if name != "left"}
+    """Releases up to 0.37.2 write the unused field `left`.
+
+    Release 0.37.1 records no owner of libvirt's objects. It marks them with the lab's name, and names the pool after it.
+    """
+    migrated = {name: value for name, value in fields.items() if name != "left"}
+    if isinstance(libvirt := fields.get("libvirt"), dict) and not libvirt.get("owner"):
+        migrated["libvirt"] = libvirt | {"owner": str(libvirt.get("pool")).removesuffix("-machines")}
+    return migrated

@@ -52,7 +52,7 @@ class LibvirtRecord(BaseModel, extra="forbid"):
     more_uris: list[str] = Field(default_factory=list)
     """Further daemons with the same objects."""
     owner: str = ""
-    """The identifier in the objects (`provisioning.providers.libvirt.owner`). Empty for a lab of release 0.37.1."""
+    """The identifier in the objects (`provisioning.providers.libvirt.owner`)."""
 
 
 class LabRecord(BaseModel, extra="forbid"):

@@ -20,7 +20,7 @@ MACHINE_ID = Path("/etc/machine-id")
 def find_owner(name: str, state_directory: StateDirectory) -> str:
     """Returns the identifier of the lab with this name and state directory."""
     if recorded := LabRecord.load(state_directory).libvirt:
-        return recorded.owner or name
+        return recorded.owner
     machine_id = MACHINE_ID.read_text().strip() if MACHINE_ID.exists() else ""
     place = f"{machine_id} {socket.gethostname()} {state_directory.path.resolve()}"
     return f"{name}-{hashlib.sha256(place.encode(errors='surrogateescape')).hexdigest()[:32]}"

@@ -1,5 +1,6 @@
 """The record of the lab is stored, and processes are identified by more than their ID."""
 
+import json
 import os
 from pathlib import Path
 
@@ -8,6 +9,7 @@ import pytest
 from k8sfromscratch.linux.processes import ProcessId
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
+from k8sfromscratch.provisioning.providers.libvirt.owner import find_owner
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.providers.table import provider_for
@@ -24,6 +26,15 @@ def test_a_failing_block_saves_its_changes(state_directory: StateDirectory) -> N
         record.machines["worker-1"] = MachineRecord(root="/somewhere")
         raise RuntimeError("the creation failed half way")
     assert "worker-1" in LabRecord.load(state_directory).machines
+
+
+@pytest.mark.parametrize(("stored", "owner"), [({}, "old"), ({"owner": ""}, "old"), ({"owner": "old-1f"}, "old-1f")])
+def test_libvirts_objects_without_a_recorded_owner_have_the_labs_name(
+    state_directory: StateDirectory, stored: dict[str, str], owner: str
+) -> None:
+    libvirt = {"uri": "qemu:///system", "network": "", "pool": "old-machines", **stored}
+    (state_directory.path / "record.json").write_text(json.dumps({"libvirt": libvirt}))
+    assert find_owner("old", state_directory) == owner
 
 
 def test_a_missing_file_is_an_empty_record(state_directory: StateDirectory) -> None:
