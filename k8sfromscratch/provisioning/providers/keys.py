@@ -22,15 +22,12 @@ def ensure(state_directory: StateDirectory, hosts: Mapping[str, str]) -> None:
         kind, value, *_ = host_key.with_suffix(".pub").read_text().split()
         lines.append(f"{host} {kind} {value}\n")
     # A machine that has left the configuration must be reached once more.
-    earlier = (
-        state_directory.known_hosts.read_text().splitlines(keepends=True)
-        if state_directory.known_hosts.exists()
-        else []
-    )
+    file = state_directory.known_hosts
+    earlier = file.read_text().splitlines(keepends=True) if file.exists() else []
     listed = {line.partition(" ")[0] for line in lines}
-    text = "".join((*lines, *(line for line in earlier if line.partition(" ")[0] not in listed)))
-    if not state_directory.known_hosts.exists() or state_directory.known_hosts.read_text() != text:
-        replace_file(state_directory.known_hosts, text.encode())
+    lines += [line for line in earlier if line.partition(" ")[0] not in listed]
+    if lines != earlier:
+        replace_file(file, "".join(lines).encode())
 
 
 def _ensure_key(file: Path, comment: str) -> None:
