@@ -33,19 +33,12 @@ def _destroy(cluster: "ManagedCluster | ProcessCluster", arguments: argparse.Nam
     kubeconfigs = contexts.find_files_with_context(cluster)
     place = "" if isinstance(cluster, ProcessCluster) else f" on {', '.join(cluster.machine_names)}"
     question = f"Destroy the cluster {cluster.name}{place}, with its keys, objects and volumes?"
-    status = 0
-    details: dict[str, object] = {}
     if not selection.confirm(question, arguments):
-        status = selection.NOT_CONFIRMED
-    elif isinstance(cluster, ProcessCluster):
+        return selection.report_refusal(arguments, name=cluster.name)
+    if isinstance(cluster, ProcessCluster):
         cluster.destroy()
-    elif (status := cluster.destroy(skips_unreachable=arguments.skip_unreachable)) == selection.FAILED:
-        details = cluster.describe_outcome()
-    if status == 0:
-        for file in kubeconfigs:
-            contexts.remove_context(cluster, file)
-    if arguments.json:
-        selection.print_json(details | {"name": cluster.name, "succeeded": status == 0})
-    elif status != selection.FAILED:
-        print(f"The cluster {cluster.name} is destroyed." if status == 0 else "Nothing was changed.")
-    return status
+    elif status := cluster.destroy(skips_unreachable=arguments.skip_unreachable):
+        return selection.report(arguments, "", status, **cluster.describe_outcome())
+    for file in kubeconfigs:
+        contexts.remove_context(cluster, file)
+    return selection.report(arguments, f"The cluster {cluster.name} is destroyed.", name=cluster.name)

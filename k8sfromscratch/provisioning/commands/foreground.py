@@ -14,7 +14,7 @@ from k8sfromscratch.provisioning.runner import failover
 def run_ssh(arguments: argparse.Namespace) -> NoReturn:
     """Runs OpenSSH with the address and the key of a machine."""
     cluster = selection.select(arguments, as_applied=True)
-    cluster.require_machine_name(arguments.node)
+    cluster.require_names([arguments.node], cluster.machine_names)
     command = " ".join(selection.drop_separator(arguments.words))
     _execute(cluster.build_ssh_command(arguments.node, command))
 

@@ -3,13 +3,9 @@
 import argparse
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.commands.backups.backup import ask_passphrase
-
-if TYPE_CHECKING:
-    from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
 
 MOVE_VOLUME = "k8sfromscratch.tasks.move_volume"
 REBOOT = "k8sfromscratch.tasks.reboot"
@@ -21,51 +17,30 @@ TAKE_OVER = "k8sfromscratch.tasks.take_over"
 def roll_back(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
     cluster.require_kubeconfig()
-    if not selection.confirm(f"Restart all services of {cluster.name} with their earlier version?", arguments):
-        return selection.report_refusal(arguments, name=cluster.name)
-    status = cluster.run_deploy(ROLLBACK)
-    if arguments.json:
-        selection.print_json(cluster.describe_outcome())
-    return status
+    question = f"Restart all services of {cluster.name} with their earlier version?"
+    return selection.run_confirmed(question, arguments, cluster, lambda: cluster.run_deploy(ROLLBACK))
 
 
 def reboot(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    cluster.require_machines()
-    for name in arguments.nodes:
-        cluster.require_machine_name(name)
+    cluster.require_machines(*arguments.nodes)
+    options = {"nodes": arguments.nodes, "update": arguments.update}
     if arguments.dry_run:
-        return _print_plan(cluster, arguments, REBOOT, nodes=arguments.nodes, update=arguments.update)
+        return selection.report_plan(arguments, cluster.plan_task(REBOOT, **options))
     names = ", ".join(arguments.nodes or cluster.machine_names)
     verb = "Update and reboot" if arguments.update else "Reboot"
-    if not selection.confirm(f"{verb} {names}, one at a time? Their pods restart.", arguments):
-        return selection.report_refusal(arguments, name=cluster.name)
-    status = cluster.run_task(REBOOT, nodes=arguments.nodes, update=arguments.update)
-    if arguments.json:
-        selection.print_json(cluster.describe_outcome())
-    return status
+    question = f"{verb} {names}, one at a time? Their pods restart."
+    return selection.run_confirmed(question, arguments, cluster, lambda: cluster.run_task(REBOOT, **options))
 
 
 def move_volume(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
-    cluster.require_machines()
-    if arguments.node:
-        cluster.require_machine_name(arguments.node)
+    cluster.require_machines(*filter(None, [arguments.node]))
+    options = {"claim": arguments.claim, "node": arguments.node}
     if arguments.dry_run:
-        return _print_plan(cluster, arguments, MOVE_VOLUME, claim=arguments.claim, node=arguments.node)
+        return selection.report_plan(arguments, cluster.plan_task(MOVE_VOLUME, **options))
     question = f"Move the volume of {arguments.claim} to {arguments.node or 'another node'}? Its pods restart."
-    if not selection.confirm(question, arguments):
-        return selection.report_refusal(arguments, name=cluster.name)
-    status = cluster.run_on_running(MOVE_VOLUME, claim=arguments.claim, node=arguments.node)
-    if arguments.json:
-        selection.print_json(cluster.describe_outcome())
-    return status
-
-
-def _print_plan(cluster: "ManagedCluster", options: argparse.Namespace, task: str, /, **arguments: Any) -> int:
-    plan = cluster.plan_task(task, **arguments)
-    print(plan.dump_json() if options.json else "\n".join(plan.format_lines()))
-    return selection.FAILED if plan.problems else 0
+    return selection.run_confirmed(question, arguments, cluster, lambda: cluster.run_on_running(MOVE_VOLUME, **options))
 
 
 def take_over(arguments: argparse.Namespace) -> int:

@@ -12,7 +12,6 @@ from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_
 from k8sfromscratch.provisioning.connections.openssh import build_command, select_options
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.state_directory import MACHINES_VARIABLE, StateDirectory
-from k8sfromscratch.provisioning.paths import PACKAGE
 from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
 from k8sfromscratch.provisioning.shell import require_programs
 
@@ -21,7 +20,6 @@ RESET = "k8sfromscratch.tasks.reset"
 
 class OwnCluster(ManagedCluster):
     spec: OwnMachines
-    inventory = PACKAGE / "provisioning/providers/files/inventory.py"
 
     def __init__(self, source: ClusterFile, state_directory: StateDirectory) -> None:
         self.spec = parse_machines(source)

@@ -26,10 +26,8 @@ Machines = Mapping[str, Mapping[str, Any]]
 
 def run(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments, as_applied=True)
-    cluster.require_machines()
+    cluster.require_machines(*arguments.nodes)
     names = arguments.nodes or cluster.machine_names
-    for name in names:
-        cluster.require_machine_name(name)
 
     def read(name: str) -> Any:
         try:

@@ -25,10 +25,8 @@ def run(arguments: argparse.Namespace) -> int:
         ]
         plan = replace(plan, changes=tuple(dict.fromkeys((*machines, *others))))
     plan = replace(plan, notes=(*cluster.list_warnings(), *plan.notes))
-    print(plan.dump_json() if arguments.json else "\n".join(plan.format_lines()))
-    if plan.problems:
-        return selection.FAILED
-    return selection.HAS_CHANGES if plan.changes and arguments.exit_code else 0
+    has_changes = plan.changes and arguments.exit_code
+    return selection.report_plan(arguments, plan) or (selection.HAS_CHANGES if has_changes else 0)
 
 
 def _run_dry(cluster: ManagedCluster, arguments: argparse.Namespace) -> Plan:

@@ -9,7 +9,7 @@
 import argparse
 import json
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from k8sfromscratch.provisioning.codes import Code
@@ -20,6 +20,7 @@ from k8sfromscratch.provisioning.model.state_directory import FILE_NAME as FILE_
 from k8sfromscratch.provisioning.model.state_directory import find_default_file as find_default_file
 
 if TYPE_CHECKING:
+    from k8sfromscratch.provisioning.plan import Plan
     from k8sfromscratch.provisioning.runner.managed_cluster import ManagedCluster
 
 # Exit codes. argparse also uses 2, and shells use 130 for Ctrl-C.
@@ -81,6 +82,12 @@ def report_refusal(arguments: argparse.Namespace, **details: Any) -> int:
     return NOT_CONFIRMED
 
 
+def report_plan(arguments: argparse.Namespace, plan: "Plan") -> int:
+    """Prints the result of a dry run. Returns the exit code."""
+    print(plan.dump_json() if arguments.json else "\n".join(plan.format_lines()))
+    return FAILED if plan.problems else 0
+
+
 def confirm(question: str, arguments: argparse.Namespace, advice: str = "To agree, add --yes.") -> bool:
     """Returns whether the user agrees, by `--yes` or on the terminal. Without both, it prints the advice."""
     if getattr(arguments, "yes", False):
@@ -90,6 +97,18 @@ def confirm(question: str, arguments: argparse.Namespace, advice: str = "To agre
         return False
     print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
     return sys.stdin.readline().strip().lower() in ("y", "yes")
+
+
+def run_confirmed(
+    question: str, arguments: argparse.Namespace, cluster: "ManagedCluster", run: Callable[[], int]
+) -> int:
+    """Runs a task of the cluster if the user agrees, and prints its outcome with `--json`. Returns the exit code."""
+    if not confirm(question, arguments):
+        return report_refusal(arguments, name=cluster.name)
+    status = run()
+    if arguments.json:
+        print_json(cluster.describe_outcome())
+    return status
 
 
 def select_any(arguments: argparse.Namespace) -> "ManagedCluster | ProcessCluster":

@@ -28,20 +28,18 @@ def add_arguments(parser: Parser) -> None:
 
 
 def _add(group: Any, name: str, function: str, summary: str, *shared: Callable[[Parser], None]) -> Parser:
-    """Adds a subcommand that runs `MODULE:FUNCTION`, a module below `provisioning`. `summary` is its line in `--help`
+    """Adds a subcommand that runs `MODULE:FUNCTION`, a module of this package. `summary` is its line in `--help`
     and in the generated reference. `shared` adds the arguments that several subcommands have.
     """
     parser: Parser = group.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
-    parser.set_defaults(
-        run_subcommand=lambda arguments: resolve_name(f"k8sfromscratch.provisioning.{function}")(arguments)
-    )
+    parser.set_defaults(run_subcommand=lambda arguments: resolve_name(f"{__package__}.{function}")(arguments))
     for add in shared:
         add(parser)
     return parser
 
 
 def _add_init(group: Any) -> None:
-    init = _add(group, "init", "commands.init:run", "write a cluster file", _add_json)
+    init = _add(group, "init", "init:run", "write a cluster file", _add_json)
     init.add_argument("-f", "--file", type=Path, default=Path(FILE_NAME), help="(default: %(default)s)")
     init.add_argument(
         "--name", type=_parse_name, help="name of the cluster (default: kfs, with a number if that exists)"
@@ -62,35 +60,31 @@ def _add_init(group: Any) -> None:
 
 def _add_deployment(group: Any) -> None:
     summary = "list what `apply` would change, and change nothing"
-    plan = _add(group, "plan", "commands.plan:run", summary, add_cluster, _add_scope, _add_bundle, _add_json)
+    plan = _add(group, "plan", "plan:run", summary, add_cluster, _add_scope, _add_bundle, _add_json)
     plan.add_argument("--diff", action="store_true", help="show the changed lines of files, without secrets")
     plan.add_argument("--prune", action="store_true", help="show what `apply --prune` would do")
     plan.add_argument("--exit-code", action="store_true", help=f"exit with {HAS_CHANGES} if there are changes")
 
     summary = "create the cluster, or change it so that it matches the file"
-    apply = _add(
-        group, "apply", "commands.apply:run", summary, add_cluster, _add_scope, _add_bundle, _add_yes, _add_json
-    )
+    apply = _add(group, "apply", "apply:run", summary, add_cluster, _add_scope, _add_bundle, _add_yes, _add_json)
     apply.add_argument("--prune", action="store_true", help="remove machines and objects that have left the file")
     apply.add_argument("--timings", action="store_true", help="print how long each phase has taken on each machine")
 
     summary = "test the cluster from end to end, and name the cause and the remedy of each failure"
-    _add(group, "check", "commands.check.check:run", summary, add_cluster, add_report_formats, _allow_processes)
+    _add(group, "check", "check.check:run", summary, add_cluster, add_report_formats, _allow_processes)
 
     summary = "drain and reboot one machine at a time"
-    reboot = _add(group, "reboot", "commands.maintenance:reboot", summary, add_cluster, _add_yes, _add_json, _add_nodes)
+    reboot = _add(group, "reboot", "maintenance:reboot", summary, add_cluster, _add_yes, _add_json, _add_nodes)
     reboot.add_argument("--update", action="store_true", help="install the system's updates before each reboot")
     _add_dry_run(reboot)
 
     _add_volume(_add(group, "volume", "", "move local volumes, and recover deleted ones"))
 
     summary = "return to the version before the last upgrade"
-    _add(group, "rollback", "commands.maintenance:roll_back", summary, add_cluster, _add_yes, _add_json)
+    _add(group, "rollback", "maintenance:roll_back", summary, add_cluster, _add_yes, _add_json)
 
     summary = "remove the cluster with all its data; own machines remain, without our software"
-    destroy = _add(
-        group, "destroy", "commands.destroy:run", summary, add_cluster, _add_yes, _add_json, _allow_processes
-    )
+    destroy = _add(group, "destroy", "destroy:run", summary, add_cluster, _add_yes, _add_json, _allow_processes)
     destroy.add_argument(
         "--skip-unreachable",
         action="store_true",
@@ -112,12 +106,12 @@ def _add_dry_run(parser: Parser) -> None:
 def _add_volume(parser: Parser) -> None:
     actions = parser.add_subparsers(required=True, metavar="ACTION")
     summary = "move the local volume of a claim to another node; its pods stop for the last changes"
-    move = _add(actions, "move", "commands.maintenance:move_volume", summary, add_cluster, _add_yes, _add_json)
+    move = _add(actions, "move", "maintenance:move_volume", summary, add_cluster, _add_yes, _add_json)
     move.add_argument("claim", metavar="CLAIM", help="NAMESPACE/NAME, or the name of a claim in the namespace default")
     move.add_argument("node", nargs="?", default="", metavar="NODE", help="default: the suitable node with most room")
     _add_dry_run(move)
 
-    module = "commands.backups.deleted_volumes"
+    module = "backups.deleted_volumes"
     summary = "list the deleted volumes; a node keeps them for seven days, or until it needs their space"
     _add(actions, "deleted", f"{module}:list_deleted", summary, add_cluster, _add_json)
     summary = "bring a deleted volume back to its claim, which is created if it is missing"
@@ -130,19 +124,19 @@ def _add_volume(parser: Parser) -> None:
 
 def _add_power(group: Any) -> None:
     summary = "list the clusters of this user, also those of `kfs up --name`"
-    _add(group, "list", "commands.listing:run", summary, _add_json, _allow_processes)
+    _add(group, "list", "listing:run", summary, _add_json, _allow_processes)
 
     summary = "shut the machines of a lab down, or end the process of `kfs up`; the data remains"
-    stop = _add(group, "stop", "commands.power:stop", summary, add_cluster, _add_json, _allow_processes, _add_nodes)
+    stop = _add(group, "stop", "power:stop", summary, add_cluster, _add_json, _allow_processes, _add_nodes)
     stop.add_argument("--power-off", action="store_true", help="stop the machines at once, as a power failure does")
 
     summary = "start a stopped cluster, and wait until it is ready"
-    _add(group, "start", "commands.power:start", summary, add_cluster, _add_json, _allow_processes, _add_nodes)
+    _add(group, "start", "power:start", summary, add_cluster, _add_json, _allow_processes, _add_nodes)
 
     summary = "create and start machines of a lab, without deploying a cluster to them"
-    _add(group, "boot", "commands.power:boot", summary, add_cluster, _add_json, _add_nodes)
+    _add(group, "boot", "power:boot", summary, add_cluster, _add_json, _add_nodes)
 
-    box = _add(group, "box", "commands.box:run", "build a box for Vagrant from Debian's packages, and print its name")
+    box = _add(group, "box", "box:run", "build a box for Vagrant from Debian's packages, and print its name")
     box.add_argument("--remove", action="store_true", help="remove all such boxes instead, after `vagrant destroy`")
 
 
@@ -156,7 +150,7 @@ def _add_snapshot(group: Any) -> None:
         ("list", "show_list", "", "list the snapshots of the cluster"),
         ("delete", "delete", "NAME", "delete a snapshot; `destroy` keeps them"),
     ):
-        action = _add(actions, name, f"commands.snapshot:{function}", summary, add_cluster, _add_json)
+        action = _add(actions, name, f"snapshot:{function}", summary, add_cluster, _add_json)
         if metavar:
             action.add_argument("snapshot", metavar=metavar, help="the snapshot")
             _add_yes(action)
@@ -164,9 +158,7 @@ def _add_snapshot(group: Any) -> None:
 
 
 def _add_access(group: Any) -> None:
-    ssh = _add(
-        group, "ssh", "commands.foreground:run_ssh", "open a shell on a machine, or run a command there", add_cluster
-    )
+    ssh = _add(group, "ssh", "foreground:run_ssh", "open a shell on a machine, or run a command there", add_cluster)
     ssh.add_argument("node", metavar="NODE", help="name of the machine")
     ssh.add_argument(
         "words",
@@ -176,7 +168,7 @@ def _add_access(group: Any) -> None:
     )
 
     summary = "print the administrator's kubeconfig, or add its context to yours"
-    kubeconfig = _add(group, "kubeconfig", "commands.kubeconfig:run", summary, add_cluster, _add_json, _allow_processes)
+    kubeconfig = _add(group, "kubeconfig", "kubeconfig:run", summary, add_cluster, _add_json, _allow_processes)
     output = kubeconfig.add_mutually_exclusive_group()
     output.add_argument("--path", action="store_true", help="print only the path of the file")
     output.add_argument(
@@ -186,7 +178,7 @@ def _add_access(group: Any) -> None:
     )
 
     summary = "run kubectl with the cluster's kubeconfig"
-    kubectl = _add(group, "kubectl", "commands.foreground:run_kubectl", summary, add_cluster, _allow_processes)
+    kubectl = _add(group, "kubectl", "foreground:run_kubectl", summary, add_cluster, _allow_processes)
     kubectl.add_argument(
         "words",
         nargs=argparse.REMAINDER,
@@ -210,15 +202,13 @@ def _add_keys(group: Any) -> None:
     from k8sfromscratch.core.lifecycle.keys import PARTS  # imported here, because `kfs up` imports this package
 
     summary = "replace the certificates, the CAs, and the keys of tokens and Secrets"
-    rotate = _add(group, "rotate", "commands.rotate:run", summary, add_cluster, _add_yes, _add_json)
+    rotate = _add(group, "rotate", "rotate:run", summary, add_cluster, _add_yes, _add_json)
     rotate.add_argument("parts", nargs="*", metavar="PART", help=f"some of {', '.join(PARTS)} (default: all)")
 
     _add_backup(_add(group, "backup", "", "create, list, fetch and verify encrypted backups"))
 
     summary = "restore a namespace, a claim, or the whole cluster on the same or on new machines"
-    restore = _add(
-        group, "restore", "commands.backups.restore:run", summary, add_cluster, _add_identity, _add_bundle, _add_yes
-    )
+    restore = _add(group, "restore", "backups.restore:run", summary, add_cluster, _add_identity, _add_bundle, _add_yes)
     _add_downgrade(restore)
     restore.add_argument("--keep-volumes", action="store_true", help="do not restore the files of volumes")
     restore.epilog = f"Without {FILE_NAME}, -f and --name, it writes and uses the backup's cluster file."
@@ -246,7 +236,7 @@ def _add_keys(group: Any) -> None:
     )
 
     summary = "get the keys of a running cluster, to manage it from this computer"
-    take = _add(group, "take-over", "commands.maintenance:take_over", summary, add_cluster, _add_identity)
+    take = _add(group, "take-over", "maintenance:take_over", summary, add_cluster, _add_identity)
     take.add_argument("--backup", type=Path, metavar="FILE", help="read the keys from a backup, not from the masters")
 
 
@@ -268,14 +258,12 @@ def _add_backup(parser: Parser) -> None:
     keygen = _add(
         actions,
         "keygen",
-        "commands.backups.backup:create_key",
+        "backups.backup:create_key",
         "write a private key for backups, and print its public key",
     )
     keygen.add_argument("identity", type=Path, metavar="FILE", help="the new file")
 
-    create = _add(
-        actions, "create", "commands.backups.backup:create", "write a backup to a file on this computer", add_cluster
-    )
+    create = _add(actions, "create", "backups.backup:create", "write a backup to a file on this computer", add_cluster)
     create.add_argument("backup", type=Path, nargs="?", metavar="FILE", help="default: CLUSTER_TIME.tar.gz.age")
     create.add_argument(
         "-r",
@@ -293,38 +281,37 @@ def _add_backup(parser: Parser) -> None:
         "--stop-pods", action="store_true", help="stop the pods of each volume while its files are read"
     )
 
-    _add(
-        actions, "list", "commands.backups.backup:read_stored", "list the scheduled backups", add_cluster
-    ).set_defaults(fetch="")
+    listing = _add(actions, "list", "backups.backup:read_stored", "list the scheduled backups", add_cluster)
+    listing.set_defaults(fetch="")
 
     summary = "copy a scheduled backup into the working directory"
-    fetch = _add(actions, "fetch", "commands.backups.backup:read_stored", summary, add_cluster)
+    fetch = _add(actions, "fetch", "backups.backup:read_stored", summary, add_cluster)
     fetch.add_argument("fetch", nargs="?", default="latest", metavar="NAME", help="default: the newest one")
 
     summary = "start an embedded cluster from a backup, and report what it contains"
-    verify = _add(actions, "verify", "commands.backups.backup:verify", summary, _add_identity, _add_json)
+    verify = _add(actions, "verify", "backups.backup:verify", summary, _add_identity, _add_json)
     verify.add_argument("backup", type=Path, metavar="FILE")
 
     summary = "unpack the snapshot, the keys and the cluster file of a backup"
-    extract = _add(actions, "extract", "commands.backups.backup:extract", summary, _add_identity)
+    extract = _add(actions, "extract", "backups.backup:extract", summary, _add_identity)
     extract.add_argument("backup", type=Path, metavar="FILE")
     extract.add_argument("directory", type=Path, metavar="DIRECTORY", help="it is created if it is missing")
 
 
 def _add_files(group: Any) -> None:
     summary = "collect states and logs for a bug report, without secrets"
-    support = _add(group, "support", "commands.maintenance:collect_report", summary, add_cluster)
+    support = _add(group, "support", "maintenance:collect_report", summary, add_cluster)
     support.add_argument("archive", type=Path, nargs="?", metavar="FILE", help="default: CLUSTER-support-TIME.tar.gz")
 
     summary = "list the packages and images that we have installed"
-    packages = _add(group, "packages", "commands.packages:run", summary, add_cluster, _add_json, _add_nodes)
+    packages = _add(group, "packages", "packages:run", summary, add_cluster, _add_json, _add_nodes)
     packages.add_argument("--cyclonedx", action="store_true", help="print a software bill of materials instead")
 
     summary = "get Debian's latest fixes for the machines' programs, which the next `apply` installs"
-    _add(group, "update", "commands.update:run", summary, _add_json)
+    _add(group, "update", "update:run", summary, _add_json)
 
     summary = "write a file with all programs and images, for networks without internet access"
-    bundle = _add(group, "bundle", "commands.bundle:run", summary, _add_json)
+    bundle = _add(group, "bundle", "bundle:run", summary, _add_json)
     bundle.add_argument("output", type=Path, metavar="FILE", help="the file to write")
     bundle.add_argument(
         "-f", "--file", type=Path, help=f"the cluster file with `manifests` (default: {FILE_NAME}, if it exists)"
@@ -349,7 +336,7 @@ def _add_files(group: Any) -> None:
         help="complete names of images that the machines can pull, such as 'registry.example.org/*'",
     )
 
-    _add(group, "schema", "commands.schema:run", "print the JSON schema of the cluster file")
+    _add(group, "schema", "schema:run", "print the JSON schema of the cluster file")
 
 
 # -- arguments that several subcommands have

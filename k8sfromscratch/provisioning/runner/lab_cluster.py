@@ -11,7 +11,7 @@ from typing import Any
 
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.state_directory import (
     LAB_VARIABLE,
@@ -20,7 +20,6 @@ from k8sfromscratch.provisioning.model.state_directory import (
     StateDirectory,
 )
 from k8sfromscratch.provisioning.parallel import run_in_parallel
-from k8sfromscratch.provisioning.paths import PACKAGE
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
 from k8sfromscratch.provisioning.providers import created, loader
 from k8sfromscratch.provisioning.providers.base import Provider
@@ -34,7 +33,6 @@ from k8sfromscratch.provisioning.shell import require_programs
 
 class LabCluster(ManagedCluster):
     spec: ClusterSpec
-    inventory = PACKAGE / "provisioning/providers/files/inventory.py"
 
     def __init__(self, source: ClusterFile, provider: Provider) -> None:
         super().__init__(source, provider.spec.name, provider.state_directory, provider.variables)
@@ -109,9 +107,10 @@ class LabCluster(ManagedCluster):
         self.check_host()
         self.provider.check_changes()
 
-    def require_machines(self) -> None:
+    def require_machines(self, *names: str) -> None:
         self.check_host()
         find_machines(self, ())
+        self.require_names(names, self.machine_names)
 
     def _deploy(self, pyinfra: Pyinfra, data: Mapping[str, Any]) -> Outcome:
         try:
@@ -228,10 +227,6 @@ def find_machines(cluster: ManagedCluster, names: Sequence[str]) -> tuple[Provid
         raise ProvisioningError(
             f"the cluster {cluster.name} has no machines: `kfs cluster apply` creates them", code=Code.NOT_DEPLOYED
         )
-    if unknown := [name for name in names if name not in existing]:
-        raise SpecError(
-            f"the cluster {cluster.name} has no machine {unknown[0]!r}; it has {', '.join(existing)}",
-            code=Code.UNKNOWN_MACHINE,
-        )
+    cluster.require_names(names, existing)
     machines = map(provider.find_machine, {*(names or existing)})
     return provider, sorted(machines, key=lambda machine: machine.address)

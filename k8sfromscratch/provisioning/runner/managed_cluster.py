@@ -4,7 +4,7 @@ pyinfra gets the file and the state directory (`model.state_directory`) in envir
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from fnmatch import filter as filter_names
 from pathlib import Path
@@ -16,11 +16,13 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.state_directory import IS_MANAGED, KEEPS_STOPPED, StateDirectory
+from k8sfromscratch.provisioning.paths import PACKAGE
 from k8sfromscratch.provisioning.plan import Change, Plan
 from k8sfromscratch.provisioning.runner.contexts import refresh_contexts
 from k8sfromscratch.provisioning.runner.run import Outcome, Pyinfra, build_call
 
 DEPLOY = "k8sfromscratch.deploy.cluster"
+INVENTORY = PACKAGE / "provisioning/providers/files/inventory.py"
 
 
 class ManagedCluster(ABC):
@@ -28,7 +30,6 @@ class ManagedCluster(ABC):
 
     spec: Any
     """The validated file: a `ClusterSpec` or `OwnMachines`."""
-    inventory: Path
     outcome: Outcome
     """The result of the last run of pyinfra."""
 
@@ -85,10 +86,11 @@ class ManagedCluster(ABC):
     def machine_names(self) -> list[str]:
         """The names of the machines in the file, masters first."""
 
-    def require_machine_name(self, name: str) -> None:
-        if name not in self.machine_names:
+    def require_names(self, names: Iterable[str], known: Collection[str]) -> None:
+        """Raises SpecError if the user has named a machine that is not among the `known` ones."""
+        if unknown := [name for name in names if name not in known]:
             raise SpecError(
-                f"the cluster {self.name} has no machine {name!r}; it has {', '.join(self.machine_names)}",
+                f"the cluster {self.name} has no machine {unknown[0]!r}; it has {', '.join(known)}",
                 code=Code.UNKNOWN_MACHINE,
             )
 
@@ -113,7 +115,7 @@ class ManagedCluster(ABC):
         console = Console(stderr=True, highlight=False, soft_wrap=True)
         options = [f"--data=cluster_file={self.source.save_for_programs()}", f"--data={IS_MANAGED}=true"]
         options += [f"--limit={host}" for host in self._match_hosts(limit)]
-        return Pyinfra(self.inventory, cwd, self.state_directory.logs, console, options, self.variables)
+        return Pyinfra(INVENTORY, cwd, self.state_directory.logs, console, options, self.variables)
 
     def _match_hosts(self, patterns: Sequence[str]) -> list[str]:
         hosts = []
@@ -145,9 +147,6 @@ class ManagedCluster(ABC):
     def _save_file(self) -> None:
         self.source.save(self.state_directory.applied_file)
 
-    def describe_success(self) -> str:
-        return self.outcome.describe_success(self.name, self.spec.cni, self.kubeconfig)
-
     def plan_machines(self, *, prunes: bool) -> tuple[list[Change], bool]:
         """Returns the machines that `apply` would create, start or remove, and whether any other machine runs."""
         self.check_host()
@@ -178,9 +177,13 @@ class ManagedCluster(ABC):
         """Raises the ProvisioningError with which `apply` would end before it connects to a machine."""
         self.check_host()
 
-    def require_machines(self) -> None:
-        """Raises ProvisioningError if the cluster's machines do not exist. Connecting to those of a lab would create them."""
+    def require_machines(self, *names: str) -> None:
+        """Raises ProvisioningError if the cluster's machines do not exist, or if the file lacks one of these names.
+
+        Connecting to the machines of a lab would create them.
+        """
         self.check_host()
+        self.require_names(names, self.machine_names)
 
     @abstractmethod
     def check_host(self) -> None:

@@ -4,6 +4,7 @@ import argparse
 import json
 import sys
 from datetime import UTC, datetime
+from functools import partial
 
 from k8sfromscratch.component_base.temporary_folder import temporary_folder
 from k8sfromscratch.provisioning.commands import selection
@@ -52,9 +53,5 @@ def erase(arguments: argparse.Namespace) -> int:
 def _run(arguments: argparse.Namespace, question: str, task: str, **more: str) -> int:
     cluster = selection.select(arguments)
     cluster.require_machines()
-    if not selection.confirm(question, arguments):
-        return selection.report_refusal(arguments, name=cluster.name)
-    status = cluster.run_on_running(task, volume=arguments.volume, **more)
-    if arguments.json:
-        selection.print_json(cluster.describe_outcome())
-    return status
+    run = partial(cluster.run_on_running, task, volume=arguments.volume, **more)
+    return selection.run_confirmed(question, arguments, cluster, run)
