@@ -23,6 +23,7 @@ from typing import Any, Self, TypeVar, get_args
 
 import yaml
 from pydantic import BaseModel, ValidationError
+from pydantic.fields import FieldInfo
 
 from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.provisioning.errors import SpecError, describe_os_error
@@ -215,10 +216,12 @@ class ClusterFile:
         if problem["type"] == "string_type" and isinstance(problem["input"], int | float):
             hint += ": put it in quotes"
         elif problem["type"] in ("string_type", "string_pattern_mismatch"):
-            hint += _describe_field(fields, problem["loc"])
+            invalid = _find_field(fields, problem["loc"])
+            hint += f". It needs: {invalid.description}" if invalid and invalid.description else ""
         if problem["type"] == "extra_forbidden":
             *section, name = map(str, problem["loc"])
-            if close := suggest_field(name, _find_fields(fields, section)):
+            parent = _find_field(fields, section)
+            if close := suggest_field(name, _find_model_fields(parent.annotation) if parent else fields):
                 hint = f": do you mean {close}?"
             elif not section:
                 hint = ": this provider has no such field"
@@ -246,22 +249,14 @@ def describe_input(problem: Any) -> str:
     )
 
 
-def _describe_field(fields: Mapping[str, Any], location: Iterable[object]) -> str:
-    """Returns the description of the innermost field at a location, for a message."""
-    description = None
+def _find_field(fields: Mapping[str, Any], location: Iterable[object]) -> FieldInfo | None:
+    """Returns the innermost field at a location such as `pools.worker`. Its parts are fields, keys or indexes."""
+    found = None
     for part in map(str, location):
         if part in fields:
-            description = fields[part].description
-            fields = _find_model_fields(fields[part].annotation)
-    return f". It needs: {description}" if description else ""
-
-
-def _find_fields(fields: Mapping[str, Any], section: Iterable[str]) -> Mapping[str, Any]:
-    """Returns the fields of a section such as `pools.worker`. Its parts are fields, keys of dicts, or indexes of lists."""
-    for part in section:
-        if part in fields:
-            fields = _find_model_fields(fields[part].annotation)
-    return fields
+            found = fields[part]
+            fields = _find_model_fields(found.annotation)
+    return found
 
 
 def _find_model_fields(annotation: Any) -> Mapping[str, Any]:

@@ -10,15 +10,16 @@ it has a variable LAB_*, and the reference page lists it. docs/contributing/add_
 
 import re
 from collections.abc import Iterator, Mapping
+from functools import partial
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import Annotated, Any, Literal, Self
 from urllib.parse import urlsplit
 
 import yaml
 from pydantic import AfterValidator, Field, field_validator, model_validator
 
-from k8sfromscratch.core.configuration_model import ConfigurationModel
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.core.network.load_balancers.address_pools import parse_range
 from k8sfromscratch.provisioning.model import yaml_12
@@ -77,32 +78,14 @@ def check_ranges(ranges: str) -> str:
     return ranges
 
 
-def check_authentication(path: str) -> str:
-    """Returns the absolute path of an AuthenticationConfiguration, or "" if `path` is empty.
+def _check_file(path: str, model: str) -> str:
+    """Returns the absolute path of a component's configuration, or "" if `path` is empty.
 
-    Raises ValueError if the apiserver would not start with the file.
+    `model` is `MODULE:CLASS` below `components`. It is imported only now, because the expressions' compiler loads slowly,
+    and few clusters have such a file. Raises ValueError if the component would not start with the file.
     """
     if not path:
         return ""
-    # Imported here: the expressions' compiler loads slowly, and few clusters have such a file.
-    from k8sfromscratch.components.apiserver.decisions.authn.configuration import AuthenticationConfiguration
-
-    return _check_file(path, AuthenticationConfiguration)
-
-
-def check_scheduler(path: str) -> str:
-    """Returns the absolute path of a KubeSchedulerConfiguration, or "" if `path` is empty.
-
-    Raises ValueError if the scheduler would not start with the file.
-    """
-    if not path:
-        return ""
-    from k8sfromscratch.components.scheduler.decisions.configuration import KubeSchedulerConfiguration
-
-    return _check_file(path, KubeSchedulerConfiguration)
-
-
-def _check_file(path: str, model: type[ConfigurationModel]) -> str:
     from k8sfromscratch.component_base.configuration_file import decode_yaml
 
     file = resolve_path(path)
@@ -116,8 +99,12 @@ def _check_file(path: str, model: type[ConfigurationModel]) -> str:
     except yaml.YAMLError as error:
         line, cause = yaml_12.explain(error, text)
         raise ValueError(f"{file}:{line}: {cause}") from error
-    model.parse(decode_yaml(text.encode()))
+    resolve_name(f"k8sfromscratch.components.{model}").parse(decode_yaml(text.encode()))
     return str(file)
+
+
+_AUTHENTICATION = partial(_check_file, model="apiserver.decisions.authn.configuration:AuthenticationConfiguration")
+_SCHEDULER = partial(_check_file, model="scheduler.decisions.configuration:KubeSchedulerConfiguration")
 
 
 class ClusterSettings(ComponentFlags):
@@ -246,10 +233,10 @@ class ClusterSettings(ComponentFlags):
     monitoring_disk_gb: int = Field(
         0, ge=0, description="persistent volume of Prometheus; with 0, its data are deleted with its pod"
     )
-    authentication_config: Annotated[str, AfterValidator(check_authentication)] = Field(
+    authentication_config: Annotated[str, AfterValidator(_AUTHENTICATION)] = Field(
         "", description="file with an AuthenticationConfiguration, so that users sign in with an OIDC issuer"
     )
-    scheduler_config: Annotated[str, AfterValidator(check_scheduler)] = Field(
+    scheduler_config: Annotated[str, AfterValidator(_SCHEDULER)] = Field(
         "", description="file with a KubeSchedulerConfiguration, whose profiles decide how pods are placed"
     )
     backups: Annotated[Backups | None, FROM_SWITCH, FROM_YAML] = Field(

@@ -5,10 +5,10 @@
 The file can only be checked flag by flag. `merge_flags` also finds contradictions to the flags of the role.
 """
 
-import importlib
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from pkgutil import resolve_name
 from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationError, ValidationInfo, field_validator
@@ -32,8 +32,7 @@ class Component:
 
     def load(self) -> type[Flags]:
         """Imports the class only now, because most clusters have no additional flags."""
-        module = importlib.import_module(f"k8sfromscratch.components.{self.package}.config")
-        model: type[Flags] = getattr(module, self.model)
+        model: type[Flags] = resolve_name(f"k8sfromscratch.components.{self.package}.config:{self.model}")
         return model
 
 
