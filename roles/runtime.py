@@ -13,8 +13,6 @@ import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from pyinfra.api import FactBase
-
 from k8sfromscratch.components.cri_dockerd.config import DockerFlags
 from k8sfromscratch.core.containers.protected_paths import MASKED_PATHS, READONLY_PATHS
 from k8sfromscratch.core.network.overlay_entries import build_cni_config
@@ -32,7 +30,7 @@ from k8sfromscratch.provisioning.model.decisions.containerd_places import USUAL,
 from k8sfromscratch.provisioning.model.registries import convert_for_docker, read_registries
 from k8sfromscratch.provisioning.model.sections.containerd import merge_config
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation, role
-from k8sfromscratch.provisioning.operations.facts import read_fact
+from k8sfromscratch.provisioning.operations.facts import FilteredItems, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps, files
 from k8sfromscratch.provisioning.operations.images import containerd_images, docker_images
 from k8sfromscratch.provisioning.operations.services import healthy, services
@@ -130,18 +128,13 @@ def _read_registries(machine: Machine) -> dict[str, str]:
     return found | ({own: machine.pki.authority().content} if machine.settings.registry else {})
 
 
-class MissingPlugins(FactBase[list[str]]):
+class MissingPlugins(FilteredItems):
     """The plugins that containerd would not find, and those that are links of release 0.37.1."""
-
-    default = list
 
     def command(self, items: Sequence[str]) -> str:
         file = f"{CNI_PLUGINS}/$name"
         is_earlier = f'[ -L {file} ] && [ "$(readlink {file})" = {EARLIER_PLUGINS}/./$name ]'
         return f"for name in {' '.join(items)}; do if [ ! -e {file} ] || {{ {is_earlier}; }}; then echo $name; fi; done"
-
-    def process(self, output: list[str]) -> list[str]:
-        return output
 
 
 @machine_operation(lambda: {MissingPlugins: system.PLUGINS})

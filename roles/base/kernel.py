@@ -14,7 +14,7 @@ from k8sfromscratch.machine_tool.layout import (
 )
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
-from k8sfromscratch.provisioning.operations.facts import read_fact
+from k8sfromscratch.provisioning.operations.facts import FilteredItems, read_fact
 
 LIMITS = {
     # The default of 128 is for all processes of root, in all containers.
@@ -42,17 +42,12 @@ class WritableSysctls(FactBase[dict[str, str]]):
         return {key: value for key, _, value in (line.partition(" ") for line in output)}
 
 
-class MissingModules(FactBase[list[str]]):
+class MissingModules(FilteredItems):
     """Modules that are neither loaded nor built in. Empty in containers and on kernels that cannot load modules."""
-
-    default = list
 
     def command(self, items: Sequence[str]) -> str:
         loop = f"for m in {' '.join(items)}; do [ -d /sys/module/$m ] || echo $m; done"
         return f"if [ -e /proc/modules ] && ! systemd-detect-virt --quiet --container; then {loop}; fi; true"
-
-    def process(self, output: list[str]) -> list[str]:
-        return output
 
 
 @machine_operation(lambda: {WritableSysctls: LIMITS})

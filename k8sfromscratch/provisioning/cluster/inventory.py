@@ -1,10 +1,10 @@
 """The loader that all our inventories call. pyinfra evaluates an inventory more than once, so it has no side effects."""
 
-import logging
 from collections.abc import Callable
 from typing import Any, Literal, Protocol
 
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.notices import report_fatal
 
 Group = list[tuple[str, dict[str, Any]]]
 """The names of hosts, each with all data that the roles read."""
@@ -20,5 +20,5 @@ def load_groups(open_machines: Callable[[], Machines]) -> tuple[Group, Group]:
         machines = open_machines()
         return machines.list_hosts("master"), machines.list_hosts("worker")
     except ProvisioningError as error:
-        logging.getLogger("pyinfra").info("The inventory is invalid", extra={"notice": ("fatal", str(error))})
+        report_fatal(str(error))
         raise SystemExit(str(error)) from None

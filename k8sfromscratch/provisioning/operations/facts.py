@@ -23,6 +23,15 @@ def read_fact(machine: Machine, fact: type[FactBase[T]], items: Sequence[Hashabl
     return get_session().read_ahead.read(machine, fact, items)
 
 
+class FilteredItems(FactBase[list[str]]):
+    """Base of the facts whose command prints some of their items, one in each line."""
+
+    default = list
+
+    def process(self, output: list[str]) -> list[str]:
+        return output
+
+
 @dataclass(frozen=True)
 class FileState:
     """State of a file. `mode` is octal text as `stat` prints it ("644")."""

@@ -14,7 +14,6 @@ from dataclasses import asdict
 from ipaddress import IPv4Address
 from pathlib import Path
 
-import gevent
 from pydantic import ValidationError
 from pyinfra.api import Host, State
 from pyinfra.api.exceptions import ConnectError
@@ -22,6 +21,7 @@ from pyinfra.context import ctx_host, inventory
 from pyinfra.facts.server import Hostname
 
 from k8sfromscratch.core.network.families import is_ip
+from k8sfromscratch.provisioning.cluster.deployment import run_on_all
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.dry_run import is_dry_run
 from k8sfromscratch.provisioning.errors import SpecError
@@ -131,9 +131,8 @@ def _identify(machines: list[Host]) -> dict[Host, Identity]:
             or (machine.name in remembered and "masters" not in machine.groups)
         )
     ]
-    reading = {machine.name: gevent.spawn(_read_login, machine) for machine in machines if machine not in skipped}
-    results = {name: greenlet.get() for name, greenlet in reading.items()}
-    logins = {name: login for name, login in results.items() if login}
+    results = run_on_all(_read_login, [machine for machine in machines if machine not in skipped])
+    logins = {machine.name: login for machine, login in results.items() if login}
     found = remembered | select_identities(logins, remembered)
     return {machine: found.get(machine.name, Identity()) for machine in machines}
 

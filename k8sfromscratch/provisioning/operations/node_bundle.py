@@ -2,29 +2,24 @@
 
 from collections.abc import Sequence
 
-from pyinfra.api import FactBase, FileUploadCommand
+from pyinfra.api import FileUploadCommand
 
 from k8sfromscratch.machine_tool.layout import LAYER_STAMP, LAYERS, UPLOADS
 from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
 from k8sfromscratch.provisioning.artifacts.package_changes import describe_changes
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
-from k8sfromscratch.provisioning.operations.facts import read_fact
+from k8sfromscratch.provisioning.operations.facts import FilteredItems, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps
 
 
-class IntactLayers(FactBase[set[str]]):
+class IntactLayers(FilteredItems):
     """The directories that are complete, and in which no file has been changed or deleted."""
-
-    default = set
 
     def command(self, items: Sequence[str]) -> str:
         changed = f"find $layer -name __pycache__ -prune -o -newer $layer/{LAYER_STAMP} -print"
         is_intact = f'[ -e $layer/{LAYER_STAMP} ] && [ -z "$({changed})" ]'
         return f"for layer in {' '.join(items)}; do if {is_intact}; then echo $layer; fi; done"
-
-    def process(self, output: list[str]) -> set[str]:
-        return set(output)
 
 
 @machine_operation(lambda *wanted: {IntactLayers: [layer.root for layer in wanted]})

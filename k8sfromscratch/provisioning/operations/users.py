@@ -5,22 +5,15 @@ pyinfra's `server.user` reads all users of the machine for each one, which took 
 
 from collections.abc import Sequence
 
-from pyinfra.api import FactBase
-
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.files import PUBLIC, File
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
-from k8sfromscratch.provisioning.operations.facts import read_fact
+from k8sfromscratch.provisioning.operations.facts import FilteredItems, read_fact
 
 
-class MissingUsers(FactBase[list[str]]):
-    default = list
-
+class MissingUsers(FilteredItems):
     def command(self, items: Sequence[str]) -> str:
         return f"for u in {' '.join(items)}; do getent passwd $u >/dev/null || echo $u; done; true"
-
-    def process(self, output: list[str]) -> list[str]:
-        return output
 
 
 def build_users_file(name: str, wanted: Sequence[str]) -> File:

@@ -62,14 +62,13 @@ class Event:
 class EventWriter:
     """Writes events to a stream and flushes it after each."""
 
-    def __init__(self, stream: IO[str] | None) -> None:
+    def __init__(self, stream: IO[str]) -> None:
         self._stream = stream
         self._phases: dict[str, str] = {}
 
     def send(self, event: Event) -> None:
-        if self._stream is not None:
-            self._stream.write(event.line() + "\n")
-            self._stream.flush()
+        self._stream.write(event.line() + "\n")
+        self._stream.flush()
 
     def report(self, step: LongStep) -> None:
         self.send(Event("long step", THIS_HOST, "", cause=json.dumps(asdict(step))))
