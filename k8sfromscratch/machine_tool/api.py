@@ -6,7 +6,6 @@ import base64
 import contextlib
 import http.client
 import json
-import os
 import tempfile
 import time
 import urllib.parse
@@ -20,9 +19,8 @@ import yaml
 from k8sfromscratch.component_base.tls.lenient import create_default_context
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
+from k8sfromscratch.machine_tool.waiting import TIMEOUT_FACTOR
 
-TIMEOUT_FACTOR = float(os.environ.get("KFS_TOOL_TIMEOUT_FACTOR", 1))
-"""`Shell` sets the variable to the machine's `timeout_factor`."""
 ANSWER_S = 30 * TIMEOUT_FACTOR
 REUSE_S = min(TIMEOUT_FACTOR, 10)
 """A handshake costs more than a request. But after a longer pause, the server may have closed the connection."""

@@ -14,9 +14,10 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.api.pods.problems import shorten
+from k8sfromscratch.machine_tool.waiting import TIMEOUT_FACTOR
 
-COMMAND_S = 5.0
-LOG_S = 120
+COMMAND_S = 5 * TIMEOUT_FACTOR
+LOG_S = round(120 * TIMEOUT_FACTOR)
 """Longer than a test waits. Earlier errors probably have another cause."""
 LOG_LINES = 300
 ERROR = re.compile(r"^[EWCF] \S+: |^[EF]\d{4} |level=(error|fatal)")
@@ -33,16 +34,15 @@ ROUTES_MAX = 20
 VXLAN_HEADER_BYTES = 50
 
 
-def read(units: Sequence[str], timeout_factor: float) -> dict[str, Any]:
+def read(units: Sequence[str]) -> dict[str, Any]:
     """Returns the fields of `provisioning.model.decisions.observations.Clues`."""
 
     def run(*argv: str) -> str:
         with suppress(OSError, subprocess.TimeoutExpired):
-            timeout_s = COMMAND_S * timeout_factor
-            return subprocess.run(argv, capture_output=True, text=True, errors="replace", timeout=timeout_s).stdout
+            return subprocess.run(argv, capture_output=True, text=True, errors="replace", timeout=COMMAND_S).stdout
         return ""
 
-    journal = ("journalctl", "--quiet", "--output=cat", f"--since=-{round(LOG_S * timeout_factor)}s", "--reverse")
+    journal = ("journalctl", "--quiet", "--output=cat", f"--since=-{LOG_S}s", "--reverse")
     errors = {unit: find_last_error(run(*journal, f"--lines={LOG_LINES}", f"--unit={unit}")) for unit in units}
     rules = [*list_dropping_rules(run("nft", "--stateless", "list", "ruleset"))]
     if Path("/proc/net/ip_tables_names").exists():

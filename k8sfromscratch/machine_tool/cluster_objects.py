@@ -11,8 +11,9 @@ from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import annotations_of, key_of, spec_of, status_of
 from k8sfromscratch.core import heavy_writer
 from k8sfromscratch.machine_tool import application_objects, hand_changes, nodes, objects, volumes
-from k8sfromscratch.machine_tool.api import TIMEOUT_FACTOR, Object, Reader, connect
+from k8sfromscratch.machine_tool.api import Object, Reader, connect
 from k8sfromscratch.machine_tool.errors import ToolError
+from k8sfromscratch.machine_tool.waiting import TIMEOUT_FACTOR
 
 REPLACEABLE_KINDS = ("Deployment", "DaemonSet", "Service", "ConfigMap", "Role", "RoleBinding")
 """Endings of the kinds whose objects a user can delete and deploy again, without a loss of data."""

@@ -18,6 +18,7 @@ from typing import Any
 from k8sfromscratch.core import backup_status
 from k8sfromscratch.machine_tool import facts, layout, limits, probe, releases
 from k8sfromscratch.machine_tool.check_pods import pod_program
+from k8sfromscratch.machine_tool.waiting import TIMEOUT_FACTOR
 
 CONNECT_S = 3.0
 COMMAND_S = 10.0
@@ -43,16 +44,15 @@ def read(
     ports: Sequence[tuple[str, int]],
     sysctls: Mapping[str, str],
     records: Sequence[str],
-    timeout_factor: float,
 ) -> dict[str, Any]:
     """Returns the fields of `provisioning.model.decisions.observations.Examination`. `records` are names of files among the keys."""
     began_s = time.time()
     with ThreadPoolExecutor(len(checks) + len(ports) + 2) as pool:
-        resolved = pool.submit(_ask_name_servers, NAME_SERVER_S * timeout_factor)
-        installed = pool.submit(facts.read, timeout_factor, with_nodes=False, with_release=True)
-        errors = {name: pool.submit(probe.explain, words, timeout_factor) for name, (_, words) in checks.items()}
-        states = [(*target, pool.submit(_connect, *target, CONNECT_S * timeout_factor)) for target in ports]
-        services, drop_ins, tasks = _read_services({unit for unit, _ in checks.values()}, COMMAND_S * timeout_factor)
+        resolved = pool.submit(_ask_name_servers, NAME_SERVER_S * TIMEOUT_FACTOR)
+        installed = pool.submit(facts.read, with_nodes=False, with_release=True)
+        errors = {name: pool.submit(probe.explain, words, TIMEOUT_FACTOR) for name, (_, words) in checks.items()}
+        states = [(*target, pool.submit(_connect, *target, CONNECT_S * TIMEOUT_FACTOR)) for target in ports]
+        services, drop_ins, tasks = _read_services({unit for unit, _ in checks.values()}, COMMAND_S * TIMEOUT_FACTOR)
         found = {"services": services, "disks": list(_read_disks()), "certificates": dict(_read_certificates())}
     edited = releases.list_differences(releases.ROOT, releases.GOOD) if releases.GOOD.exists() else []
     return {

@@ -6,12 +6,13 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from k8sfromscratch.machine_tool import layout, releases
+from k8sfromscratch.machine_tool.waiting import TIMEOUT_FACTOR
 
 LIST_NODES_S = 8
 """An apiserver whose etcd has no quorum does not respond. The machine's `timeout_factor` multiplies this time."""
 
 
-def read(timeout_factor: float, with_nodes: bool, with_release: bool) -> dict[str, Any]:
+def read(with_nodes: bool, with_release: bool) -> dict[str, Any]:
     """Returns `release`, `etcd` and `nodes`, as `describe` in the modules `releases`, `members` and `nodes` does.
 
     The last two are None on a machine that cannot read them. Their libraries may be damaged, and a deployment must still
@@ -21,12 +22,12 @@ def read(timeout_factor: float, with_nodes: bool, with_release: bool) -> dict[st
     def read_etcd() -> object:
         from k8sfromscratch.machine_tool import members
 
-        return members.describe(timeout_factor)
+        return members.describe()
 
     def read_nodes() -> object:
         from k8sfromscratch.machine_tool import nodes
 
-        return nodes.describe(LIST_NODES_S * timeout_factor)
+        return nodes.describe(LIST_NODES_S * TIMEOUT_FACTOR)
 
     with ThreadPoolExecutor() as pool:
         etcd = pool.submit(_attempt, read_etcd, os.path.isdir(layout.ETCD_DATA))

@@ -29,24 +29,23 @@ from k8sfromscratch.machine_tool.check_pods.pod_program import DNS_PORT, PORT
 from k8sfromscratch.machine_tool.check_pods.pod_test_namespace import NAMESPACES
 from k8sfromscratch.machine_tool.check_pods.pod_test_objects import LABEL, NAME, ORDINARY, PROGRAM, WRITER
 from k8sfromscratch.machine_tool.errors import ToolError
-from k8sfromscratch.machine_tool.waiting import repeat
+from k8sfromscratch.machine_tool.waiting import TIMEOUT_FACTOR, repeat
 
 INGRESS = "ingress-nginx-controller"
-START_S = 60.0
-CONTROLLERS_S = 30.0
+START_S = 60 * TIMEOUT_FACTOR
+CONTROLLERS_S = 30 * TIMEOUT_FACTOR
 """Longer than the change of a leader."""
-REACH_S = 10.0
-REQUEST_S = 35.0
+REACH_S = 10 * TIMEOUT_FACTOR
+REQUEST_S = 35 * TIMEOUT_FACTOR
 """Longer than the apiserver waits for a webhook, so that its error arrives."""
-LIFE_S = 600
-POLL_S = 0.3
-"""The machine's `timeout_factor` multiplies these times."""
+LIFE_S = round(600 * TIMEOUT_FACTOR)
+POLL_S = 0.3 * TIMEOUT_FACTOR
 
 
-def run(plan: Mapping[str, Any], timeout_factor: float) -> dict[str, Any]:
+def run(plan: Mapping[str, Any]) -> dict[str, Any]:
     """`plan` has the fields of `PodTestPlan`, and the result those of `PodTestResult`, in `provisioning.check.decisions`."""
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
-    test = PodTest(plan, timeout_factor, partial(connect, REQUEST_S * timeout_factor))
+    test = PodTest(plan, partial(connect, REQUEST_S))
     with pod_test_namespace.guard(pod_test_namespace.build_removal(test.namespace)):
         return test.run()
 
@@ -76,10 +75,8 @@ def list_serving_nodes(api: Api, namespace: str, service: str) -> set[str]:
 
 
 class PodTest:
-    def __init__(self, plan: Mapping[str, Any], timeout_factor: float, connect_api: Callable[[], Api]) -> None:
+    def __init__(self, plan: Mapping[str, Any], connect_api: Callable[[], Api]) -> None:
         self._plan = plan
-        self._timeout_factor = timeout_factor
-        self._life_s = round(LIFE_S * timeout_factor)
         self._connect = cache(lambda _: connect_api())
         self.namespace = f"{NAME}-{secrets.token_hex(3)}"
         self._root = f"{NAMESPACES}/{self.namespace}"
@@ -97,11 +94,11 @@ class PodTest:
     def run(self) -> dict[str, Any]:
         try:
             self._image = self._get(f"{NAMESPACES}/kube-public/configmaps/kfs-agent")["data"]["image"]
-            _attempt(lambda: pod_test_namespace.delete_abandoned(self._api, self._life_s))
+            _attempt(lambda: pod_test_namespace.delete_abandoned(self._api, LIFE_S))
             if self._submit("a namespace", lambda: pod_test_namespace.create(self._api, self.namespace)):
                 self._run_branches()
         finally:
-            if not pod_test_namespace.delete(self._api, self.namespace, self._timeout_factor):
+            if not pod_test_namespace.delete(self._api, self.namespace):
                 self._result["left"] = self.namespace
         return self._result
 
@@ -139,11 +136,10 @@ class PodTest:
         return self._submit(subject, post)
 
     def _wait(self, within_s: float, find_problem: Callable[[], str]) -> str:
-        factor = self._timeout_factor
-        for attempt in repeat(within_s * factor, POLL_S * factor):
+        for attempt in repeat(within_s, POLL_S):
             if not (problem := _attempt(find_problem)):
                 break
-            attempt.pause_s = min(pace_s(attempt.pause_s, attempt.took_s), attempt.pause_s * factor)
+            attempt.pause_s = min(pace_s(attempt.pause_s, attempt.took_s), attempt.pause_s * TIMEOUT_FACTOR)
         return problem
 
     def _list_warnings(self) -> list[Object]:
@@ -244,7 +240,7 @@ class PodTest:
 
     def _test_volume(self) -> None:
         claims = f"{self._root}/persistentvolumeclaims"
-        writer = objects.build_writer(self._plan["nodes"], self._image, self._life_s)
+        writer = objects.build_writer(self._plan["nodes"], self._image, LIFE_S)
         if not self._create("a claim", claims, objects.build_claim()):
             return
         if not self._create("a pod with a volume", f"{self._root}/pods", writer):
@@ -299,7 +295,7 @@ class PodTest:
                 self._targets["ingress"] = controller["spec"]["clusterIP"], 80, self._host
 
     def _create_probe(self, node: str) -> bool:
-        return self._create("a pod", f"{self._root}/pods", objects.build_probe(node, self._image, self._life_s))
+        return self._create("a pod", f"{self._root}/pods", objects.build_probe(node, self._image, LIFE_S))
 
     def _start(self, node: str) -> str:
         def is_running(pod: Object) -> bool:
@@ -325,15 +321,14 @@ class PodTest:
         """Slow controllers do not use up the time for the connections."""
         pod = self._result["pods"][node]
         pod["endpoint"] = self._wait(CONTROLLERS_S, lambda: self._explain_endpoints(node))
-        within_s = REACH_S * self._timeout_factor
 
         def test() -> None:
-            job = self._build_job(node, has_endpoint=not pod["endpoint"]) | {"within_s": within_s}
+            job = self._build_job(node, has_endpoint=not pod["endpoint"]) | {"within_s": REACH_S}
             output = self._api.execute(f"{self._root}/pods/on-{node}", [*PROGRAM, "test", json.dumps(job)])
             pod.update(_parse_report(output))
 
         with ThreadPoolExecutor(1) as pool:
-            from_master = pool.submit(pod_program.reach, self._addresses[node][0], PORT, NAME, within_s)
+            from_master = pool.submit(pod_program.reach, self._addresses[node][0], PORT, NAME, REACH_S)
             problem = _attempt(test)
         pod["from master"] = from_master.result()
         return problem

@@ -14,12 +14,15 @@ limits by `timeout_factor`. The machine tool contains this module, so it imports
 """
 
 import math
+import os
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cached_property
 
+TIMEOUT_FACTOR = float(os.environ.get("KFS_TOOL_TIMEOUT_FACTOR", 1))
+"""The machine's `timeout_factor` in the machine tool. `Shell` sets the variable."""
 FOREVER = math.inf
 """The limit of a wait that something else ends, such as the end of a process."""
 

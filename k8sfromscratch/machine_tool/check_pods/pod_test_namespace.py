@@ -14,16 +14,15 @@ from contextlib import contextmanager, suppress
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import is_deleting, spec_of
 from k8sfromscratch.api.times import parse_time
-from k8sfromscratch.machine_tool.api import TIMEOUT_FACTOR, Api, Object, connect
+from k8sfromscratch.machine_tool.api import Api, Object, connect
 from k8sfromscratch.machine_tool.check_pods.pod_test_objects import LABEL, NAME
 from k8sfromscratch.machine_tool.errors import ToolError
-from k8sfromscratch.machine_tool.waiting import repeat
+from k8sfromscratch.machine_tool.waiting import TIMEOUT_FACTOR, repeat
 
 NAMESPACES = "/api/v1/namespaces"
 VOLUMES = "/api/v1/persistentvolumes"
-DELETE_S = 30.0
-POLL_S = 0.3
-"""The machine's `timeout_factor` multiplies these times."""
+DELETE_S = 30 * TIMEOUT_FACTOR
+POLL_S = 0.3 * TIMEOUT_FACTOR
 
 
 def create(api: Api, name: str) -> None:
@@ -61,13 +60,13 @@ def build_removal(name: str) -> list[str]:
 
 
 def remove(name: str) -> None:
-    delete(connect(), name, TIMEOUT_FACTOR)
+    delete(connect(), name)
 
 
-def delete(api: Api, name: str, timeout_factor: float) -> bool:
+def delete(api: Api, name: str) -> bool:
     """Deletes the namespace and the volume of its claim. Returns true if both are gone in time."""
     volumes: list[str] = []
-    for _ in repeat(DELETE_S * timeout_factor, POLL_S * timeout_factor):
+    for _ in repeat(DELETE_S, POLL_S):
         with suppress(ToolError, OSError):
             if namespace := api.request("GET", f"{NAMESPACES}/{name}"):
                 volumes += _continue_deletion(api, namespace)

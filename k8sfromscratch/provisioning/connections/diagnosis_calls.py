@@ -21,8 +21,7 @@ class DiagnosisCalls:
         self, checks: Mapping[str, tuple[str, str]], ports: Sequence[tuple[str, int]], sysctls: Mapping[str, str]
     ) -> Examination | None:
         """`checks` are units with the words of their check. Returns None if the machine lacks our Python."""
-        arguments: dict[str, Any] = {"checks": checks, "ports": ports, "sysctls": sysctls}
-        arguments |= {"records": (MACHINES, DUE), "timeout_factor": self._shell.timeout_factor}
+        arguments = {"checks": checks, "ports": ports, "sysctls": sysctls, "records": (MACHINES, DUE)}
         output = self._shell.run_with_tool(build_optional_call("examination.read"), arguments, EXAMINE_S)
         found = json.loads(output.rpartition("\n")[2])
         return self._parse_examination(found) if found else None
@@ -33,8 +32,7 @@ class DiagnosisCalls:
 
     @checking_answer
     def read_clues(self, units: Sequence[str]) -> Clues:
-        factor = self._shell.timeout_factor
-        return Clues(**self._shell.call("clues.read", EXAMINE_S, units=units, timeout_factor=factor))
+        return Clues(**self._shell.call("clues.read", EXAMINE_S, units=units))
 
 
 def _parse_own_state(found: Mapping[str, Any]) -> Examination:

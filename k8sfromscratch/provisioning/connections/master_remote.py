@@ -58,8 +58,7 @@ class MasterRemote(ApiCalls, Remote):
         return dict(self._shell.call("cluster_objects.read", EXAMINE_S, namespaces=namespaces))
 
     def test_pods(self, plan: PodTestPlan) -> PodTestResult:
-        factor = self._timeout_factor
-        return PodTestResult(**self._shell.call("pod_test.run", POD_TEST_S, plan=asdict(plan), timeout_factor=factor))
+        return PodTestResult(**self._shell.call("pod_test.run", POD_TEST_S, plan=asdict(plan)))
 
     # The keys
 
@@ -76,24 +75,22 @@ class MasterRemote(ApiCalls, Remote):
 
     def read_members(self) -> Etcd | None:
         """Returns None if this machine's member has no quorum."""
-        return installation.parse_etcd(self._shell.call("members.describe", timeout_factor=self._timeout_factor))
+        return installation.parse_etcd(self._shell.call("members.describe"))
 
     def add_member(self, address: str) -> str:
-        return str(self._shell.call("members.add", address=address, timeout_factor=self._timeout_factor))
+        return str(self._shell.call("members.add", address=address))
 
     def promote_member(self, member: int) -> None:
-        self._shell.call("members.promote", member=member, timeout_factor=self._timeout_factor)
+        self._shell.call("members.promote", member=member)
 
     def move_member(self, member: int, address: str) -> None:
-        self._shell.call("members.move", member=member, address=address, timeout_factor=self._timeout_factor)
+        self._shell.call("members.move", member=member, address=address)
 
     def elect_member(self, member: int, leader_address: str) -> None:
-        self._shell.call(
-            "members.elect", member=member, leader_address=leader_address, timeout_factor=self._timeout_factor
-        )
+        self._shell.call("members.elect", member=member, leader_address=leader_address)
 
     def remove_member(self, member: int) -> None:
-        self._shell.call("members.remove", member=member, timeout_factor=self._timeout_factor)
+        self._shell.call("members.remove", member=member)
 
     def start_member(self, files: Sequence[File], variables: Mapping[str, str]) -> None:
         """Writes the member's files and unit, and restarts it. Only this start has the variables."""
@@ -108,16 +105,16 @@ class MasterRemote(ApiCalls, Remote):
         self._shell.run(command, stdin=archive([*files, first_start]))
 
     def wait_for_member(self) -> None:
-        self._shell.call("members.wait", JOIN_S, timeout_factor=self._timeout_factor)
+        self._shell.call("members.wait", JOIN_S)
 
     def compact_store(self) -> None:
-        self._shell.call("members.compact", timeout_factor=self._timeout_factor)
+        self._shell.call("members.compact")
 
     def defragment_member(self) -> None:
-        self._shell.call("members.defragment", timeout_factor=self._timeout_factor)
+        self._shell.call("members.defragment")
 
     def clear_space_alarm(self) -> None:
-        self._shell.call("members.clear_space_alarm", timeout_factor=self._timeout_factor)
+        self._shell.call("members.clear_space_alarm")
 
     def discard_member(self) -> None:
         """Stops the member, and moves its data into a folder `removed-TIME`."""

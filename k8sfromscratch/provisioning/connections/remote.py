@@ -136,7 +136,7 @@ class Remote(ContainerCalls, DiagnosisCalls, VolumeCalls):
         )
         tool = build_optional_call("facts.read")
         both = f'{{\n{script}{PRINT_TABLES}; }} 2>/dev/null & facts=$({tool}) || exit; wait; printf "%s\\n" "$facts"'
-        arguments = {"timeout_factor": self._timeout_factor, "with_nodes": with_nodes, "with_release": with_release}
+        arguments = {"with_nodes": with_nodes, "with_release": with_release}
         *lines, facts = self._shell.run_with_tool(both, arguments).splitlines()
         return lines, json.loads(facts)
 

@@ -29,7 +29,7 @@ from k8sfromscratch.provisioning.connections.shell import TOOL_DIRECTORY, Presen
 from tests.support.folder_machine import confinement, system
 from tests.support.folder_machine.folder import Broken, Folder
 from tests.support.folder_machine.system import Reply, System
-from tests.support.folder_machine.tool import call_tool
+from tests.support.folder_machine.tool import TIMEOUT_FACTOR, call_tool
 from tests.support.requirements import skip_or_fail
 
 READING = (
@@ -40,8 +40,6 @@ READING = (
 """Real programs that are no steps. The kernel confines the few uses that write, such as `find -delete`."""
 CHANGING = ("rm", "mv", "cp", "mkdir", "rmdir", "touch", "chmod", "chown", "tar")
 """Real programs whose calls are steps."""
-TIMEOUT_FACTOR = 15
-"""The time limits of the machine tool only end a hang, also on a busy host."""
 STAND_IN = Path(__file__).with_name("stand_in.sh")
 ABSOLUTE_PATH = re.compile(
     r"""(?<![\w/.*?})\]])(?<!\w")/(?=(?:bin|boot|etc|home|lib|mnt|opt|proc|root|run|sbin|srv|sys|tmp|usr|var)\b)"""

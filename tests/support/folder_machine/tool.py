@@ -33,6 +33,8 @@ from k8sfromscratch.machine_tool.api import Api
 from tests.support.folder_machine.folder import Folder
 from tests.support.folder_machine.system import Reply
 
+TIMEOUT_FACTOR = 15
+"""The time limits of the machine tool only end a hang, also on a busy host."""
 USERS_OF_LAYOUT = (api, examination, facts, objects, probe, store, volume_patch, volumes)
 RunProgram = Callable[[list[str], str], Reply]
 """Gets the words of a command and its standard input."""
@@ -48,7 +50,9 @@ def call_tool(folder: Folder, address: str, command: str, stdin: str, run_progra
     output = io.StringIO()
     with (
         _moving_paths(folder),
-        patch.object(members, "LOCAL", address),
+        patch.multiple(members, LOCAL=address, TIMEOUT_FACTOR=TIMEOUT_FACTOR),
+        patch.object(examination, "TIMEOUT_FACTOR", TIMEOUT_FACTOR),
+        patch.object(facts, "TIMEOUT_FACTOR", TIMEOUT_FACTOR),
         patch.object(Api, "request_text", _build_request(folder)),
         patch.object(subprocess, "run", _build_run(run_program)),
         patch.object(

@@ -11,7 +11,7 @@ from k8sfromscratch.machine_tool import cluster_state, etcd_file, members
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.provisioning.model.decisions.topology import Role
 from tests.support.programs.etcd_cluster import until
-from tests.support.provisioner.machine_tool.members import NETWORK, TIMEOUT_FACTOR, Processes, masters
+from tests.support.provisioner.machine_tool.members import NETWORK, Processes, masters
 
 __all__ = ["masters"]
 
@@ -45,15 +45,15 @@ def test_an_interrupted_first_start_leaves_no_data(masters: Processes) -> None:
     box.data.mkdir()
     LmdbBackend(box.data / "db", 1 << 20).close()
     with masters.enter(box):
-        assert members.describe(TIMEOUT_FACTOR) == {"is_blank": True}
+        assert members.describe() == {"is_blank": True}
     backend = LmdbBackend(box.data / "db", 1 << 20)
     backend.identify(Identity(10, 11))
     backend.close()
     with masters.enter(box):
-        assert members.describe(TIMEOUT_FACTOR) == {"identity": [10, 11]}
+        assert members.describe() == {"identity": [10, 11]}
     (box.data / "db/data.mdb").write_bytes(b"damaged" * 4096)
     with masters.enter(box):
-        assert members.describe(TIMEOUT_FACTOR) == {"is_damaged": True}
+        assert members.describe() == {"is_damaged": True}
 
 
 def test_the_tool_survives_a_library_that_ends_its_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -79,4 +79,4 @@ def test_a_wait_for_a_member_ends_with_its_process(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(members, "CERTIFICATES", tmp_path)
     monkeypatch.setattr(members, "read_log", str)
     with pytest.raises(ToolError, match="has ended"):
-        members.wait(TIMEOUT_FACTOR, "0")
+        members.wait("0")

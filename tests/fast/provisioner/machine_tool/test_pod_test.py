@@ -47,7 +47,7 @@ def create(running: Running, cleanup: ExitStack, collection: str, manifest: dict
 
 def run_test(running: Running) -> PodTestResult:
     plan = asdict(PodTestPlan([running.second]))
-    test = PodTest(plan, 1, lambda: Api(Path(running.cluster.kubeconfig)))
+    test = PodTest(plan, lambda: Api(Path(running.cluster.kubeconfig)))
     result = PodTestResult(**test.run())
     assert running.api.request("GET", f"/api/v1/namespaces/{test.namespace}") is None
     return result

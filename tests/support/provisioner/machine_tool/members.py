@@ -68,14 +68,18 @@ class Processes:
     def enter(self, box: Box) -> AbstractContextManager[object]:
         """Lets the machine tool run as on the member's machine."""
         return patch.multiple(
-            members, CERTIFICATES=self.folder / "pki", DATA=box.data, LOCAL=box.listens or box.address
+            members,
+            CERTIFICATES=self.folder / "pki",
+            DATA=box.data,
+            LOCAL=box.listens or box.address,
+            TIMEOUT_FACTOR=TIMEOUT_FACTOR,
         )
 
     def call(self, box: Box, method: str, request: Any, response: Any) -> Any:
         """Returns None if the member rejects the request."""
         try:
             with self.enter(box):
-                return members._call(method, request, response, TIMEOUT_FACTOR)
+                return members._call(method, request, response)
         except EtcdError:
             return None
 
@@ -97,7 +101,7 @@ class Processes:
         machines, views = [], []
         for name, box in self.boxes.items():
             with self.enter(box):
-                described = members.describe(TIMEOUT_FACTOR)
+                described = members.describe()
             data, view = EtcdData(*described.get("identity", (0, 0))), parse_etcd(described)
             views += [view] if view else []
             held = data if (box.data / "db").exists() else None
@@ -164,7 +168,7 @@ class MemberRemote:
 
     def _change(self, function: Callable[..., Any], *arguments: object) -> Any:
         with self._processes.enter(self._box):
-            result = function(*arguments, TIMEOUT_FACTOR)
+            result = function(*arguments)
         self._processes.end(function.__name__)
         return result
 
@@ -191,7 +195,7 @@ class MemberRemote:
 
     def wait_for_member(self) -> None:
         with self._processes.enter(self._box):
-            members.wait(TIMEOUT_FACTOR, str(self._box.process.pid))
+            members.wait(str(self._box.process.pid))
 
     def discard_member(self) -> None:
         self._box.stop()
