@@ -6,9 +6,9 @@ from typing import Any
 
 from k8sfromscratch.core.backup_status import parse_status
 from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES
-from k8sfromscratch.provisioning.connections.installation import parse_release
-from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call, checking_answer
-from k8sfromscratch.provisioning.model.decisions.observations import Clues, Disk, Examination, Service
+from k8sfromscratch.provisioning.connections.installation import Installed
+from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call, checking_answer, convert
+from k8sfromscratch.provisioning.model.decisions.observations import Clues, Examination
 
 EXAMINE_S = 45
 
@@ -28,28 +28,17 @@ class DiagnosisCalls:
 
     def _parse_examination(self, found: Mapping[str, Any]) -> Examination:
         """Leaves out what describes the cluster. `MasterRemote` adds that."""
-        return _parse_own_state(found)
+        installed = convert(Installed, found["release"])
+        derived = {
+            "is_etcd_damaged": "is_damaged" in (found["etcd"] or {}),
+            "changed_files": [*found["changed_files"], *filter(None, [installed.changed_file])],
+            "release": installed.current,
+            "bundle_date": installed.bundle_date,
+            "unfinished": "restore" if found["is_restore_unfinished"] else installed.interrupted_command,
+            "backup": parse_status(found["backup"]),
+        }
+        return convert(Examination, {**found, **derived, "etcd": None, "keys": None})
 
     @checking_answer
     def read_clues(self, units: Sequence[str]) -> Clues:
         return Clues(**self._shell.call("clues.read", EXAMINE_S, units=units))
-
-
-def _parse_own_state(found: Mapping[str, Any]) -> Examination:
-    installed = parse_release(found["release"])
-    return Examination(
-        **{name: found[name] for name in ("clock_s", "problems", "certificates", "wrong_sysctls", "has_etcd_data")},
-        services={name: Service(*service) for name, service in found["services"].items()},
-        disks=[Disk(*disk) for disk in found["disks"]],
-        closed_ports=[(address, port, state) for address, port, state in found["closed_ports"]],
-        listening_ports=found["listening_ports"],
-        is_etcd_damaged="is_damaged" in (found["etcd"] or {}),
-        changed_files=[*found["changed_files"], *filter(None, [installed.changed_file])],
-        release=installed.current,
-        bundle_date=installed.bundle_date,
-        unfinished="restore" if found["is_restore_unfinished"] else installed.interrupted_command,
-        usage=[(name, used, limit) for name, used, limit in found["usage"]],
-        unwritable=found["unwritable"],
-        name_servers=found["name_servers"],
-        backup=parse_status(found["backup"]),
-    )

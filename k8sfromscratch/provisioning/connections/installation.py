@@ -7,13 +7,11 @@ an earlier release could lack. `preflight.guards` decides whether a deployment w
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cache
 from typing import Any, Literal
-
-from pydantic import TypeAdapter
 
 from k8sfromscratch.provisioning.connections.machine_facts import group_lines
 from k8sfromscratch.provisioning.connections.proc_net import parse_tables
+from k8sfromscratch.provisioning.connections.shell import convert
 from k8sfromscratch.provisioning.model.decisions.rollout import Release
 from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES, Etcd, EtcdData, Member, Node
 from k8sfromscratch.provisioning.model.fingerprints import fingerprint_certificates
@@ -146,35 +144,10 @@ class MasterInstallation(Installation):
     """None if no apiserver responds on the machine."""
 
 
-def parse_release(found: Mapping[str, Any] | None) -> Installed:
-    """Converts the result of `machine_tool.releases.describe`. Raises ValueError if a field has another type."""
-    return _build_adapter().validate_python(found or {})
-
-
-@cache
-def _build_adapter() -> TypeAdapter[Installed]:
-    return TypeAdapter(Installed)
-
-
 def parse_etcd(found: Mapping[str, Any]) -> Etcd | None:
     """Converts the result of `machine_tool.members.describe`."""
     members = tuple(Member(**member) for member in found.get("members", ()))
     return Etcd(found["identity"][0], members, found["used_bytes"], found["is_full"]) if members else None
-
-
-def _parse_api(found: Mapping[str, Any]) -> ApiState:
-    nodes = tuple(Node(**node | {"addresses": frozenset(node["addresses"])}) for node in found["nodes"])
-    volumes = {name: tuple(volumes) for name, volumes in found["volumes"].items()}
-    return ApiState(
-        nodes,
-        volumes,
-        found["revoked"],
-        found["moves"],
-        found["has_disrupted_workloads"],
-        found["has_manifests"],
-        {name: (time_s, holder) for name, (time_s, holder) in found["copies"].items()},
-        found["has_restores"],
-    )
 
 
 def _parse_units(lines: Sequence[str]) -> tuple[set[str], dict[tuple[str, str], str]]:
@@ -225,7 +198,7 @@ def parse_installation(lines: Sequence[str], facts: Mapping[str, Any]) -> Instal
         is_etcd_started="etcd_started" in values,
         etcd_quota_bytes=int(flags.get(("etcd", "quota-backend-bytes"), 0)) or QUOTA_BYTES,
         units=frozenset(units),
-        release=parse_release(facts.get("release")),
+        release=convert(Installed, facts.get("release") or {}),
         has_python="python" in values,
         has_pods="pods" in values,
         is_remembered="remembered" in values,
@@ -243,5 +216,5 @@ def parse_master_installation(lines: Sequence[str], facts: Mapping[str, Any]) ->
         **vars(parse_installation(lines, facts)),
         etcd_data=EtcdData(*etcd.get("identity", (0, 0))),
         etcd=parse_etcd(etcd),
-        api=_parse_api(facts["nodes"]) if facts.get("nodes") else None,
+        api=convert(ApiState, facts["nodes"]) if facts.get("nodes") else None,
     )

@@ -33,6 +33,7 @@ from k8sfromscratch.provisioning.connections.shell import (
     build_optional_call,
     build_script,
     checking_answer,
+    convert,
 )
 from k8sfromscratch.provisioning.connections.volume_calls import CHUNK_MIB, VolumeCalls
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
@@ -261,7 +262,7 @@ class Remote(ContainerCalls, DiagnosisCalls, VolumeCalls):
     @checking_answer
     def read_release(self) -> Installed:
         output = self._shell.run_with_tool(build_optional_call("releases.describe"), {})
-        return installation.parse_release(json.loads(output.rpartition("\n")[2]))
+        return convert(Installed, json.loads(output.rpartition("\n")[2]))
 
     def checkpoint(self) -> None:
         self._shell.call("releases.checkpoint", 600)

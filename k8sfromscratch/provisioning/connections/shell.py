@@ -178,10 +178,16 @@ class HasShell(Protocol):
     _shell: Shell
 
 
+def convert(kind: type[T], answer: object) -> T:
+    """Builds a dataclass from JSON, and ignores further keys. Raises ValueError if a field has another type."""
+    converted: T = _build_adapter(kind).validate_python(answer)
+    return converted
+
+
 def check_types(answer: T) -> T:
     """Raises ValueError if a field of a dataclass has another type than its declaration."""
     if is_dataclass(answer) and not isinstance(answer, type):
-        _build_adapter(type(answer)).validate_python(asdict(answer))
+        convert(type(answer), asdict(answer))
     return answer
 
 

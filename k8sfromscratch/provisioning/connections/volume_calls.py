@@ -9,12 +9,10 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
-from pydantic import TypeAdapter
-
 from k8sfromscratch.components.backup.restic import Login
 from k8sfromscratch.core.lifecycle.volume_copies import Copy
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.provisioning.connections.shell import Shell, build_script, checking_answer
+from k8sfromscratch.provisioning.connections.shell import Shell, build_script, checking_answer, convert
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.model.decisions.differences import Step
@@ -156,7 +154,7 @@ class VolumeCalls:
 
     @checking_answer
     def list_deleted_volumes(self) -> list[Deleted]:
-        return TypeAdapter(list[Deleted]).validate_python(self._shell.call("volume_files.list_deleted"))
+        return convert(list[Deleted], self._shell.call("volume_files.list_deleted"))
 
     def recover_deleted_volume(self, entry: str, name: str) -> None:
         self._shell.call("volume_files.recover_deleted", STEP_S, entry=entry, name=name)
