@@ -11,7 +11,7 @@ from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of, status_of
 from k8sfromscratch.machine_tool.api import Reader
 from k8sfromscratch.machine_tool.check_pods.pod_test_objects import NAME
-from k8sfromscratch.machine_tool.pod_test import list_ready_endpoints
+from k8sfromscratch.machine_tool.pod_test import list_ready_endpoints, list_slices
 
 PODS_MAX = 100
 EVENTS_MAX = 5000
@@ -73,6 +73,5 @@ def _explain_service(reader: Reader, reference: Object) -> str:
         return "does not exist"
     if spec_of(services[0]).get("type") == "ExternalName":
         return ""
-    selector = f"labelSelector=kubernetes.io/service-name%3D{reference['name']}"
-    slices = reader.list_items(f"/apis/discovery.k8s.io/v1/{namespace}/endpointslices?{selector}")
+    slices = list_slices(reader, reference["namespace"], reference["name"])
     return "" if any(map(list_ready_endpoints, slices)) else "has no ready endpoints"

@@ -22,7 +22,7 @@ from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import spec_of, status_of
 from k8sfromscratch.api.pods.problems import describe_reason, explain_pod, find_cause, select_events, shorten
 from k8sfromscratch.core.backoff import pace_s
-from k8sfromscratch.machine_tool.api import Api, Object, connect
+from k8sfromscratch.machine_tool.api import Api, Object, Reader, connect
 from k8sfromscratch.machine_tool.check_pods import pod_program, pod_test_namespace
 from k8sfromscratch.machine_tool.check_pods import pod_test_objects as objects
 from k8sfromscratch.machine_tool.check_pods.pod_program import DNS_PORT, PORT
@@ -58,7 +58,7 @@ def _attempt(work: Callable[[], str | None]) -> str:
         return shorten(str(getattr(error, "reason", error)))
 
 
-def list_slices(api: Api, namespace: str, service: str) -> list[Object]:
+def list_slices(api: Reader, namespace: str, service: str) -> list[Object]:
     path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
     return api.list_items(f"{path}?labelSelector=kubernetes.io/service-name%3D{service}")
 

@@ -150,12 +150,8 @@ def succeeds(*command: str) -> Check:
 KINDS: dict[str, Callable[..., Check]] = {"http": answers, "node": node_is_ready, "dns": dns_resolves, "run": succeeds}
 
 
-class Crashed(Exception):
-    """systemd restarts the unit again and again."""
-
-
 def watch_crashes(units: list[str], limit: int) -> Callable[[], None]:
-    """Returns a function that raises Crashed if a unit has been restarted `limit` times since this call."""
+    """Returns a function that raises ToolError if a unit has been restarted `limit` times since this call."""
 
     def count() -> list[int]:
         command = ["systemctl", "show", "--value", "--property=NRestarts", *units]
@@ -170,7 +166,7 @@ def watch_crashes(units: list[str], limit: int) -> Callable[[], None]:
             last_s = time.monotonic()
             for unit, old, new in zip(units, before, count(), strict=False):
                 if new - old >= limit:
-                    raise Crashed(unit)
+                    raise ToolError(f"{unit} has ended {limit} times; end of its log:\n{read_log(unit)}")
 
     return raise_if_crashed
 
@@ -219,11 +215,7 @@ def wait(
     until_s = time.monotonic() + within_s
     raise_if_crashed = watch_crashes([unit for unit, _ in checks], crashes) if crashes else lambda: None
     for unit, words in checks:
-        try:
-            why = _repeat(words, until_s, every_s, timeout_factor, raise_if_crashed)
-        except Crashed as crashed:
-            raise ToolError(f"{crashed} has ended {crashes} times; end of its log:\n{read_log(str(crashed))}") from None
-        if why:
+        if why := _repeat(words, until_s, every_s, timeout_factor, raise_if_crashed):
             raise ToolError(f"{unit} {TIMED_OUT} {within_s:g} s ({why}); end of its log:\n{read_log(unit)}")
 
 

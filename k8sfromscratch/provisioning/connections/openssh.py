@@ -201,13 +201,7 @@ class Connection:
     def relay(self, port: int, client: Any) -> None:
         """Connects a socket to a port on the machine's 127.0.0.1, until one side ends the connection."""
         words = self._list_words("no", "-W", f"127.0.0.1:{port}")
-        process = subprocess.Popen(words, stdin=client.fileno(), stdout=client.fileno(), stderr=subprocess.DEVNULL)
-        try:
-            process.wait()
-        finally:
-            if process.poll() is None:
-                process.kill()
-                process.wait()
+        subprocess.run(words, stdin=client.fileno(), stdout=client.fileno(), stderr=subprocess.DEVNULL)
 
     def _list_words(self, is_master: str, *flags: str) -> list[str]:
         control = _format({"controlmaster": is_master, "controlpath": quote_path(self._socket)})

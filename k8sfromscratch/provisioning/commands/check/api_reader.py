@@ -58,7 +58,7 @@ def diagnose_kubeconfig(files: Sequence[Path]) -> tuple[str, Diagnosis]:
     return access.server, asyncio.run(diagnose())
 
 
-async def _read_api(client: Client, server: str, client_certificate: bytes = b"") -> ApiView:
+async def _read_api(client: Client, server: str, client_certificate: bytes) -> ApiView:
     """`client_certificate` has the format PEM. Raises one of REQUEST_ERRORS if the server does not return its version."""
     errors: dict[Topic, str] = {}
 
@@ -77,13 +77,12 @@ async def _read_api(client: Client, server: str, client_certificate: bytes = b""
         attempt("services", asyncio.to_thread(cluster_objects.list_leases, reader)),
         attempt("add-ons", asyncio.to_thread(cluster_objects.list_addons, reader, [NAMESPACE])),
         attempt("etcd", asyncio.to_thread(cluster_objects.list_heavy_writers, reader)),
-        attempt("certificates", _read_serving_certificate(server)),
+        attempt("certificates", asyncio.to_thread(_read_serving_certificate, server)),
     )
     applications = None
     if addons:
         addons |= {"missing": [], "edited": [], "moving": []}  # only a master has the manifests
         applications = await attempt("admission", asyncio.to_thread(application_objects.read, reader, addons["pods"]))
-    own_certificate = x509.load_pem_x509_certificate(client_certificate) if client_certificate else None
     return ApiView(
         version=version["gitVersion"],
         readiness=readiness or {},
@@ -93,7 +92,7 @@ async def _read_api(client: Client, server: str, client_certificate: bytes = b""
         applications=ApplicationObjects(**applications) if applications else None,
         heavy_writers=heavy_writers or (),
         serving_certificate=serving_certificate,
-        client_certificate=_get_validity(own_certificate) if own_certificate else None,
+        client_certificate=_parse_validity(client_certificate) if client_certificate else None,
         errors=errors,
     )
 
@@ -108,22 +107,15 @@ async def _read_readiness(client: Client) -> dict[str, bool]:
     return {line[3:].split(" ")[0]: line.startswith("[+]") for line in lines}
 
 
-async def _read_serving_certificate(server: str) -> Validity | None:
+def _read_serving_certificate(server: str) -> Validity | None:
     """Does not verify the certificate. The client verifies it for its own requests."""
     url = urlsplit(server)
     if url.scheme != "https":
         return None
-    context = ssl.create_default_context()
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
-        _, writer = await asyncio.open_connection(url.hostname, url.port or 443, ssl=context)
-    try:
-        presented = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
-    finally:
-        writer.close()
-    return _get_validity(x509.load_der_x509_certificate(presented))
+    presented = ssl.get_server_certificate((str(url.hostname), url.port or 443), timeout=HANDSHAKE_TIMEOUT_S)
+    return _parse_validity(presented.encode())
 
 
-def _get_validity(certificate: x509.Certificate) -> Validity:
+def _parse_validity(pem: bytes) -> Validity:
+    certificate = x509.load_pem_x509_certificate(pem)
     return certificate.not_valid_before_utc.timestamp(), certificate.not_valid_after_utc.timestamp()

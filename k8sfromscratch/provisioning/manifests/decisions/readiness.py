@@ -9,10 +9,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
 from k8sfromscratch.api.pods.problems import describe_reason, explain_pod, select_events
+from k8sfromscratch.api.volume_fields import SELECTED_NODE
 
 CLAIM = "PersistentVolumeClaim"
-SELECTED_NODE = "volume.kubernetes.io/selected-node"
-"""The scheduler adds this annotation to a claim when it has placed the first consumer."""
 
 
 def _count(live: Object, field: str, wanted: int, state: str) -> str:
