@@ -86,9 +86,14 @@ def test_a_webhook_rejects_the_pods_of_the_deployment(running: Running, cleanup:
 
 
 @pytest.mark.parametrize("is_killed", [True, False])
-def test_the_guard_acts_only_after_a_kill(tmp_path: Path, is_killed: bool) -> None:
-    mark = tmp_path / "removed"
+def test_the_guard_acts_only_after_a_kill(is_killed: bool) -> None:
+    """Without DEVNULL, the guard's shell inherits the output. So `run` returns only after that shell has ended."""
     end = f"os.kill(os.getpid(), {signal.SIGKILL.value})" if is_killed else "pass"
-    program = f"import os\nfrom {pod_test_namespace.__name__} import guard\nwith guard(['touch', '{mark}']): {end}"
-    subprocess.run([sys.executable, "-c", program], check=not is_killed)
-    until(lambda: mark.exists() == is_killed, "the guard")
+    program = (
+        "import os, subprocess",
+        f"from {pod_test_namespace.__name__} import guard",
+        "subprocess.DEVNULL = None",
+        f"with guard(['echo', 'removed']): {end}",
+    )
+    done = subprocess.run([sys.executable, "-c", "\n".join(program)], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == ((-signal.SIGKILL, "removed\n") if is_killed else (0, ""))
