@@ -21,7 +21,7 @@ from k8sfromscratch.provisioning.check.decisions.objects import describe_missing
 from k8sfromscratch.provisioning.check.decisions.pod_test_plan import list_skipped_addons, plan_pod_test
 from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
-from k8sfromscratch.provisioning.check.decisions.volume_copies import describe_copies, judge_copies, judge_size
+from k8sfromscratch.provisioning.check.decisions.volume_copies import Objects, describe_copies, judge_copies, judge_size
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, run_on_all
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
@@ -114,8 +114,8 @@ class _Inquiry:
             self._skipped["workloads"] = REPAIR_FIRST
 
     def _examine_volumes(self, master: Master, machines: Sequence[Machine], now_s: float) -> None:
-        self._findings += map(describe_missing_volume, _list_missing_volumes(master, machines))
         objects = master.remote.list_volume_objects()
+        self._findings += map(describe_missing_volume, _list_missing_volumes(master, machines, objects))
         found = run_on_all(lambda machine: [*_judge_sizes(machine, objects["persistentvolumes"])], machines)
         self._findings += [finding for findings in found.values() for finding in findings]
         if self._deployment.backups:
@@ -183,11 +183,10 @@ def _judge_sizes(machine: Machine, volumes: Sequence[Object]) -> Iterator[Findin
         yield from judge_size(own[name], used_bytes)
 
 
-def _list_missing_volumes(master: Master, machines: Sequence[Machine]) -> list[LocalVolume]:
+def _list_missing_volumes(master: Master, machines: Sequence[Machine], objects: Objects) -> list[LocalVolume]:
     """Returns the bound volumes of these machines that have no directory."""
 
-    def list_bound() -> list[LocalVolume]:
-        objects = master.remote.list_volume_objects()
+    def list_bound(objects: Objects) -> list[LocalVolume]:
         moving = {key_of(volume) for volume in objects["moving"]}
         return [volume for volume in list_claimed_volumes(objects["persistentvolumes"]) if volume.name not in moving]
 
@@ -196,9 +195,10 @@ def _list_missing_volumes(master: Master, machines: Sequence[Machine]) -> list[L
         present = machine.remote.list_volumes([volume.name for volume in own]) if own else set()
         return [volume for volume in own if volume.name not in present]
 
-    bound = list_bound()
+    bound = list_bound(objects)
     missing = [volume for volumes in run_on_all(list_missing, machines).values() for volume in volumes]
-    still_bound = list_bound() if missing else []  # a user may have deleted a claim meanwhile
+    # A user may have deleted a claim meanwhile.
+    still_bound = list_bound(master.remote.list_volume_objects()) if missing else []
     return [volume for volume in missing if volume in still_bound]
 
 
