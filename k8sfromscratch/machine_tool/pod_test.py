@@ -20,7 +20,7 @@ from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import spec_of, status_of
-from k8sfromscratch.api.pods.problems import describe_reason, explain_pod, find_cause, select_events, shorten
+from k8sfromscratch.api.pods.problems import describe_problem, describe_reason, find_cause, select_events, shorten
 from k8sfromscratch.core.backoff import pace_s
 from k8sfromscratch.machine_tool.api import Api, Object, Reader, connect
 from k8sfromscratch.machine_tool.check_pods import pod_program, pod_test_namespace
@@ -153,7 +153,7 @@ class PodTest:
                 return ""
             if error := _attempt(lambda: find_error(self._get(path))):
                 return error
-        return _attempt(lambda: explain_pod(self._get(path), self._list_warnings()))
+        return _attempt(lambda: describe_problem(self._get(path), self._list_warnings()))
 
     def _find_cause(self, pod: Object) -> str:
         return find_cause(pod, self._list_warnings())

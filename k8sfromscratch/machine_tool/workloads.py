@@ -12,7 +12,7 @@ from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of
 from k8sfromscratch.api.objects import annotations_of, controller_of, is_deleting, key_of, spec_of, status_of
-from k8sfromscratch.api.pods.problems import explain_pod, shorten
+from k8sfromscratch.api.pods.problems import describe_problem, shorten
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.machine_tool.api import Api, Object, connect
@@ -143,7 +143,7 @@ def _describe_pod(pod: Object, ready_nodes: Iterable[str], now_s: float) -> dict
     elif is_deleting(pod):
         problem = "it has not ended"
     else:
-        problem = "" if is_ready(pod) else explain_pod(pod)
+        problem = "" if is_ready(pod) else describe_problem(pod)
     containers = status_of(pod).get("containerStatuses", ())
     unproven = list_unproven(pod, now_s)
     if not problem and any(map(_has_ended_early, unproven)):

@@ -2,6 +2,8 @@
 
 `ContainerCreating`, `ImagePullBackOff` and `CrashLoopBackOff` are symptoms. The cause is the message of the scheduler, the
 runtime or the registry, which is often only in an Event.
+
+The provisioner prints the cause in one line. `tools.explain.pods` explains it for `kfs why`, with a remedy.
 """
 
 from collections.abc import Iterable, Sequence
@@ -54,11 +56,16 @@ def find_cause(pod: Object, warnings: Iterable[Object]) -> str:
     for container in _list_unready_containers(pod):
         if cause := _explain_container(container):
             return cause
+    return describe_reason(find_warning(pod, warnings) or {})
+
+
+def find_warning(pod: Object, warnings: Iterable[Object]) -> Object | None:
+    """Returns the latest Event that can be the cause for a pod with a node."""
     causes = [event for event in select_events(pod, warnings) if not _is_symptom(event)]
-    return describe_reason(causes[-1]) if causes else ""
+    return causes[-1] if causes else None
 
 
-def explain_pod(pod: Object, warnings: Iterable[Object] | None = None) -> str:
+def describe_problem(pod: Object, warnings: Iterable[Object] | None = None) -> str:
     """Returns the result of `find_cause`, or else the state in which the pod waits. All messages of the provisioner use it.
 
     `warnings` is None if the caller has not read the Events.

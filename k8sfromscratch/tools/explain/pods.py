@@ -2,6 +2,7 @@
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, is_deleting, spec_of, status_of
+from k8sfromscratch.api.pods.problems import describe_reason, find_warning
 from k8sfromscratch.api.registry import NODES, PODS
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.pods.needs import is_waiting
@@ -11,7 +12,8 @@ from k8sfromscratch.tools.explain.machines import explain_lost_node, explain_ref
 from k8sfromscratch.tools.explain.placement import place_pod
 from k8sfromscratch.tools.explain.types import Explanation, NodeResult, Snapshot, as_sentence
 
-START_PROBLEMS = ("FailedMount", "FailedAttachVolume", "FailedMapVolume", "FailedCreatePodSandBox", "NetworkNotReady")
+VOLUME_PROBLEMS = ("FailedMount", "FailedAttachVolume", "FailedMapVolume")
+SANDBOX_PROBLEMS = ("FailedCreatePodSandBox", "NetworkNotReady")
 """Reasons of events for problems before the first container."""
 
 _FAILURES = {
@@ -81,11 +83,12 @@ def _explain_start(pod: Object, snapshot: Snapshot) -> Explanation | None:
     if any("waiting" not in (status.get("state") or {}) for status in statuses):
         return None
     name, node = objects.name(pod), spec_of(pod)["nodeName"]
-    problem = next(snapshot.events(pod, *START_PROBLEMS), None)
-    if problem is None:
-        return Explanation(f"Pod {name} starts on the node {node}.", "Wait for some seconds.")
+    problem = find_warning(pod, (event for event in snapshot.events(pod) if event.get("type") == "Warning")) or {}
+    if problem.get("reason") not in (*VOLUME_PROBLEMS, *SANDBOX_PROBLEMS):
+        details = (as_sentence(describe_reason(problem)),) if problem else ()
+        return Explanation(f"Pod {name} starts on the node {node}.", "Wait for some seconds.", details)
     message, what = as_sentence(problem.get("message") or ""), "a volume of the pod is not available"
-    if problem["reason"] in ("FailedCreatePodSandBox", "NetworkNotReady"):
+    if problem["reason"] in SANDBOX_PROBLEMS:
         cause = f"Pod {name} cannot start: the node {node} cannot create its network or sandbox."
         return Explanation(cause, "Check the runtime and the network plugin of this node.", (message,))
     remedy = "Check the storage driver and the volume."

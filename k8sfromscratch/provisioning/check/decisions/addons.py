@@ -5,7 +5,7 @@ from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, is_deleting, key_of, spec_of
-from k8sfromscratch.api.pods.problems import explain_pod, shorten
+from k8sfromscratch.api.pods.problems import describe_problem, shorten
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.provisioning.model.decisions.addon_pods import AddonPods, describe
 from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding, Topic
@@ -78,7 +78,7 @@ def _explain_workload(
         reasons.append(shorten(failure.get("message", "")))
     for pod in unready[:1]:
         node = spec_of(pod).get("nodeName")
-        reasons.append(f"{key_of(pod)}{f' on {node}' if node else ''}: {explain_pod(pod, warnings)}")
+        reasons.append(f"{key_of(pod)}{f' on {node}' if node else ''}: {describe_problem(pod, warnings)}")
         if line := found.get("last_lines", {}).get(key_of(pod)):
             reasons.append(f"its log ends with: {shorten(line)}")
         remedy = f"run `kfs why pod/{pod['metadata']['name']} --namespace {pod['metadata']['namespace']}`"

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from k8sfromscratch.api.conditions import condition_of, conditions_of, is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, key_of, labels_of, spec_of, status_of
-from k8sfromscratch.api.pods.problems import explain_pod, find_cause, get_event_time, select_events, shorten
+from k8sfromscratch.api.pods.problems import describe_problem, find_cause, get_event_time, select_events, shorten
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, LOCAL_PROVISIONER
 from k8sfromscratch.core.newest_default import find_newest_default
@@ -142,7 +142,7 @@ def _list_waiting(found: ApplicationObjects, now_s: float) -> Iterator[Finding]:
     for pod in found.pending_pods:
         metadata = pod["metadata"]
         node = spec_of(pod).get("nodeName", "")
-        reason = find_cause(pod, found.warnings) if node else explain_pod(pod, found.warnings)
+        reason = find_cause(pod, found.warnings) if node else describe_problem(pod, found.warnings)
         owner = metadata["namespace"], metadata.get("generateName") or metadata["name"]
         is_waiting = not is_deleting(pod) and not spec_of(pod).get("schedulingGates")
         if reason and is_waiting and owner not in owners and measure_age_s(pod, "creationTimestamp") > PENDING_S:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of, status_of
-from k8sfromscratch.api.pods.problems import describe_reason, explain_pod, select_events
+from k8sfromscratch.api.pods.problems import describe_problem, describe_reason, select_events
 from k8sfromscratch.api.volume_fields import SELECTED_NODE
 
 CLAIM = "PersistentVolumeClaim"
@@ -108,7 +108,7 @@ def list_causes(live: Object, events: Sequence[Object]) -> Iterator[str]:
     """Yields why a pod does not run. For a workload or a claim, yields its failed conditions and its last warning."""
     warnings = [event for event in events if event.get("type") == "Warning"]
     if "containers" in spec_of(live):  # the items of a list have no kind
-        yield explain_pod(live, warnings)
+        yield describe_problem(live, warnings)
         return
     for condition in status_of(live).get("conditions") or ():
         if condition["type"] in ("ReplicaFailure", "Failed") and condition["status"] == "True":

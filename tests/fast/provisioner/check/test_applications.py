@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from k8sfromscratch.api.pods.problems import NO_SCHEDULER, explain_pod
+from k8sfromscratch.api.pods.problems import NO_SCHEDULER, describe_problem
 from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, LOCAL_PROVISIONER
 from k8sfromscratch.core.on_demand import WAITING
 from k8sfromscratch.machine_tool import objects
@@ -84,7 +84,7 @@ def wait(reason: str) -> dict[str, Any]:
     ],
 )
 def test_a_pod_is_explained_by_its_cause(pod: dict[str, Any], warnings: list[dict[str, Any]], words: str) -> None:
-    assert words in explain_pod(pod, warnings)
+    assert words in describe_problem(pod, warnings)
 
 
 @pytest.mark.parametrize(

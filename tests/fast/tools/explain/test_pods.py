@@ -3,6 +3,9 @@
 from datetime import UTC, datetime
 from typing import Any
 
+import pytest
+
+from k8sfromscratch.api.pods.problems import describe_problem
 from k8sfromscratch.api.registry import EVENTS, NODES, PODS
 from k8sfromscratch.tools.explain.pods import explain_pod
 from k8sfromscratch.tools.explain.types import Snapshot
@@ -44,3 +47,14 @@ def test_a_failed_probe_is_the_cause_also_if_the_container_does_not_start_again(
     node = {**NODE, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
     answer = explain_pod(pod, Snapshot(datetime(2026, 1, 1, tzinfo=UTC), {NODES: [node], PODS: [pod], EVENTS: events}))
     assert answer.cause == "The liveness probe of the container app fails, so the kubelet has stopped it."
+
+
+@pytest.mark.parametrize("reason", ["FailedMount", "FailedCreatePodSandBox", "FailedPrepareDynamicResources"])
+def test_a_pod_that_does_not_start_shows_the_warning_that_the_check_names(reason: str) -> None:
+    metadata = {"name": "web", "namespace": "default", "uid": "1"}
+    pod: dict[str, Any] = {"metadata": metadata, "spec": {"nodeName": "node-1", "containers": [{"name": "app"}]}}
+    event = {"metadata": metadata, "involvedObject": metadata, "type": "Warning", "reason": reason, "message": "no 7"}
+    node = {**NODE, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+    answer = explain_pod(pod, Snapshot(datetime(2026, 1, 1, tzinfo=UTC), {NODES: [node], PODS: [pod], EVENTS: [event]}))
+    assert describe_problem(pod, [event]) == f"{reason}: no 7"
+    assert answer.details[0].lower().endswith("no 7.")
