@@ -13,7 +13,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, dataclass, is_dataclass
 from enum import Enum, auto
 from functools import cache, wraps
-from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
+from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, cast
 
 from pydantic import TypeAdapter
 
@@ -180,8 +180,7 @@ class HasShell(Protocol):
 
 def convert(kind: type[T], answer: object) -> T:
     """Builds a dataclass from JSON, and ignores further keys. Raises ValueError if a field has another type."""
-    converted: T = _build_adapter(kind).validate_python(answer)
-    return converted
+    return cast(T, _build_adapter(cast(type, kind)).validate_python(answer))
 
 
 def check_types(answer: T) -> T:
