@@ -13,7 +13,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, dataclass, is_dataclass
 from enum import Enum, auto
 from functools import cache, wraps
-from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
+from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, cast
 
 from pydantic import TypeAdapter
 
@@ -178,10 +178,15 @@ class HasShell(Protocol):
     _shell: Shell
 
 
+def convert(kind: type[T], answer: object) -> T:
+    """Builds a dataclass from JSON, and ignores further keys. Raises ValueError if a field has another type."""
+    return cast(T, _build_adapter(cast(type, kind)).validate_python(answer))
+
+
 def check_types(answer: T) -> T:
     """Raises ValueError if a field of a dataclass has another type than its declaration."""
     if is_dataclass(answer) and not isinstance(answer, type):
-        _build_adapter(type(answer)).validate_python(asdict(answer))
+        convert(type(answer), asdict(answer))
     return answer
 
 
