@@ -2,7 +2,8 @@
 apiservers.
 
 Kubelet and kube-proxy have separate identities. flanneld reads nodes, pods and NetworkPolicies as kube-proxy, and
-writes the annotations of its own node as the kubelet. With `control_plane: compact`, the service kubelet runs all three.
+writes the annotations of its own node as the kubelet, as kube-proxy does.
+With `control_plane: compact`, the service kubelet runs all three.
 """
 
 import json
@@ -149,7 +150,10 @@ def _proxy(machine: Machine) -> Part:
     metrics: dict[str, Any] = {"metrics_bind_address": "0.0.0.0:10249"} if machine.settings.monitoring else {}
     ranges = [*map(str, machine.settings.pod_ranges)]
     flags = ProxyFlags(kubeconfig=access.path, hostname_override=machine.name, cluster_cidr=ranges, **metrics)
-    return flags, [machine.pki.authority(), access]
+    if not machine.settings.fast_failover:
+        return flags, [machine.pki.authority(), access]
+    writer = machine.kubeconfig("kubelet")
+    return replace(flags, node_kubeconfig=writer.path), [machine.pki.authority(), access, writer]
 
 
 def _flannel(machine: Machine) -> Part:

@@ -21,6 +21,7 @@ from prometheus_client import CollectorRegistry
 from k8sfromscratch.api.registry import CONFIG_MAPS
 from k8sfromscratch.client import Client, EventRecorder, Informer, Informers, client_for_addon
 from k8sfromscratch.component_base.clock import Env
+from k8sfromscratch.component_base.supervision import run_supervised
 from k8sfromscratch.components.dns.cluster import ClusterCaches
 from k8sfromscratch.components.dns.config import DnsFlags
 from k8sfromscratch.components.dns.corefile_source import DIRECTORY, CorefileSource
@@ -52,7 +53,7 @@ async def run_with_client(client: Client, flags: DnsFlags, env: Env, registry: C
             events.event(config_map, "Warning", reason, message)
             return
 
-    caches = ClusterCaches(informers, lambda: server.forget_responses())
+    caches = ClusterCaches(informers, lambda: server.forget_responses(), flags.node_ip)
     server = DnsServer(flags, env, registry, caches, source, report)
     async with contextlib.AsyncExitStack() as stack:
         stack.push_async_callback(server.close)
@@ -61,6 +62,8 @@ async def run_with_client(client: Client, flags: DnsFlags, env: Env, registry: C
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(informers.run(), name="informers")
             tasks.create_task(events.run(), name="events")
+            if flags.node_ip:
+                tasks.create_task(run_supervised(env, "dns", caches.suspects.run), name="suspects")
             try:
                 for informer in config_maps.values():
                     await informer.wait_synced()

@@ -6,6 +6,7 @@ from typing import Any
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, NAMESPACES, PODS, SERVICES
 from k8sfromscratch.client import Informer, Informers
+from k8sfromscratch.client.suspects import Suspects
 from k8sfromscratch.components.dns.decisions.zone import ClusterObjects, list_cluster_ips
 from k8sfromscratch.core.network.service_endpoints import find_service_keys
 
@@ -13,7 +14,7 @@ from k8sfromscratch.core.network.service_endpoints import find_service_keys
 class ClusterCaches:
     """Keeps the objects that DNS answers need."""
 
-    def __init__(self, informers: Informers, on_change: Callable[[], None]) -> None:
+    def __init__(self, informers: Informers, on_change: Callable[[], None], node_ip: str = "") -> None:
         """Calls `on_change` after each change that can change an answer."""
         self._informers, self._on_change = informers, on_change
         services = informers.get(SERVICES, indexers={"ip": list_cluster_ips})
@@ -23,6 +24,7 @@ class ClusterCaches:
         for informer in self._required:
             informer.add_handler(self._notify)
         self._pods: Informer | None = None
+        self.suspects = Suspects(node_ip, on_change)
         self.objects = ClusterObjects(
             service=lambda namespace, name: services.store.get(f"{namespace}/{name}"),
             slices=lambda namespace, name: slices.store.by_index("service", f"{namespace}/{name}"),
@@ -30,6 +32,7 @@ class ClusterCaches:
             services_of_address=lambda address: services.store.by_index("ip", address),
             slices_of_address=lambda address: slices.store.by_index("address", address),
             pods_of_address=lambda address: self._pods.store.by_index("address", address) if self._pods else (),
+            suspects=lambda: self.suspects.found,
         )
 
     async def wait_synced(self, *, has_pods: bool) -> None:

@@ -18,3 +18,7 @@ class DnsFlags(Flags):
     bind_address: str = flag("0.0.0.0", description="address of servers and endpoints that the Corefile does not bind")
     port: int = flag(53, ge=1, le=65535, description="port for queries that replaces port 53 of the Corefile")
     http_endpoints: bool = flag(True, description="serve health, readiness and metrics at the Corefile's addresses")
+    node_ip: str = flag(
+        "",
+        description="address of this pod's node; with it, endpoints on nodes that its kube-proxy suspects are avoided",
+    )

@@ -20,3 +20,7 @@ class IngressFlags(Flags):
     healthz_port: int = flag(10254, ge=0, le=65535, description="port of /healthz and /metrics; 0 turns them off")
     nginx: str = flag("/usr/sbin/nginx", description="the program nginx")
     directory: str = flag("/tmp/nginx", description="directory for the configuration, certificates and passwords")
+    node_ip: str = flag(
+        "",
+        description="address of this pod's node; with it, endpoints on nodes that its kube-proxy suspects are avoided",
+    )

@@ -19,6 +19,7 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, INGRESS_CLASSES, INGRESSES, NODES, SERVICES
 from k8sfromscratch.client import Client, Informers
+from k8sfromscratch.client.suspects import Suspects
 from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.long_work import call_on_loop, offload
@@ -72,11 +73,13 @@ class IngressController:
             informer.add_handler(lambda old, new: self._changed.set())
         self._external_names = ExternalNames(env, self._list_external_names, self._changed.set)
         self._services.add_handler(lambda old, new: self._external_names.refresh())
+        self._suspects = Suspects(flags.node_ip, self._changed.set)
         self._cluster = ObjectLookup(
             service=lambda namespace, name: self._services.store.get(f"{namespace}/{name}"),
             slices=lambda namespace, name: call_on_loop(self._slices.store.by_index, "service", f"{namespace}/{name}"),
             secret=self._secrets.get,
             external=lambda name: call_on_loop(self._find_external, name),
+            suspects=lambda: self._suspects.found,
         )
         self._api = GatewayApi(client, env, self._changed.set)
         self._gateways = GatewayRouting()
@@ -111,6 +114,8 @@ class IngressController:
                     )
                 ),
             ]
+            if self._flags.node_ip:
+                helpers.append(tasks.create_task(run_supervised(self._env, "ingress", self._suspects.run)))
             await self.informers.wait_synced()
             helpers.append(tasks.create_task(run_supervised(self._env, "ingress", self._external_names.run)))
             await self._external_names.wait_resolved()

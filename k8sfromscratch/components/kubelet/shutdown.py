@@ -30,14 +30,17 @@ STATE_TIMEOUT_S = 5.0
 
 
 class Shutdown:
-    """Ends all pods when the machine stops. Does nothing if the periods are 0."""
+    """Announces that the machine stops, and ends all pods unless the periods are 0."""
 
     def __init__(self, periods: ShutdownPeriods, pods: Pods, reporter: NodeReporter) -> None:
         self._periods, self._pods, self._reporter = periods, pods, reporter
 
     async def run(self) -> None:
         """Returns when all pods have ended or their time is over, and at once if only the kubelet restarts."""
-        if not self._periods.total_s or not await is_machine_stopping():
+        if not await is_machine_stopping():
+            return
+        await self._reporter.announce_shutdown()
+        if not self._periods.total_s:
             return
         log.info("the machine stops: ending its pods within %g s", self._periods.total_s)
         self._reporter.refuse_pods()

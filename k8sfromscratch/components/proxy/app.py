@@ -6,6 +6,8 @@
 `packet_rules` writes the rules of each IP family. After each update, the proxy removes connections to endpoints that no
 longer serve.
 
+`peers` finds the nodes that do not answer, whose endpoints the rules then avoid.
+
 An update reads only the Services that have changed. Once in each sync period, it checks the connections of all Services.
 """
 
@@ -19,11 +21,12 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from k8sfromscratch.api.nodes import node_addresses
 from k8sfromscratch.api.objects import Object, key_of, labels_of
 from k8sfromscratch.api.registry import ENDPOINT_SLICES, NODES, SERVICE_CIDRS, SERVICES
-from k8sfromscratch.client import Client, Informers, KubeconfigError, client_from_kubeconfig
+from k8sfromscratch.client import Client, Informers, KubeconfigError, client_from_kubeconfig, suspects
 from k8sfromscratch.client.component_metrics import measure_requests, register_component
 from k8sfromscratch.client.kubeconfig import transport_for
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.component_base.errors import StartError
+from k8sfromscratch.component_base.http.messages import Request, Response
 from k8sfromscratch.component_base.http.server import serve
 from k8sfromscratch.component_base.tls.contexts import TlsError
 from k8sfromscratch.components.proxy.config import ProxyFlags
@@ -31,6 +34,7 @@ from k8sfromscratch.components.proxy.decisions.node_ports import PRIMARY, select
 from k8sfromscratch.components.proxy.health import ProxyHealth
 from k8sfromscratch.components.proxy.load_balancers import LoadBalancers
 from k8sfromscratch.components.proxy.packet_rules import PacketRules
+from k8sfromscratch.components.proxy.peers import Peers, shrink_node
 from k8sfromscratch.components.proxy.programming_latency import ProgrammingLatency
 from k8sfromscratch.core.network.families import get_version, parse_network, read_addresses, select_family
 from k8sfromscratch.core.network.load_balancers.addresses import is_assigned
@@ -70,7 +74,10 @@ class ProxyMetrics:
 class Proxy:
     """Writes the packet rules of one machine."""
 
-    def __init__(self, client: Client, env: Env, flags: ProxyFlags, registry: CollectorRegistry) -> None:
+    def __init__(
+        self, client: Client, env: Env, flags: ProxyFlags, registry: CollectorRegistry, writer: Client | None = None
+    ) -> None:
+        """`writer` has the kubelet's identity. Without it, the proxy suspects no node."""
         self._env, self._flags, self._metrics = env, flags, ProxyMetrics(registry)
         self._informers = Informers(client, env)
         self._services = self._informers.get(SERVICES)
@@ -98,6 +105,14 @@ class Proxy:
         name = flags.hostname_override
         self.health = ProxyHealth(env, (rules.version for rules in self._rules), lambda: self._nodes.store.get(name))
         self._load_balancers = LoadBalancers(client, env, registry, name, lambda: self.health.is_up_to_date)
+        self._peers = None
+        if writer is not None:
+            nodes = self._informers.get(NODES, transform=shrink_node)
+            self._peers = Peers(name, nodes, writer, env, registry, self._on_suspects)
+
+    async def handle(self, request: Request) -> Response:
+        """Answers on the port of /healthz."""
+        return await (self._peers if self._peers and request.path == suspects.PATH else self.health).handle(request)
 
     async def run(self) -> None:
         """Updates the rules until canceled.
@@ -107,6 +122,8 @@ class Proxy:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._informers.run(), name="informers")
             tasks.create_task(self._load_balancers.run(), name="load balancers")
+            if self._peers is not None:
+                tasks.create_task(self._peers.run(), name="peers")
             # Services do not depend on the ServiceCIDRs.
             for informer in (self._services, self._slices, self._nodes):
                 await informer.wait_synced()
@@ -144,6 +161,11 @@ class Proxy:
 
     def _on_node(self, old: Object | None, new: Object | None) -> None:
         self._has_balancer_changes = True
+
+    def _on_suspects(self, found: frozenset[str]) -> None:
+        for rules in self._rules:
+            rules.set_suspects(found)
+        self._changed.set()
 
     def _on_service_cidr(self, old: Object | None, new: Object | None) -> None:
         self._ranges = None
@@ -207,13 +229,16 @@ async def run(flags: ProxyFlags, env: Env) -> None:
     connect = measure_requests(registry, transport_for)
     try:
         client = client_from_kubeconfig(flags.kubeconfig, user_agent="kube-proxy", connect=connect)
+        writer = (
+            client_from_kubeconfig(flags.node_kubeconfig, user_agent="kube-proxy") if flags.node_kubeconfig else None
+        )
     except (KubeconfigError, TlsError) as error:
         raise StartError(str(error)) from error
-    proxy = Proxy(client, env, flags, registry)
+    proxy = Proxy(client, env, flags, registry, writer)
     servers = []
     try:
         for address, handler in (
-            (flags.healthz_bind_address, proxy.health.handle),
+            (flags.healthz_bind_address, proxy.handle),
             (flags.metrics_bind_address, proxy.health.build_metrics_handler(registry, flags.proxy_mode)),
         ):
             if address:
@@ -224,3 +249,5 @@ async def run(flags: ProxyFlags, env: Env) -> None:
         for server in servers:
             await server.close(1.0)
         await client.close()
+        if writer is not None:
+            await writer.close()

@@ -12,6 +12,13 @@ def _check_mode(value: str) -> None:
 
 class ProxyFlags(Flags):
     kubeconfig: str = flag(description="kubeconfig file with the apiserver's address and credentials")
+    node_kubeconfig: str = flag(
+        "",
+        description=(
+            "the kubelet's kubeconfig file; with it, the proxy pings other nodes, avoids the endpoints of silent ones, and"
+            " reports them in its Node"
+        ),
+    )
     hostname_override: str = flag(description="name of this machine's Node")
     proxy_mode: str = flag("nftables", check=_check_mode, description="only nftables is supported")
     cluster_cidr: list[str] = flag(

@@ -2,6 +2,7 @@
 
     --healthz-bind-address    /livez      200 if the rules are up to date, otherwise 503
                               /healthz    also 503 if the node is about to be removed (KEP-3836)
+                              /suspects   see `peers`
     --metrics-bind-address    /metrics, /proxyMode, and the plain health endpoints of all components
 
 Load balancers request /healthz to select the nodes that receive traffic. Source of the JSON: pkg/proxy/healthcheck.

@@ -25,7 +25,7 @@ from k8sfromscratch.components.proxy.decisions.rules import (
 )
 from k8sfromscratch.core.network.families import get_version
 from k8sfromscratch.core.network.nft_table import create_transaction
-from k8sfromscratch.core.network.service_endpoints import find_service_keys
+from k8sfromscratch.core.network.service_endpoints import find_service_keys, is_suspected, list_endpoints
 from k8sfromscratch.core.network.service_ports import ServicePort, build_service_ports
 from k8sfromscratch.linux.command import CommandError, run_command
 from k8sfromscratch.linux.conntrack import remove_stale_flows
@@ -57,6 +57,7 @@ class PacketRules:
         self.rejected: set[str] = set()
         """Keys of the Services that have no rules, because nft rejects them. Each update checks them again."""
         self._zone = ""
+        self._suspects: frozenset[str] = frozenset()
         self._written: TableParts | None = None
         self._settings: ProxySettings | None = None
         slices.store.add_indexers({BY_SERVICE: find_service_keys})
@@ -66,6 +67,13 @@ class PacketRules:
     def find_ports(self, keys: Iterable[str]) -> dict[str, ServicePort]:
         """Returns the part of `ports` that belongs to these Services."""
         return {port.name: port for key in keys for port in self._by_service.get(key, ())}
+
+    def set_suspects(self, suspects: frozenset[str]) -> None:
+        """Sets the names and addresses of the silent nodes for the next update."""
+        changed, self._suspects = suspects ^ self._suspects, suspects
+        for endpoint_slice in self._slices.list():
+            if any(is_suspected(endpoint, changed) for endpoint in list_endpoints(endpoint_slice)):
+                self._note_slice(None, endpoint_slice)
 
     def _note_slice(self, old: Object | None, new: Object | None) -> None:
         for endpoint_slice in filter(None, (old, new)):
@@ -159,11 +167,12 @@ class PacketRules:
 
     async def _read_services(self, keys: Iterable[str]) -> None:
         node, version, zone = self._flags.hostname_override, self.version, self._zone
+        suspects = self._suspects
         found = {key: (self._services.get(key), self._slices.by_index(BY_SERVICE, key)) for key in keys}
 
         def build() -> dict[str, dict[str, ServicePort]]:
             return {
-                key: {} if service is None else build_service_ports([service], slices, node, version, zone)
+                key: {} if service is None else build_service_ports([service], slices, node, version, zone, suspects)
                 for key, (service, slices) in found.items()
             }
 

@@ -4,8 +4,8 @@ Also decides to which addresses the apiserver may connect.
 """
 
 import ipaddress
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Any, TypeVar
 
 from k8sfromscratch.api.names import check_port_number
 from k8sfromscratch.api.objects import Object, labels_of, status_of
@@ -14,6 +14,8 @@ from k8sfromscratch.core.network.families import parse_address
 from k8sfromscratch.core.view import View
 
 SERVICE_NAME_LABEL = "kubernetes.io/service-name"
+
+T = TypeVar("T")
 
 
 def service_name_of(endpoint_slice: Mapping[str, Any]) -> str:
@@ -82,6 +84,20 @@ def is_draining(endpoint: Mapping[str, Any]) -> bool:
     """Returns whether the endpoint is terminating but still serves. Proxies use it if no endpoint is ready (KEP-1669)."""
     conditions = endpoint.get("conditions") or {}
     return bool(conditions.get("terminating")) and conditions.get("serving") is not False
+
+
+def is_suspected(endpoint: Mapping[str, Any], suspects: Collection[str]) -> bool:
+    """`suspects` has the names and addresses of silent nodes. The endpoints of the Service `kubernetes` name no node."""
+    return any(text in suspects for text in (endpoint.get("nodeName"), *(endpoint.get("addresses") or ())))
+
+
+def avoid_suspects(found: Iterable[tuple[Object, T]], suspects: Collection[str]) -> Iterable[tuple[Object, T]]:
+    """Omits the endpoints on silent nodes, unless no other one is ready."""
+    if not suspects:
+        return found
+    found = [*found]
+    others = [pair for pair in found if not is_suspected(pair[0], suspects)]
+    return others if any(is_ready(endpoint) for endpoint, _ in others) else found
 
 
 def addresses(view: View, namespace: str, service: str, port_name: str) -> Iterator[tuple[str, int]]:

@@ -5,13 +5,13 @@
 kube-proxy uses the ready endpoints. Without any, it uses terminating ones that still serve
 (KEP-1669). With the policy `Local`, only endpoints on this node are used. internalTrafficPolicy applies to the cluster
 IP, externalTrafficPolicy to node ports and external addresses. With the policy `Cluster`, hints of the EndpointSlices can
-prefer endpoints on this node or in its zone (KEP-4444).
+prefer endpoints on this node or in its zone (KEP-4444). Endpoints on nodes that do not answer are the last choice.
 
 A dual-stack Service has a ServicePort for each IP family, with the addresses and endpoints of this family.
 """
 
 import ipaddress
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -19,6 +19,7 @@ from k8sfromscratch.api.objects import labels_of, spec_of, status_of
 from k8sfromscratch.common.records import record
 from k8sfromscratch.core.network.families import parse_network
 from k8sfromscratch.core.network.service_endpoints import (
+    avoid_suspects,
     find_port_endpoints,
     find_service_keys,
     is_draining,
@@ -80,11 +81,16 @@ class ServicePort:
 
 
 def build_service_ports(
-    services: Iterable[Object], slices: Iterable[Object], node: str, version: int = 4, zone: str = ""
+    services: Iterable[Object],
+    slices: Iterable[Object],
+    node: str,
+    version: int = 4,
+    zone: str = "",
+    suspects: Collection[str] = (),
 ) -> dict[str, ServicePort]:
     """Returns all Service ports that kube-proxy on `node` must serve with IPv4 or IPv6 (`version`), by name.
 
-    `zone` is the node's zone, or empty.
+    `zone` is the node's zone, or empty. `suspects` has the names and addresses of silent nodes.
     """
     address_type = f"IPv{version}"
     by_service: dict[str, list[Object]] = {}
@@ -94,13 +100,18 @@ def build_service_ports(
                 by_service.setdefault(key, []).append(item)
     ports: dict[str, ServicePort] = {}
     for service in services:
-        for port in _build_ports_of_service(service, by_service, node, version, zone):
+        for port in _build_ports_of_service(service, by_service, node, version, zone, suspects):
             ports[port.name] = port
     return ports
 
 
 def _build_ports_of_service(
-    service: Object, by_service: Mapping[str, list[Object]], node: str, version: int, zone: str
+    service: Object,
+    by_service: Mapping[str, list[Object]],
+    node: str,
+    version: int,
+    zone: str,
+    suspects: Collection[str],
 ) -> Iterable[ServicePort]:
     meta, spec = service["metadata"], spec_of(service)
     labels = meta.get("labels") or {}
@@ -124,7 +135,8 @@ def _build_ports_of_service(
     source_ranges = _read_ranges(spec.get("loadBalancerSourceRanges") or ())
     for port in spec.get("ports") or ():
         name = port.get("name") or ""
-        found = _find_endpoints(slices_of_port.get(name, ()), name, port.get("protocol") or "TCP", node, version)
+        listed = find_port_endpoints(slices_of_port.get(name, ()), name, port.get("protocol") or "TCP")
+        found = _read_endpoints(avoid_suspects(listed, suspects), node, version)
         closest = _select_closest([(e, hints) for e, ready, _, hints in found if ready], node, zone)
         usable = closest or [e for e, _, serving, _ in found if serving]
         local_endpoints = [e for e, ready, _, _ in found if ready and e.local] or [
@@ -165,15 +177,15 @@ def _select_closest(ready: list[tuple[Endpoint, Object | None]], node: str, zone
     return [endpoint for endpoint, _ in ready]
 
 
-def _find_endpoints(
-    slices: Iterable[Object], name: str, protocol: str, node: str, version: int
+def _read_endpoints(
+    listed: Iterable[tuple[Object, int]], node: str, version: int
 ) -> list[tuple[Endpoint, bool, bool, Object | None]]:
     """Returns each endpoint once, whether it is ready, whether it is terminating but still serves, and its hints.
 
     Slices may overlap for a short time while a slice is split.
     """
     found: dict[tuple[str, int], tuple[Endpoint, bool, bool, Object | None]] = {}
-    for endpoint, number in find_port_endpoints(slices, name, protocol):
+    for endpoint, number in listed:
         ready = is_ready(endpoint)
         for address in _read_addresses((endpoint.get("addresses") or ())[:1], version):
             known = found.get((address, number))

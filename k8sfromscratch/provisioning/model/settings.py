@@ -203,6 +203,11 @@ class ClusterSettings(ComponentFlags):
         "",
         description="free addresses of the machines' network for Services of type LoadBalancer; if empty, they get none",
     )
+    fast_failover: bool = Field(
+        True,
+        description="nodes ping each other, so that traffic and Deployments leave a dead machine within seconds; if"
+        " false, upstream's times apply",
+    )
     shutdown_grace_s: float = Field(
         0.0,
         ge=0,

@@ -7,10 +7,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.errors import ApiError, NotFound
-from k8sfromscratch.api.objects import Object, key_of, spec_of
-from k8sfromscratch.api.registry import LEASE_NAMESPACE, LEASES, NODES, PODS
-from k8sfromscratch.client import TransportError
+from k8sfromscratch.api.objects import Object, controller_of, is_deleting, key_of, spec_of
+from k8sfromscratch.api.registry import DEPLOYMENTS, LEASE_NAMESPACE, LEASES, NODES, PODS, REPLICA_SETS
+from k8sfromscratch.client import Informer, TransportError
 from k8sfromscratch.components.controller_manager.controller import (
     BY_NODE,
     Context,
@@ -20,6 +21,7 @@ from k8sfromscratch.components.controller_manager.controller import (
     own_key,
 )
 from k8sfromscratch.components.controller_manager.decisions.nodes import (
+    agreement,
     node_ipam,
     node_lifecycle,
     node_ttl,
@@ -29,6 +31,7 @@ from k8sfromscratch.components.controller_manager.decisions.nodes import (
 )
 from k8sfromscratch.components.controller_manager.metrics import BackupMetrics
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.node_failures import WITNESSES_MIN, is_agreed_unreachable, read_suspects, was_running
 from k8sfromscratch.core.plan import Emit, Plan
 
 log = logging.getLogger(__name__)
@@ -67,25 +70,36 @@ class _Heartbeats:
         self._failed_at_s = -math.inf
         """The end of the last read, if it has failed."""
         self._nodes = context.informer(NODES).store
+        self._reports = agreement.Reports()
+        context.informer(NODES).add_handler(lambda old, new: self._reports.replace(old, new, self._clock.now()))
         self.leases.add_handler(self._on_lease)
 
     def _on_lease(self, old: Object | None, new: Object | None) -> None:
         if new is not None and (name := objects.name(new)) in self.health and (node := self._nodes.get(name)):
             self._observe(node, new, self._clock.now())
+            if old is not None and spec_of(old).get("renewTime") != spec_of(new).get("renewTime"):
+                self._reports.record_renewal(name, self._clock.now())
 
-    async def check(self, node: Object, now: datetime) -> bool:
+    def find_witnesses(self, name: str) -> list[str]:
+        """Returns the ready peers that report the node, if they are enough and its machine was not shut down."""
+        reporting = self._reports.list_witnesses(name)
+        found = [peer for peer in reporting if is_condition_true(self._nodes.get(peer) or {}, "Ready")]
+        is_agreed = len(found) >= WITNESSES_MIN and was_running(self.leases.store.get(f"{LEASE_NAMESPACE}/{name}"))
+        return found if is_agreed else []
+
+    async def check(self, node: Object, now: datetime, options: node_lifecycle.Monitoring) -> bool:
         """Updates the node's entry in `health`. Returns False if the node seems silent, but its Lease was not read."""
         name = objects.name(node)
         self._observe(node, self.leases.store.get(f"{LEASE_NAMESPACE}/{name}"), now)
         share = 0.5 if self._clock.monotonic() >= self._next_read_s else 1.0
-        if not node_lifecycle.is_silent(node, self.health[name], now, self._options, share=share):
+        if not node_lifecycle.is_silent(node, self.health[name], now, options, share=share):
             return True
         if self._clock.monotonic() >= self._failed_at_s + self._options.monitor_period_s:
             if (listed := await self._list_lease(name)) is not None:
                 self._observe(node, next(iter(listed), None), now)
                 return True
             self._observe(node, None, now)
-        return not node_lifecycle.is_silent(node, self.health[name], now, self._options)
+        return not node_lifecycle.is_silent(node, self.health[name], now, options)
 
     async def _list_lease(self, name: str) -> list[Object] | None:
         """Returns None if the read fails."""
@@ -129,9 +143,13 @@ def node_lifecycle_controller(context: Context) -> Controller:
             removed, text = references.pop(key, None), f"Node {key} event: Removing Node {key} from Controller"
             return Plan((Emit(removed, "Normal", "RemovingNode", text),) if removed is not None else ())
         is_new, references[key] = key not in references, node
-        monitoring = context.options.monitoring
-        if await heartbeats.check(node, now):
-            result = node_lifecycle.plan(node, heartbeats.health[key], list_pods(key), zones, now, monitoring)
+        witnesses = heartbeats.find_witnesses(key)
+        monitoring = (
+            node_lifecycle.shorten_grace(context.options.monitoring) if witnesses else context.options.monitoring
+        )
+        if await heartbeats.check(node, now, monitoring):
+            health = heartbeats.health[key]
+            result = node_lifecycle.plan(node, health, list_pods(key), zones, now, monitoring, witnesses)
         else:
             result = Plan(requeue_after_s=monitoring.monitor_period_s)
         if is_new:
@@ -145,7 +163,11 @@ def node_lifecycle_controller(context: Context) -> Controller:
         node = nodes.store.get(node_name) if node_name else None
         return (node_name,) if node is not None and node_name and taints.ready_taint(node) == taints.UNREACHABLE else ()
 
-    triggers = (Trigger(nodes, own_key), Trigger(pods, keys_of_pod))
+    def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
+        """Returns the node, and those that it has begun to report."""
+        return (*own_key(old, new), *(read_suspects(new or {}) - read_suspects(old or {})))
+
+    triggers = (Trigger(nodes, keys_of_node), Trigger(pods, keys_of_pod))
     return Controller(
         "node-lifecycle-controller",
         plan,
@@ -156,8 +178,15 @@ def node_lifecycle_controller(context: Context) -> Controller:
     )
 
 
+def _find_controller(obj: Object | None, candidates: Informer) -> Object | None:
+    reference = controller_of(obj or {})
+    found = candidates.store.get(f"{objects.namespace(obj)}/{reference['name']}") if obj and reference else None
+    return found if found and reference and objects.uid(found) == reference["uid"] else None
+
+
 def taint_eviction_controller(context: Context) -> Controller:
     nodes, pods = context.informer(NODES), context.informer(PODS)
+    replica_sets, deployments = context.informer(REPLICA_SETS), context.informer(DEPLOYMENTS)
     noticed: dict[str, datetime] = {}
     """Pod's key -> when its eviction was first planned."""
     waiting: dict[str, tuple[Object, datetime]] = {}
@@ -170,7 +199,8 @@ def taint_eviction_controller(context: Context) -> Controller:
             noticed.pop(key, None)
             result = Plan()
         else:
-            result = taint_eviction.plan(pod, node, noticed.setdefault(key, now), now)
+            is_early = is_agreed_unreachable(node) and is_replaceable(pod)
+            result = taint_eviction.plan(pod, node, noticed.setdefault(key, now), now, is_early=is_early)
             if not result.steps and result.requeue_after_s is None:  # a later taint gets its whole time
                 del noticed[key]
         before, due = waiting.pop(key, (None, now))
@@ -180,8 +210,15 @@ def taint_eviction_controller(context: Context) -> Controller:
             return Plan((taint_eviction.report_cancellation(before), *result.steps))
         return result
 
+    def is_replaceable(pod: Object) -> bool:
+        replica_set = _find_controller(pod, replica_sets)
+        return agreement.is_safe_to_run_twice(pod, replica_set, _find_controller(replica_set, deployments))
+
+    def read_causes(node: Object) -> object:
+        return taints.no_execute_taints(node), is_agreed_unreachable(node)
+
     def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
-        if new is None or (old is not None and taints.no_execute_taints(old) == taints.no_execute_taints(new)):
+        if new is None or (old is not None and read_causes(old) == read_causes(new)):
             return ()
         return [key_of(pod) for pod in pods.store.by_index(BY_NODE, objects.name(new))]
 
@@ -192,7 +229,8 @@ def taint_eviction_controller(context: Context) -> Controller:
         is_tainted = node is not None and taints.no_execute_taints(node)
         return own_key(old, new) if is_tainted or (noticed and key_of(pod) in noticed) else ()
 
-    return Controller("taint-eviction-controller", plan, (Trigger(nodes, keys_of_node), Trigger(pods, keys_of_pod)))
+    triggers = (Trigger(nodes, keys_of_node), Trigger(pods, keys_of_pod))
+    return Controller("taint-eviction-controller", plan, triggers, reads=(replica_sets, deployments))
 
 
 def pod_gc_controller(context: Context) -> Controller:
@@ -232,13 +270,19 @@ def pod_gc_controller(context: Context) -> Controller:
         return True
 
     def keys_of_node(old: Object | None, new: Object | None) -> Iterable[str]:
-        """Returns a node that was removed, or that is no longer missing."""
+        """Returns a node that was removed, or that is no longer missing. A fenced one must not wait for the period."""
         name = objects.name(new or old or {})
+        if new is not None and taints.has_out_of_service(new) and name not in missing_since:
+            return (EVERYTHING,)
         return (NODE + name,) if new is None or name in missing_since else ()
 
     def keys_of_pod(old: Object | None, new: Object | None) -> Iterable[str]:
         name = spec_of(new or old or {}).get("nodeName")
-        return (NODE + name,) if name and nodes.store.get(name) is None else ()
+        if not name:
+            return ()
+        if (node := nodes.store.get(name)) is None:
+            return (NODE + name,)
+        return (EVERYTHING,) if new is not None and is_deleting(new) and taints.has_out_of_service(node) else ()
 
     triggers = (Trigger(nodes, keys_of_node), Trigger(pods, keys_of_pod))
     return Controller("pod-garbage-collector-controller", plan, triggers, first_keys=(EVERYTHING,), serial=True)

@@ -17,12 +17,18 @@ The answer for an ExternalName Service contains only its CNAME record. The serve
 
 import functools
 import ipaddress
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from k8sfromscratch.api.selectors.labels import EVERYTHING, Selector
-from k8sfromscratch.core.network.service_endpoints import is_ready, list_endpoints, list_slice_ports, service_name_of
+from k8sfromscratch.core.network.service_endpoints import (
+    avoid_suspects,
+    is_ready,
+    list_endpoints,
+    list_slice_ports,
+    service_name_of,
+)
 from k8sfromscratch.core.protocols.dns.message import NOERROR, NXDOMAIN, Answer, Query
 from k8sfromscratch.core.protocols.dns.names import (
     IPv4_REVERSE,
@@ -92,6 +98,8 @@ class ClusterObjects:
     """Returns the EndpointSlices that contain this address."""
     pods_of_address: Callable[[str], Sequence[Object]] = lambda address: ()
     """Only used for `pods verified`."""
+    suspects: Callable[[], Collection[str]] = lambda: ()
+    """Returns the names and addresses of the nodes that do not answer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,7 +181,8 @@ class Zone:
             return [ResourceRecord(owner, CNAME, self.settings.ttl_s, target)] if target and not rest else None
         is_headless, hosts = service["spec"].get("clusterIP") == "None", list[Host]()
         if rest or is_headless or self.settings.hides_empty_services:
-            hosts = self._list_hosts(self.objects.slices(namespace, name), service)
+            suspects = () if len(rest) == 1 else self.objects.suspects()  # no other pod can replace a named one
+            hosts = self._list_hosts(self.objects.slices(namespace, name), service, suspects)
             if not hosts and (is_headless or self.settings.hides_empty_services):
                 return None
         if len(rest) > 2:
@@ -272,28 +281,28 @@ class Zone:
         data = (("ns", "dns", *zone), ("hostmaster", *zone), self.serial, 7200, 1800, 86400, ttl_s)
         return ResourceRecord(zone, SOA, ttl_s, data)
 
-    def _list_hosts(self, slices: Iterable[Object], service: Object) -> list[Host]:
+    def _list_hosts(self, slices: Iterable[Object], service: Object, suspects: Collection[str] = ()) -> list[Host]:
         """Returns one host for each address of a ready endpoint.
 
-        Includes endpoints that are not ready if the Service sets publishNotReadyAddresses.
+        Includes endpoints that are not ready or on silent nodes if the Service sets publishNotReadyAddresses.
         """
         if not self.settings.has_endpoints:
             return []
         publish_all = bool(service["spec"].get("publishNotReadyAddresses"))
-        hosts: dict[tuple[str, str], Host] = {}
+        listed: list[tuple[dict[str, Any], tuple[tuple[str, str, int], ...]]] = []
         for item in slices:
             ports = tuple(
                 (port.get("name") or "", port.get("protocol") or "TCP", int(port["port"]))
                 for port in list_slice_ports(item)
             )
-            for endpoint in list_endpoints(item):
-                if not publish_all and not is_ready(endpoint):
-                    continue
-                for address in endpoint.get("addresses") or ():
-                    label = self._host_label(endpoint, address)
-                    known = hosts.get((label, address))  # slices with other ports can repeat an address
-                    all_ports = tuple(dict.fromkeys((*known.ports, *ports))) if known else ports
-                    hosts[label, address] = Host(label, address, all_ports)
+            listed += [(endpoint, ports) for endpoint in list_endpoints(item) if publish_all or is_ready(endpoint)]
+        hosts: dict[tuple[str, str], Host] = {}
+        for endpoint, ports in avoid_suspects(listed, () if publish_all else suspects):
+            for address in endpoint.get("addresses") or ():
+                label = self._host_label(endpoint, address)
+                known = hosts.get((label, address))  # slices with other ports can repeat an address
+                all_ports = tuple(dict.fromkeys((*known.ports, *ports))) if known else ports
+                hosts[label, address] = Host(label, address, all_ports)
         return list(hosts.values())
 
     def _host_label(self, endpoint: Object, address: str) -> str:

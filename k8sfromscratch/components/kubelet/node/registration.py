@@ -35,6 +35,7 @@ from k8sfromscratch.components.kubelet.node.node_object import (
 )
 from k8sfromscratch.core.backoff import pace_s
 from k8sfromscratch.core.containers.device_allocations import DeviceCount
+from k8sfromscratch.core.node_failures import MACHINE_STATE, RUNNING, STOPPING
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
 
 log = logging.getLogger(__name__)
@@ -46,6 +47,8 @@ HEARTBEAT_TIMEOUT_S = 10.0
 """Timeout of one attempt to renew the lease or to report the status. It leaves time for more attempts before the lease
 expires.
 """
+ANNOUNCEMENT_TIMEOUT_S = 3.0
+"""The machine's shutdown waits for this."""
 STATUS_CHECK_S = 10.0
 STATUS_CHECK_NOT_READY_S = 1.0
 STATUS_CHECK_STARTING_S = 0.2
@@ -88,6 +91,7 @@ class NodeReporter:
         self._devices: Mapping[str, DeviceCount] = {}
         self.is_stopping = False
         """Whether the machine stops, so that the node accepts no pods. `refuse_pods` sets it."""
+        self._machine_state = RUNNING
         self._changed = asyncio.Event()
         self.on_event: Callable[[Literal["Normal", "Warning"], str, str], None] = lambda *_: None
         """Called with the type, the reason and the message of each event about the node."""
@@ -117,6 +121,16 @@ class NodeReporter:
         """Reports at once that the node is not ready, because the machine stops."""
         self.is_stopping = True
         self._changed.set()
+
+    async def announce_shutdown(self) -> None:
+        """Records in the lease that the silence which follows is no failure."""
+        self._machine_state = STOPPING
+        patch = {"metadata": {"annotations": {MACHINE_STATE: STOPPING}}}
+        try:
+            async with asyncio.timeout(ANNOUNCEMENT_TIMEOUT_S):
+                await self._client.patch(LEASES, self._settings.name, patch, namespace=LEASE_NAMESPACE)
+        except (ApiError, TransportError, TimeoutError) as error:
+            log.warning("node %s: cannot announce the shutdown: %s", self._settings.name, str(error) or "no response")
 
     @property
     def allocatable(self) -> dict[str, str]:
@@ -286,6 +300,7 @@ class NodeReporter:
                 "uid": self.node["metadata"]["uid"],
             }
             metadata = {**metadata, "ownerReferences": [owner]}
+        metadata = {**metadata, "annotations": {**metadata.get("annotations", {}), MACHINE_STATE: self._machine_state}}
         spec = {
             "holderIdentity": self._settings.name,
             "leaseDurationSeconds": LEASE_DURATION_S,

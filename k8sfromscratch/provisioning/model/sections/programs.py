@@ -50,8 +50,8 @@ _KUBELET_FIELDS = {
     "enable_system_log_query": "enableSystemLogQuery",
 }
 """Flags of our kubelet that upstream has only as fields of its KubeletConfiguration."""
-_ONLY_OURS = ("local_volumes_dir", "sized_volumes")
-"""With upstream's kubelet, local volumes are plain directories."""
+_ONLY_OURS = ("local_volumes_dir", "sized_volumes", "node_kubeconfig")
+"""With upstream's kubelet, local volumes are plain directories. Upstream's kube-proxy pings no nodes."""
 
 
 class Program(Section):

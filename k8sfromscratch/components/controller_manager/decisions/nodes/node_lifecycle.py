@@ -8,12 +8,14 @@ controller itself was paused does not count. After an outage of the apiserver, e
     lease renewed ──> healthy ──(no change in the grace period)──> Ready=Unknown ──> NoSchedule taint
                                                        ──(at the zone's rate)──> NoExecute taint
 
+If peers agree that the node is silent (`agreement`), one missed renewal replaces the grace period.
+
 The rate of NoExecute taints depends on the share of failed nodes in the zone. If no node is reachable, the cause is
 probably the controller's own network, and it evicts no pods. `taint_eviction` deletes the pods.
 """
 
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import field, replace
 from datetime import datetime, timedelta
 from enum import Enum
@@ -25,6 +27,7 @@ from k8sfromscratch.api.times import format_time, parse_optional_time, parse_tim
 from k8sfromscratch.common.records import mutable_record, record
 from k8sfromscratch.components.controller_manager.decisions.nodes import taints
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.node_failures import AGREED, is_agreed_unreachable
 from k8sfromscratch.core.plan import NOTHING, Emit, Patch, Plan, Step, Together, Update, Write, earliest
 
 
@@ -64,6 +67,8 @@ GAP_MAX_S = 30.0
 """Time between two checks of a node that counts as silence of the node. The controller caused the rest itself."""
 QUIET_MAX_S = 20.0
 """The longest time between two checks of a ready node. The caller observes the renewals of its lease meanwhile."""
+MISSED_RENEWAL_S = 12.0
+"""A kubelet renews its lease each 10 s."""
 _CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 
 
@@ -86,6 +91,12 @@ def excuse(health: Health, outage_at: datetime | None) -> Health:
     return replace(health, probed_at=outage_at) if outage_at is not None and outage_at > health.probed_at else health
 
 
+def shorten_grace(options: Monitoring) -> Monitoring:
+    """Returns the options for a node that its peers report. Slow machines have a longer grace period, and keep the ratio."""
+    slowness = max(options.grace_period_s / Monitoring().grace_period_s, 1.0)
+    return replace(options, grace_period_s=min(MISSED_RENEWAL_S * slowness, options.grace_period_s))
+
+
 def is_silent(node: Object, health: Health, now: datetime, options: Monitoring, *, share: float = 1.0) -> bool:
     """Returns whether this share of the grace period has passed, and the node's conditions do not show it yet."""
     return (now - health.probed_at).total_seconds() >= share * _grace_s(node, options) and any(
@@ -104,12 +115,17 @@ def plan(
     zones: "Zones",
     now: datetime,
     options: Monitoring,
+    witnesses: Sequence[str] = (),
 ) -> Plan:
-    """Returns the next steps for a node. `pods` are the pods on it. `zones` counts all nodes, including this one."""
+    """Returns the next steps for a node. `pods` are the pods on it. `zones` counts all nodes, including this one.
+
+    `witnesses` is empty, or has the peers that agree. `options` then are those of `shorten_grace`.
+    """
     if node is None or health is None or is_deleting(node):
         return NOTHING
-    if is_silent(node, health, now, options):
-        return Plan(_set_conditions_unknown(node, now))
+    is_unknown = taints.ready_taint(node) == taints.UNREACHABLE
+    if is_silent(node, health, now, options) or (witnesses and is_unknown and not is_agreed_unreachable(node)):
+        return Plan(_set_conditions_unknown(node, witnesses, now))
     ready = condition_of(node, "Ready")
     stale_in_s = seconds_until(health.probed_at + timedelta(seconds=_grace_s(node, options)), now)
     allowed_in_s = eviction_allowed_in_s(node, zones, now, options) if taints.ready_taint(node) is not None else 0.0
@@ -148,7 +164,7 @@ def _find_beta_labels(node: Object) -> dict[str, str]:
     }
 
 
-def _set_conditions_unknown(node: Object, now: datetime) -> tuple[Step, ...]:
+def _set_conditions_unknown(node: Object, witnesses: Sequence[str], now: datetime) -> tuple[Step, ...]:
     """Sets all conditions that the kubelet reports to Unknown."""
     conditions = list(conditions_of(node))
     moment = format_time(now)
@@ -169,6 +185,10 @@ def _set_conditions_unknown(node: Object, now: datetime) -> tuple[Step, ...]:
             reason = {"reason": "NodeStatusUnknown", "message": "Kubelet stopped posting node status."}
             unknown = {**present, "status": "Unknown", "lastTransitionTime": moment, **reason}
         conditions = with_condition(conditions, unknown)
+    if witnesses:
+        message = f"The node has missed a renewal of its lease, and does not answer {', '.join(witnesses)}."
+        agreed = {**(find_condition(conditions, "Ready") or {}), "reason": AGREED, "message": message}
+        conditions = [agreed if condition["type"] == "Ready" else condition for condition in conditions]
     was_ready = is_condition_true(node, "Ready")
     event = (
         Emit(node, "Normal", "NodeNotReady", f"Node {objects.name(node)} status is now: NodeNotReady")

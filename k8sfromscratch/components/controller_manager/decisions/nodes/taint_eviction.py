@@ -19,10 +19,16 @@ from k8sfromscratch.core.plan import NOTHING, Delete, Emit, Patch, Plan, earlies
 from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 
-def plan(pod: Object | None, node: Object | None, noticed_at: datetime, now: datetime) -> Plan:
+def plan(
+    pod: Object | None, node: Object | None, noticed_at: datetime, now: datetime, *, is_early: bool = False
+) -> Plan:
+    """`is_early` ignores the toleration of the taint `unreachable`; see `agreement`."""
     if pod is None or node is None or is_deleting(pod):
         return NOTHING
-    left_s = earliest(*(_eviction_in_s(pod, taint, noticed_at, now) for taint in taints.no_execute_taints(node)))
+    found = taints.no_execute_taints(node)
+    left_s = earliest(*(_eviction_in_s(pod, taint, noticed_at, now) for taint in found))
+    if is_early and any(taint["key"] == taints.UNREACHABLE for taint in found):
+        left_s = 0
     if left_s is None:
         return NOTHING
     if left_s > 0:

@@ -1,13 +1,19 @@
 """Finds the endpoints of Services, and names the files with the contents of Secrets."""
 
 import hashlib
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
 from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.core.network.families import format_host
-from k8sfromscratch.core.network.service_endpoints import find_port_endpoints, is_draining, is_ready, split_by_port
+from k8sfromscratch.core.network.service_endpoints import (
+    avoid_suspects,
+    find_port_endpoints,
+    is_draining,
+    is_ready,
+    split_by_port,
+)
 
 FILE_NAME_MAX = 200
 """Length of a file name without its suffix."""
@@ -34,6 +40,8 @@ class ObjectLookup:
     """The data of a Secret is decoded: key -> bytes."""
     external: Callable[[str], Iterable[str]] = lambda name: ()
     """The IP addresses of an external name. Raises MissingPort if it has none that can be used."""
+    suspects: Callable[[], Collection[str]] = lambda: ()
+    """The names and addresses of the nodes that do not answer."""
 
 
 def find_port(cluster: ObjectLookup, namespace: str, name: str, wanted: str | int) -> Mapping[str, Any]:
@@ -58,7 +66,7 @@ def find_backends(cluster: ObjectLookup, namespace: str, name: str, port: Mappin
     """Returns the endpoints of a Service as `ADDRESS:PORT`, or the addresses of its external name. Raises MissingPort."""
     spec = spec_of(cluster.service(namespace, name) or {})
     if spec.get("type") != EXTERNAL_NAME:
-        return find_endpoints(cluster.slices(namespace, name), port.get("name") or "")
+        return find_endpoints(cluster.slices(namespace, name), port.get("name") or "", cluster.suspects())
     target = port.get("targetPort")
     number = target if isinstance(target, int) and target else port["port"]
     return tuple(format_host(address, number) for address in cluster.external(spec["externalName"]))
@@ -107,11 +115,11 @@ def name_file(namespace: str, secret_name: str, suffix: str) -> str:
     return f"{name}.{suffix}"
 
 
-def find_endpoints(slices: Iterable[Object], port_name: str) -> tuple[str, ...]:
+def find_endpoints(slices: Iterable[Object], port_name: str, suspects: Collection[str] = ()) -> tuple[str, ...]:
     """Returns the ready endpoints as `ADDRESS:PORT`, or the terminating ones that still serve if no other is ready."""
     ready: set[str] = set()
     serving: set[str] = set()
-    for endpoint, number in find_port_endpoints(slices, port_name):
+    for endpoint, number in avoid_suspects(find_port_endpoints(slices, port_name), suspects):
         servers = {format_host(address, number) for address in endpoint.get("addresses") or ()}
         if is_ready(endpoint):
             ready |= servers

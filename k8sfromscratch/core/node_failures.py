@@ -1,0 +1,38 @@
+"""The evidence that a machine has failed, as the API stores it. Each step needs more evidence, and may do more.
+
+    suspicion   a peer gets no answer to its pings      the peer avoids the node's endpoints (`components.proxy.peers`)
+    agreement   two peers, and a missed lease renewal   the node is unreachable, and its Deployments' pods are replaced
+    fence       the machine is confirmed to be off      the taint `out-of-service` releases all other pods
+
+docs/explanation/machine_failures.md has the times.
+"""
+
+from k8sfromscratch.api.conditions import condition_of
+from k8sfromscratch.api.objects import Object, annotations_of
+
+SUSPECTS = "k8sfromscratch.io/suspects"
+"""On a Node: the names of the nodes that it monitors and that do not answer, separated by commas."""
+MACHINE_STATE = "k8sfromscratch.io/machine"
+"""On a node's Lease: `RUNNING`, or `STOPPING` during a shutdown. Other kubelets than ours write neither."""
+RUNNING, STOPPING = "running", "stopping"
+WITNESSES_MIN = 2
+"""One broken link makes each of its ends suspect the other."""
+SUSPECTS_MAX = 12
+"""A node monitors at most this many others."""
+AGREED = "NodeUnreachable"
+"""The reason of the condition Ready after an agreement. The kubelet replaces it when it returns."""
+
+
+def read_suspects(node: Object) -> frozenset[str]:
+    names = annotations_of(node).get(SUSPECTS, "").split(",")
+    return frozenset(filter(None, names[:SUSPECTS_MAX]))
+
+
+def was_running(lease: Object | None) -> bool:
+    """Returns whether the node's kubelet would have announced a shutdown of its machine, and has not."""
+    return annotations_of(lease or {}).get(MACHINE_STATE) == RUNNING
+
+
+def is_agreed_unreachable(node: Object) -> bool:
+    ready = condition_of(node, "Ready") or {}
+    return (ready.get("status"), ready.get("reason")) == ("Unknown", AGREED)
