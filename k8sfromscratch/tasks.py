@@ -35,9 +35,12 @@ def wait_until_ready() -> None:
     checks()
 
 
-def check(file: str = "") -> None:
-    """Tests the cluster from end to end, and fails with the causes. With `file`, it writes them there as JSON instead."""
-    procedure(check_cluster(_locate(file) if file else None))
+def check(file: str = "", test_alert: bool = False) -> None:
+    """Tests the cluster from end to end, and fails with the causes. With `file`, it writes them there as JSON instead.
+
+    `test_alert` also sends an alert to the receivers of the setting `alerts`.
+    """
+    procedure(check_cluster(_locate(file) if file else None, with_alert=test_alert))
 
 
 def reboot(nodes: str | Sequence[str] = (), update: bool = False) -> None:

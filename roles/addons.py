@@ -30,6 +30,7 @@ from k8sfromscratch.machine_tool.layout import (
     REGISTRY_PORT,
 )
 from k8sfromscratch.machine_tool.objects import REMOVED, REPLACEABLE, list_created
+from k8sfromscratch.provisioning.cluster import alerts
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.logins import USER
 from k8sfromscratch.provisioning.connections.shell import Presence
@@ -61,6 +62,7 @@ def addons(machine: Machine, *, with_dns_pods: bool = True) -> None:
     files("Manifests", [machine.kubeconfig("admin"), machine.kubeconfig("super-admin"), *manifests])
     if machine is machine.deployment.leading_master:
         _report_waiting_taints(machine)
+        _report_missing_alerts(machine)
         objects = [manifest for text in texts.values() for manifest in read_manifests(text)]
         _applied("Objects", [manifest for manifest in objects if with_dns_pods or not _runs_dns(manifest)])
         control_host_file("The administrator's kubeconfig", machine.pki.administrators_kubeconfig())
@@ -88,6 +90,15 @@ def _report_waiting_taints(machine: Machine) -> None:
                 f"{master.name} gets no taint as long as it has local volumes, because their pods can run only there:"
                 f" {', '.join(api.volumes[master.name])}. To decide this yourself, set `masters_run_pods`"
             )
+
+
+def _report_missing_alerts(machine: Machine) -> None:
+    masters = machine.deployment.masters
+    if machine.settings.alerts and any(master.find_program("kube-controller-manager") for master in masters):
+        machine.deployment.report.notify(
+            "With another kube-controller-manager, there are no alerts about workloads, Jobs, backups, certificates,"
+            " the conditions of nodes, and `kfs cluster watch`"
+        )
 
 
 def render_addons(machine: Machine) -> dict[str, str]:
@@ -126,15 +137,14 @@ def render_addons(machine: Machine) -> dict[str, str]:
         "metrics": _render_metrics(machine, has_pod=has_upstream_apiserver),
         "service-sla": render("manifests/service-sla.yaml"),
         "monitoring": _render_monitoring(machine),
-        "prometheus-login": _render_monitoring_login(machine),
+        "prometheus-login": _render_monitoring_secrets(machine),
         "agent": render("manifests/agent.yaml.j2", image=image, python=PYTHON),
         "kubeadm": _render_kubeadm(machine),
         "registry": _render_registry(machine),
         "registry-login": _render_registry_login(machine),
     }
     switches = {name.replace("_", "-"): is_on for name, is_on in settings.addons}
-    switches |= {"kubeadm": settings.kubeadm_join, "registry": settings.registry}
-    switches |= {"prometheus-login": settings.monitoring, "registry-login": settings.registry}
+    switches |= {"kubeadm": settings.kubeadm_join, "registry": settings.registry, "registry-login": settings.registry}
     return {name: text if switches.get(name, True) else build_removal(text) for name, text in texts.items()}
 
 
@@ -162,16 +172,11 @@ def _render_registry_login(machine: Machine) -> str:
     return _render_login("kube-system", "registry-login", password, {"host": _find_registry_addresses(machine)[1]})
 
 
-def _render_monitoring_login(machine: Machine) -> str:
-    if not machine.settings.monitoring:
-        return _render_login("monitoring", "prometheus-login", "", {})
-    login = machine.pki.login("monitoring")
-    web = yaml.safe_dump({"basic_auth_users": {USER: login.hash_password()}})
-    return _render_login("monitoring", "prometheus-login", login.password, {"web.yml": web})
-
-
 def _render_login(namespace: str, name: str, password: str, more: dict[str, str]) -> str:
-    texts = {"username": USER, "password": password, **more}
+    return _render_secret(namespace, name, {"username": USER, "password": password, **more})
+
+
+def _render_secret(namespace: str, name: str, texts: dict[str, str]) -> str:
     fields = {key: base64.b64encode(text.encode()).decode() for key, text in texts.items()}
     return render("manifests/login.yaml.j2", namespace=namespace, name=name, fields=fields)
 
@@ -230,16 +235,58 @@ def _render_kubeadm(machine: Machine) -> str:
 
 
 def _render_monitoring(machine: Machine) -> str:
-    if not machine.settings.monitoring:
+    """Returns the objects of `monitoring` and `alerts`. Without both, the removal of their namespace is enough."""
+    settings = machine.settings
+    if not settings.has_prometheus:
         return render("manifests/monitoring-removed.yaml")
-    configuration = render("prometheus.yml.j2", interval_s=SCRAPE_INTERVAL_S)
+    parts = (
+        render("manifests/monitoring-access.yaml"),
+        _render_prometheus(machine) if settings.monitoring else build_removal(_render_prometheus(machine)),
+        _render_alerts(machine) if settings.alerts else build_removal(_render_alerts(machine)),
+    )
+    return "---\n".join(parts)
+
+
+def _render_prometheus(machine: Machine) -> str:
+    settings = machine.settings
+    configuration = render("prometheus.yml.j2", interval_s=SCRAPE_INTERVAL_S, alerts_cluster="")
     return render(
         "manifests/monitoring.yaml.j2",
         image=machine.artifacts.image("prometheus").reference,
         configuration=configuration,
         configuration_hash=sha256(configuration.encode()).hexdigest()[:16],
-        disk_gb=machine.settings.monitoring_disk_gb,
+        disk_gb=settings.monitoring_disk_gb if settings.monitoring else 1,  # the removal must name the claim
     )
+
+
+def _render_alerts(machine: Machine) -> str:
+    settings = machine.settings
+    configuration = render("prometheus.yml.j2", interval_s=SCRAPE_INTERVAL_S, alerts_cluster=machine.data.cluster_name)
+    rules = alerts.render_rules(settings, shares_disk=machine.data.shares_disk)
+    return render(
+        "manifests/alerts.yaml.j2",
+        prometheus_image=machine.artifacts.image("prometheus").reference,
+        alertmanager_image=machine.artifacts.image("alertmanager").reference if settings.alerts else "",
+        configuration=configuration,
+        rules=rules,
+        files_hash=machine.pki.hash_secret(repr((configuration, rules, alerts.build_files(settings)))),
+        replicas=min(2, len(machine.deployment.machines)),
+        cluster_domain=settings.cluster_domain,
+    )
+
+
+def _render_monitoring_secrets(machine: Machine) -> str:
+    settings = machine.settings
+    if settings.monitoring:
+        login = machine.pki.login("monitoring")
+        web = yaml.safe_dump({"basic_auth_users": {USER: login.hash_password()}})
+        text = _render_login("monitoring", "prometheus-login", login.password, {"web.yml": web})
+    else:
+        text = build_removal(_render_login("monitoring", "prometheus-login", "", {}))
+    if not settings.has_prometheus:
+        return text
+    receivers = _render_secret("monitoring", "alerts", alerts.build_files(settings))
+    return f"{text}---\n{receivers if settings.alerts else build_removal(receivers)}"
 
 
 def _is_partial_upgrade(machine: Machine) -> bool:

@@ -48,7 +48,7 @@ def etcd(machine: Machine) -> None:
         peer_key_file=f"{PKI}/etcd/peer.key",
         peer_trusted_ca_file=f"{PKI}/etcd/ca.crt",
         peer_client_cert_auth=True,
-        listen_metrics_urls=[f"http://{'0.0.0.0' if machine.settings.monitoring else '127.0.0.1'}:2381"],
+        listen_metrics_urls=[f"http://{'0.0.0.0' if machine.settings.has_prometheus else '127.0.0.1'}:2381"],
     )
     member = component(machine, "etcd", "etcd: the cluster's state", flags, certificates)
     machine.member_files = [*certificates, member.unit_file]

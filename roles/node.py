@@ -147,7 +147,7 @@ def _reserve_memory(machine: Machine, flags: KubeletFlags) -> tuple[KubeletFlags
 
 def _proxy(machine: Machine) -> Part:
     access = machine.kubeconfig("kube-proxy")
-    metrics: dict[str, Any] = {"metrics_bind_address": "0.0.0.0:10249"} if machine.settings.monitoring else {}
+    metrics: dict[str, Any] = {"metrics_bind_address": "0.0.0.0:10249"} if machine.settings.has_prometheus else {}
     ranges = [*map(str, machine.settings.pod_ranges)]
     flags = ProxyFlags(kubeconfig=access.path, hostname_override=machine.name, cluster_cidr=ranges, **metrics)
     if not machine.settings.fast_failover:

@@ -96,11 +96,12 @@ class Api:
             fields = [cause["field"] for cause in status["details"]["causes"] if "field" in cause]
         raise ApiFailure(answer.status, text, f"{method} {path.partition('?')[0]}", fields)
 
-    def execute(self, pod: str, command: Sequence[str]) -> str:
+    def execute(self, pod: str, command: Sequence[str], container: str = "") -> str:
         """Runs a command in the pod with this path, and returns its output. Raises ToolError and OSError."""
         from wsproto import ConnectionType, WSConnection, events
 
-        query = urllib.parse.urlencode({"command": command, "stdout": "true", "stderr": "true"}, doseq=True)
+        fields = {"command": command, "container": [container] if container else [], "stdout": "true", "stderr": "true"}
+        query = urllib.parse.urlencode(fields, doseq=True)
         headers = [(name.encode(), value.encode()) for name, value in self._headers.items()]
         opening = events.Request(
             self._connection.host, f"{self._prefix}{pod}/exec?{query}", [], headers, [EXEC_PROTOCOL]

@@ -143,7 +143,7 @@ def _build_leader_flags(machine: Machine) -> dict[str, Any]:
     """
     factor = max(1.0, machine.data.timeout_factor)
     return {
-        "bind_address": "0.0.0.0" if machine.settings.monitoring else str(machine.settings.metrics_address),
+        "bind_address": "0.0.0.0" if machine.settings.has_prometheus else str(machine.settings.metrics_address),
         "client_ca_file": f"{PKI}/trusted-ca.crt",
         "leader_elect_lease_duration": LEASE_DURATION_S * factor,
         "leader_elect_renew_deadline": RENEW_DEADLINE_S * factor,

@@ -94,7 +94,7 @@ empty_containerd() (
 # Prints Docker's images that are not ours. Docker does not record whether a pod or the user has pulled one.
 list_other_images() {
     docker images --format '{{.Repository}}:{{.Tag}}' |
-        grep -vE '^(k8sfromscratch/|localhost/kfs-(addons|busybox|prometheus):|registry\.k8s\.io/pause:)' || :
+        grep -vE '^(k8sfromscratch/|localhost/kfs-(addons|alertmanager|busybox|prometheus):|registry\.k8s\.io/pause:)' || :
 }
 
 # A limit that the machine's owner has changed since the deployment remains.

@@ -40,6 +40,7 @@ from k8sfromscratch.components.controller_manager.decisions.nodes.node_ipam impo
 from k8sfromscratch.components.controller_manager.decisions.nodes.node_lifecycle import Monitoring
 from k8sfromscratch.components.controller_manager.identities import OWN, AccountTransport, account_of
 from k8sfromscratch.components.controller_manager.metrics import WorkQueueMetrics
+from k8sfromscratch.components.controller_manager.object_metrics import ObjectMetrics
 from k8sfromscratch.components.controller_manager.options import Options, SlaSettings
 from k8sfromscratch.components.controller_manager.runner import Runner
 from k8sfromscratch.components.controller_manager.signer import Signer
@@ -76,6 +77,7 @@ async def run_controllers(
     informers, shared = Informers(client, env, allows_missing_kinds=True, is_compact=True), dict[str, Informer]()
     registry = registry if registry is not None else CollectorRegistry()
     metrics = WorkQueueMetrics(registry)
+    ObjectMetrics(registry, informers, shared)
     runners = []
     for name in enabled_controllers(options):
         account = account_of(name)

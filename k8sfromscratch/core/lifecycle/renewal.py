@@ -6,6 +6,7 @@ have, and replaces a single file. Only a rotation replaces keys. `components.pki
 
 import base64
 import hashlib
+import json
 import re
 from collections.abc import Iterable
 from datetime import datetime, timedelta
@@ -15,6 +16,7 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from k8sfromscratch.api.objects import Object, annotations_of, spec_of
+from k8sfromscratch.api.times import parse_time
 
 SIGNER = "k8sfromscratch.io/renewal"
 """`signerName` of the CertificateSigningRequests with which workers renew their certificates."""
@@ -34,6 +36,15 @@ _IN_PEM = re.compile(r"-----BEGIN CERTIFICATE-----\n[A-Za-z0-9+/=\n]+-----END CE
 
 class NotRenewable(Exception):
     """A node may not renew a certificate. The message becomes that of the request's condition Denied."""
+
+
+def read_expiries(node: Object) -> dict[str, float]:
+    """Returns the end of each certificate from the annotation that the renewal writes, or nothing if it is invalid."""
+    try:
+        expiries = json.loads(annotations_of(node)[EXPIRIES])
+        return {file: parse_time(text).timestamp() for file, text in expiries.items()}
+    except (KeyError, ValueError, TypeError, AttributeError, RecursionError):
+        return {}
 
 
 def find_certificate(text: str) -> x509.Certificate | None:

@@ -17,8 +17,8 @@ from k8sfromscratch.provisioning.artifacts.project import read_project
 from k8sfromscratch.provisioning.artifacts.wheelhouse import Wheelhouse
 from k8sfromscratch.provisioning.parallel import run_in_parallel
 
-OPTIONAL_IMAGES = ("prometheus",)
-"""The images that only clusters with `monitoring` need."""
+OPTIONAL_IMAGES = ("prometheus", "alertmanager")
+"""The images that only clusters with `monitoring` or `alerts` need."""
 
 _LOCK = threading.Lock()
 
@@ -34,18 +34,23 @@ class Artifacts:
         return next(image for image in self.images if image.name == name)
 
 
+def select_optional(*, monitoring: bool, alerts: bool) -> tuple[str, ...]:
+    return OPTIONAL_IMAGES if alerts else ("prometheus",) if monitoring else ()
+
+
 def ensure(
     architecture: str = "amd64",
     *,
     monitoring: bool = False,
+    alerts: bool = False,
     registry: bool = False,
     backups: bool = False,
     is_lab: bool = True,
 ) -> Artifacts:
-    """Returns the artifacts for machines of an architecture. `monitoring` adds Prometheus, and `registry` and `backups` their layers.
-    `is_lab` selects the names of the images.
+    """Returns the artifacts for machines of an architecture. `monitoring` and `alerts` add their images, and
+    `registry` and `backups` their layers. `is_lab` selects the names of the images.
     """
-    optional = OPTIONAL_IMAGES if monitoring else ()
+    optional = select_optional(monitoring=monitoring, alerts=alerts)
     with _LOCK:
         _build_parts(architecture, optional)
         return Artifacts(

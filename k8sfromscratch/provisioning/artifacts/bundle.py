@@ -19,7 +19,7 @@ from pydantic import BaseModel, Field, ValidationError
 
 from k8sfromscratch import __version__
 from k8sfromscratch.linux.durable_files import UNFINISHED, new_directory, open_replacement
-from k8sfromscratch.provisioning.artifacts.build import OPTIONAL_IMAGES, Artifacts
+from k8sfromscratch.provisioning.artifacts.build import OPTIONAL_IMAGES, Artifacts, select_optional
 from k8sfromscratch.provisioning.artifacts.cache_lock import cache_lock
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.artifacts.node_bundle import Layer
@@ -71,8 +71,9 @@ class BundledSystem:
         downloads = [directory / file.name for file in self.downloads]
         return BundledSystem(Artifacts(environment, images, registry, backup), downloads)
 
-    def get_artifacts(self, *, monitoring: bool) -> Artifacts:
-        images = (image for image in self.artifacts.images if monitoring or image.name not in OPTIONAL_IMAGES)
+    def get_artifacts(self, *, monitoring: bool, alerts: bool = False) -> Artifacts:
+        unused = {*OPTIONAL_IMAGES} - {*select_optional(monitoring=monitoring, alerts=alerts)}
+        images = (image for image in self.artifacts.images if image.name not in unused)
         return replace(self.artifacts, images=tuple(images))
 
 

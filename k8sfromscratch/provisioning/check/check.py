@@ -9,11 +9,11 @@ from k8sfromscratch.provisioning.cluster.deployment import Deployment, Procedure
 from k8sfromscratch.provisioning.codes import Code
 
 
-def check_cluster(file: Path | None) -> Procedure:
-    """`k8sfromscratch.tasks.check` describes the argument."""
+def check_cluster(file: Path | None, *, with_alert: bool = False) -> Procedure:
+    """`k8sfromscratch.tasks.check` describes the arguments."""
 
     def run(deployment: Deployment) -> None:
-        found = diagnose(deployment, with_pods=True)
+        found = diagnose(deployment, with_pods=True, with_alert=with_alert)
         if file:
             file.write_text(json.dumps(asdict(found)))
             return

@@ -13,6 +13,7 @@ from k8sfromscratch.components.flannel.config import FlannelFlags
 from k8sfromscratch.machine_tool.layout import API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, KUBELET_PORT
 from k8sfromscratch.machine_tool.objects import ANNOTATION, LAST_APPLIED
 from k8sfromscratch.machine_tool.probe import TIMED_OUT
+from k8sfromscratch.provisioning.check.alert_delivery import list_channels, send_test_alert
 from k8sfromscratch.provisioning.check.decisions.addons import judge_addons, judge_edits
 from k8sfromscratch.provisioning.check.decisions.applications import judge_applications, judge_workloads
 from k8sfromscratch.provisioning.check.decisions.clues import add_clues, needs_clues
@@ -52,8 +53,8 @@ CRASHES_MAX = 3
 """A service that has ended this often is broken. Waiting for its time limit would only prolong an outage."""
 
 
-def diagnose(deployment: Deployment, *, with_pods: bool) -> Diagnosis:
-    return _Inquiry(deployment).run(with_pods=with_pods)
+def diagnose(deployment: Deployment, *, with_pods: bool, with_alert: bool = False) -> Diagnosis:
+    return _Inquiry(deployment).run(with_pods=with_pods, with_alert=with_alert)
 
 
 class _Inquiry:
@@ -67,7 +68,7 @@ class _Inquiry:
         self._notes: dict[Topic, str] = {}
         self._clues: Mapping[str, Clues] = {}
 
-    def run(self, *, with_pods: bool) -> Diagnosis:
+    def run(self, *, with_pods: bool, with_alert: bool) -> Diagnosis:
         self._machines = observe_machines(self._deployment)
         observed = list(self._machines.values())
         self._findings += judge_machines(observed)
@@ -82,6 +83,7 @@ class _Inquiry:
             master = min(masters, key=lambda master: any(finding.machine == master.name for finding in self._findings))
             try:
                 self._examine_cluster(master, with_pods=with_pods)
+                self._test_alerts(master, is_wanted=with_alert)
             except StepFailed as error:
                 self._findings.append(Finding("nodes", master.name, f"the API cannot be used ({error})", APPLY))
                 self._skipped |= dict.fromkeys(WITH_API, "the API does not work")
@@ -112,6 +114,16 @@ class _Inquiry:
             self._notes["workloads"] = "only those that do not start"
         else:
             self._skipped["workloads"] = REPAIR_FIRST
+
+    def _test_alerts(self, master: Master, *, is_wanted: bool) -> None:
+        alerts = master.settings.alerts
+        if alerts is None:
+            self._skipped["alerts"] = "the cluster has none; the setting `alerts` turns them on"
+        elif not is_wanted:
+            self._skipped["alerts"] = "--test-alert sends one"
+        else:
+            self._findings += send_test_alert(master, alerts)
+            self._notes["alerts"] = f"test alert to {', '.join(list_channels(alerts))}"
 
     def _examine_volumes(self, master: Master, machines: Sequence[Machine], now_s: float) -> None:
         objects = master.remote.list_volume_objects()

@@ -166,7 +166,7 @@ class Machine(Node):
     def artifacts(self) -> build.Artifacts:
         """The node bundle, the Python environment and the images. The control host builds those that its cache lacks."""
         if bundled := self.bundled:
-            return bundled.get_artifacts(monitoring=self.settings.monitoring)
+            return bundled.get_artifacts(monitoring=self.settings.monitoring, alerts=bool(self.settings.alerts))
         settings = self.settings
         architecture = self._get_architecture()
         mirror.offer_sources(self.remote.read_apt_sources)
@@ -174,6 +174,7 @@ class Machine(Node):
             return build.ensure(
                 architecture,
                 monitoring=settings.monitoring,
+                alerts=bool(settings.alerts),
                 registry=settings.registry,
                 backups=self.deployment.backups is not None,
                 is_lab=self.data.is_lab,

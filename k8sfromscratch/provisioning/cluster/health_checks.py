@@ -60,7 +60,7 @@ def _list_masters_checks(machine: Machine) -> dict[str, Check]:
     pages = {} if settings.external_etcd else {"etcd": ("http://127.0.0.1:2381/health", "")}
     pages["kube-apiserver"] = f"https://127.0.0.1:{API_PORT}/readyz", authority
     if settings.control_plane == "separate":
-        is_local = settings.monitoring or settings.metrics_address.is_unspecified
+        is_local = settings.has_prometheus or settings.metrics_address.is_unspecified
         address = "127.0.0.1" if is_local else settings.metrics_address
         pages["kube-controller-manager"] = f"https://{address}:10257/healthz", "-"
         pages["kube-scheduler"] = f"https://{address}:10259/healthz", "-"

@@ -6,6 +6,7 @@ its certificates from clients and kubelets. During a rotation, the CA files cont
 """
 
 import base64
+import hmac
 import json
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
@@ -75,6 +76,10 @@ class Pki:
     def login(self, setting: Literal["registry", "monitoring"]) -> Login:
         """Returns the login for the server of a setting that is on. Its password needs no escapes in a URL."""
         return Login(base64.b64decode(self._read(f"{setting}-password.secret")).hex())
+
+    def hash_secret(self, text: str) -> str:
+        """Returns a hash for a public place. Only a holder of the cluster's keys can test guesses of the text with it."""
+        return hmac.new(self._read("sa.key").encode(), text.encode(), "sha256").hexdigest()[:16]
 
     def derive_agent_key(self, node: Node) -> str:
         """Returns the key with which masters command the node's backup agent."""

@@ -49,7 +49,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _collect_system(architecture: str, images: list[Image]) -> BundledSystem:
     print(f"Collecting the files for {architecture}", file=sys.stderr)
-    built = build.ensure(architecture, monitoring=True, registry=True, backups=True, is_lab=False)
+    built = build.ensure(architecture, monitoring=True, alerts=True, registry=True, backups=True, is_lab=False)
     # An image of the user's replaces ours of the same name.
     by_reference = {image.reference: image for image in (*built.images, *images)}
     return BundledSystem(replace(built, images=tuple(by_reference.values())))

@@ -71,7 +71,8 @@ def _add_deployment(group: Any) -> None:
     apply.add_argument("--timings", action="store_true", help="print how long each phase has taken on each machine")
 
     summary = "test the cluster from end to end, and name the cause and the remedy of each failure"
-    _add(group, "check", "check.check:run", summary, add_cluster, add_report_formats, _allow_processes)
+    check = _add(group, "check", "check.check:run", summary, add_cluster, add_report_formats, _allow_processes)
+    check.add_argument("--test-alert", action="store_true", help="also send an alert to the receivers of `alerts`")
 
     summary = "drain and reboot one machine at a time"
     reboot = _add(group, "reboot", "maintenance:reboot", summary, add_cluster, _add_yes, _add_json, _add_nodes)

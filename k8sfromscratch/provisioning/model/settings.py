@@ -36,6 +36,7 @@ from k8sfromscratch.provisioning.model.ip_families import (
 from k8sfromscratch.provisioning.model.registries import check_registries
 from k8sfromscratch.provisioning.model.sections.addons import Addons
 from k8sfromscratch.provisioning.model.sections.addresses import CertificateName, DirectHost, OptionalHost, ProxyUrl
+from k8sfromscratch.provisioning.model.sections.alerts import ONLY_SECTION, Alerts
 from k8sfromscratch.provisioning.model.sections.containerd import ContainerdConfig
 from k8sfromscratch.provisioning.model.sections.credentials import URL, hide_password
 from k8sfromscratch.provisioning.model.sections.flags import ComponentFlags, read_flags
@@ -216,7 +217,8 @@ class ClusterSettings(ComponentFlags):
     metrics_address: IPv4Address = Field(
         IPv4Address("127.0.0.1"),
         description=(
-            "address on which scheduler and controller manager serve /metrics; with `monitoring`, it is always 0.0.0.0"
+            "address on which scheduler and controller manager serve /metrics; with `monitoring` or `alerts`, it is"
+            " always 0.0.0.0"
         ),
     )
     certificate_lifetime_hours: float = Field(
@@ -237,6 +239,10 @@ class ClusterSettings(ComponentFlags):
     )
     monitoring_disk_gb: int = Field(
         0, ge=0, description="persistent volume of Prometheus; with 0, its data are deleted with its pod"
+    )
+    alerts: Annotated[Alerts | None, ONLY_SECTION, FROM_YAML] = Field(
+        None,
+        description="send alerts to a `webhook` or by `mail`, and call the URL `heartbeat` while the cluster works",
     )
     authentication_config: Annotated[str, AfterValidator(_AUTHENTICATION)] = Field(
         "", description="file with an AuthenticationConfiguration, so that users sign in with an OIDC issuer"
@@ -330,6 +336,10 @@ class ClusterSettings(ComponentFlags):
             mask_size = NODE_MASK_SIZES[network.version]
             if 2.0 ** (mask_size - network.prefixlen) < nodes:
                 raise ValueError(f"{name} {network} is too small: each of the {nodes} nodes needs a /{mask_size}")
+
+    @property
+    def has_prometheus(self) -> bool:
+        return self.monitoring or self.alerts is not None
 
     @property
     def has_ipv6(self) -> bool:

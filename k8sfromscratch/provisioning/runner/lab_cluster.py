@@ -185,7 +185,12 @@ class LabCluster(ManagedCluster):
         """
         from k8sfromscratch.provisioning.artifacts import build  # loads slowly
 
-        build_artifacts = partial(build.ensure, self.provider.get_architecture(), monitoring=self.spec.monitoring)
+        build_artifacts = partial(
+            build.ensure,
+            self.provider.get_architecture(),
+            monitoring=self.spec.monitoring,
+            alerts=bool(self.spec.alerts),
+        )
         run_in_parallel(self.provider.prepare_deployment, build_artifacts)
         if new:
             run_in_parallel(*(partial(self.provider.launch, machine) for machine in new))

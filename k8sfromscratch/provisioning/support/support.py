@@ -92,12 +92,12 @@ def _list_keys(deployment: Deployment) -> list[bytes]:
 
 
 def _read_cluster_file(file: Path | None, spellings: list[str]) -> str:
-    """Leaves out the values of Helm charts. An inventory in Python is left out completely."""
+    """Leaves out the values of Helm charts, and the URLs for alerts. An inventory in Python is left out completely."""
     try:
         values = ClusterFile.read(file).values if file else None
     except SpecError:
         return ""
-    cleaned = redact_strings(redact_fields(values, also=("values",)), spellings)
+    cleaned = redact_strings(redact_fields(values, also=("values", "webhook", "heartbeat")), spellings)
     return yaml.safe_dump(cleaned, sort_keys=False) if values else ""
 
 

@@ -26,7 +26,7 @@ def build_artifacts(
     """The first arguments are the hashes of the parts. `image` is the digest of the add-ons' image."""
     images = tuple(
         Image(name, f"localhost/kfs-{name}:{tag}", Path(f"{name}:{tag}@{digest}.tar"), digest)
-        for name, digest in {"addons": image, "prometheus": "2"}.items()
+        for name, digest in {"addons": image, "prometheus": "2", "alertmanager": "4"}.items()
     )
     images += (Image("pause", "localhost/kfs-pause:1", Path("pause:1@3.tar"), "3"),)
     environment = Environment(

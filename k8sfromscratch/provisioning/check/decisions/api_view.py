@@ -4,17 +4,15 @@ It applies the rules of `objects`, `addons`, `applications` and `machines` to wh
 uses the apiserver's readiness and the leases of the elected components. All other topics are reported as skipped.
 """
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.api.objects import Object, annotations_of, key_of
-from k8sfromscratch.api.times import parse_time
+from k8sfromscratch.api.objects import Object, key_of
 from k8sfromscratch.core.backup_status import read_status
-from k8sfromscratch.core.lifecycle.renewal import EXPIRIES
+from k8sfromscratch.core.lifecycle.renewal import read_expiries
 from k8sfromscratch.provisioning.check.decisions.addons import judge_addons
 from k8sfromscratch.provisioning.check.decisions.applications import judge_applications, judge_workloads
 from k8sfromscratch.provisioning.check.decisions.machines import judge_certificates
@@ -140,18 +138,9 @@ def _list_certificates(view: ApiView) -> dict[str, Mapping[str, Validity]]:
     if view.client_certificate:
         certificates["your kubeconfig"] = {"for the user": view.client_certificate}
     for node in view.nodes:
-        if ends_s := _read_expiries(node):
+        if ends_s := read_expiries(node):
             certificates[key_of(node)] = {file: (end_s - lifetime_s, end_s) for file, end_s in ends_s.items()}
     return certificates
-
-
-def _read_expiries(node: Object) -> dict[str, float]:
-    """Returns the end of each certificate from the annotation that the renewal writes, or nothing if it is invalid."""
-    try:
-        expiries = json.loads(annotations_of(node)[EXPIRIES])
-        return {file: parse_time(text).timestamp() for file, text in expiries.items()}
-    except (KeyError, ValueError, TypeError, AttributeError):
-        return {}
 
 
 def _describe_first_expiry(certificates: Mapping[str, Mapping[str, Validity]]) -> str:

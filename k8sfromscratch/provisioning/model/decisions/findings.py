@@ -6,7 +6,7 @@ from typing import Literal, get_args
 
 Topic = Literal[
     "machines", "requirements", "certificates", "services", "ports", "etcd", "deployments", "backups",
-    "nodes", "add-ons", "admission", "workloads",
+    "nodes", "add-ons", "admission", "workloads", "alerts",
     "pods", "logs and exec", "pod network", "Services", "DNS", "volumes", "ingress", "metrics",
 ]  # fmt: skip
 TOPICS: tuple[Topic, ...] = get_args(Topic)

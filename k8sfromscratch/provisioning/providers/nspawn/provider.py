@@ -229,7 +229,9 @@ class NspawnProvider(Provider):
         from k8sfromscratch.provisioning.artifacts.environment import list_machine_trees
 
         image = self.image()
-        built_artifacts = artifacts.ensure(self.get_architecture(), monitoring=self.spec.monitoring)
+        built_artifacts = artifacts.ensure(
+            self.get_architecture(), monitoring=self.spec.monitoring, alerts=bool(self.spec.alerts)
+        )
         environment = built_artifacts.environment
         trees = [
             *(list_machine_trees(environment, is_master=machine.role == "master") if self.is_prefilled else ()),

@@ -15,7 +15,8 @@ from tests.support.deploys.run import build_hosts, cluster_data, describe_machin
 def build(folder: Path, **settings: Any) -> dict[str, Any]:
     """Returns the objects by their kinds."""
     (master,) = describe_machines(build_hosts(cluster_data(folder, **{"monitoring": True} | settings), workers=0))
-    return {manifest["kind"]: manifest for manifest in yaml.safe_load_all(render_addons(master)["monitoring"])}
+    manifests = yaml.safe_load_all(render_addons(master)["monitoring"])
+    return {manifest["kind"]: manifest for manifest in manifests if manifest["metadata"]["name"] != "alerts"}
 
 
 def test_the_jobs_have_the_names_that_published_alerts_select(tmp_path: Path) -> None:
