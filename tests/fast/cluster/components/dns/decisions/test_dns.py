@@ -310,3 +310,9 @@ def test_records_of_other_name_servers_are_repeated_unchanged() -> None:
     answer = ours.parse_answer(received.to_wire(), QUESTION)
     sent = dns.message.from_wire(ours.build_answer(replace(QUESTION, asked=b"\3www\7example\0"), answer, 4096))
     assert [rrset.to_text() for rrset in sent.answer] == [rrset.to_text() for rrset in received.answer]
+
+
+def test_a_headless_service_omits_a_pod_on_a_silent_node_but_its_own_name_stays() -> None:
+    zone = Zone(SETTINGS, replace(OBJECTS, suspects=lambda: {"10.244.1.5"}))
+    assert texts(ask("db.default.svc.cluster.local.", "A", zone=zone)) == ["10.244.2.6"]
+    assert texts(ask("db-0.db.default.svc.cluster.local.", "A", zone=zone)) == ["10.244.1.5"]

@@ -22,6 +22,7 @@ from k8sfromscratch.components.kubelet.node.node_object import (
 from k8sfromscratch.components.kubelet.node.registration import LEASE_DURATION_S, LEASE_RENEWAL_S, NodeReporter
 from k8sfromscratch.core.containers.cgroup_tree import parse_reserved
 from k8sfromscratch.core.identity.access import LOOPBACK
+from k8sfromscratch.core.node_failures import was_running
 from k8sfromscratch.node_interfaces.cri.interface import Image, RuntimeReadiness, RuntimeUnavailable
 from tests.support.cluster.kubelet.node_reporter import NO_NETWORK, READY, SETTINGS, Runtime, reported
 from tests.support.faults.faulty_transport import FaultyTransport
@@ -317,4 +318,15 @@ def test_a_status_that_the_apiserver_stores_in_another_form_is_not_written_again
 
     capacity = replace(machine.read_capacity(tmp_path), memory_bytes=2 << 30)
     monkeypatch.setattr(machine, "read_capacity", lambda root: capacity)
+    reported(story, tmp_path)
+
+
+def test_the_lease_announces_a_shutdown_and_keeps_the_announcement(tmp_path):
+    async def story(client, runtime, env):
+        assert was_running(await client.get(LEASES, "n1", "kube-node-lease"))
+        await runtime.reporter.announce_shutdown()
+        for pause_s in (0, 2 * LEASE_RENEWAL_S):
+            await asyncio.sleep(pause_s)
+            assert not was_running(await client.get(LEASES, "n1", "kube-node-lease"))
+
     reported(story, tmp_path)
