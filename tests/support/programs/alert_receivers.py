@@ -70,6 +70,7 @@ def serve_receivers(address: str, folder: Path) -> Iterator[Receivers]:
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(folder / "mail.crt", folder / "mail.key")
     login = {"require_starttls": True, "auth_required": True, "authenticator": receivers.authenticate}
+    login["auth_exclude_mechanism"] = ["LOGIN"]  # Alertmanager knows other prompts than those of aiosmtpd
     mail = Controller(receivers, address, free_port(), server_hostname="mail", tls_context=tls, **login)
     with ExitStack() as stack:
         web = stack.enter_context(ThreadingHTTPServer((address, 0), Webhook))

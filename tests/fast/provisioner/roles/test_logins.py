@@ -22,7 +22,7 @@ def test_servers_secrets_and_kubelets_have_the_same_passwords(tmp_path: Path) ->
     run_cluster([master, worker])
 
     def read_secret(name: str) -> dict[str, bytes]:
-        data = yaml.safe_load(master.files[f"{MANIFESTS}/{name}.yaml"])["data"]
+        data = next(yaml.safe_load_all(master.files[f"{MANIFESTS}/{name}.yaml"]))["data"]
         return {key: base64.b64decode(value) for key, value in data.items()}
 
     registry, prometheus = read_secret("registry-login"), read_secret("prometheus-login")

@@ -88,6 +88,7 @@ def test_runtime(worker: SimulatedHost, master: SimulatedHost) -> None:
     assert worker.images == {
         "localhost/kfs-addons:1": "1",
         "localhost/kfs-prometheus:1": "2",
+        "localhost/kfs-alertmanager:1": "4",
         "localhost/kfs-pause:1": "3",
     }
     run_role(runtime.runtime, worker, [master], artifacts=build_artifacts(image="3"))

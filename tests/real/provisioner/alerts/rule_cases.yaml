@@ -10,14 +10,14 @@ cases:
 - name: a healthy cluster has only the heartbeat
   series:
     kfs_node_ready{node="a", status="True"}: 1x999
-    kfs_node_unschedulable{node="a"}: 0x999
+    kfs_node_unschedulable{node="a"}: "0x999"
     container_fs_usage_bytes{id="/", node="a"}: 85x999
     container_fs_limit_bytes{id="/", node="a"}: 100x999
-    container_fs_inodes_free{id="/", node="a"}: 0x999
-    container_fs_inodes_total{id="/", node="a"}: 0x999
-    kubelet_volume_stats_used_bytes{persistentvolumeclaim="a"}: 0x999
-    kubelet_volume_stats_available_bytes{persistentvolumeclaim="a"}: 0x999
-    kfs_backup_failed{node="m"}: 0x999
+    container_fs_inodes_free{id="/", node="a"}: "0x999"
+    container_fs_inodes_total{id="/", node="a"}: "0x999"
+    kubelet_volume_stats_used_bytes{persistentvolumeclaim="a"}: "0x999"
+    kubelet_volume_stats_available_bytes{persistentvolumeclaim="a"}: "0x999"
+    kfs_backup_failed{node="m"}: "0x999"
     kfs_backup_due_timestamp_seconds{node="m"}: 1x999
     kfs_certificate_expiration_timestamp_seconds{node="a", file="kubelet.crt"}: 1e7x999
     prometheus_config_last_reload_successful{job="alerts"}: 1x999
@@ -49,8 +49,8 @@ cases:
 
 - name: a firewall is no dead machine
   series:
-    up{job="kubelet", node="a"}: 0x999
-    up{job="kube-proxy", node="a"}: 0x999
+    up{job="kubelet", node="a"}: "0x999"
+    up{job="kube-proxy", node="a"}: "0x999"
     kfs_node_ready{node="a", status="True"}: 1x999
   firing: {1m: [], 5m: [ComponentDown]}
   alert:
@@ -62,8 +62,8 @@ cases:
 
 - name: a new Prometheus learns of a dead machine, from two controller managers
   series:
-    up{job="kubelet", node="a"}: 0x999
-    up{job="kube-proxy", node="a"}: 0x999
+    up{job="kubelet", node="a"}: "0x999"
+    up{job="kube-proxy", node="a"}: "0x999"
     kfs_node_ready{node="a", status="Unknown", instance="1"}: 1x9 stale
     kfs_node_ready{node="a", status="Unknown", instance="2"}: _x13 1x999
   firing: {20s: [NodeDown], 110s: [NodeDown], 140s: [NodeDown]}
@@ -105,7 +105,7 @@ cases:
 
 - name: watch gives up
   series:
-    kfs_watch_action_timestamp_seconds{node="a", action="give-up", cause="it has volumes", time="t"}: 0x999
+    kfs_watch_action_timestamp_seconds{node="a", action="give-up", cause="it has volumes", time="t"}: "0x999"
   firing: {10s: [WatchGaveUp]}
   alert:
     name: WatchGaveUp
@@ -116,7 +116,7 @@ cases:
 
 - name: etcd survives one of three members, but not two
   series:
-    up{job="etcd", node="n"}: 0x999
+    up{job="etcd", node="n"}: "0x999"
     up{job="etcd", node="o"}: 1x11 0x999
     etcd_server_has_leader{job="etcd", node="o"}: 1x11 stale
   firing: {170s: [], 3m: [EtcdNoQuorum]}
@@ -129,8 +129,8 @@ cases:
 
 - name: the only master is dead, and the heartbeat stops
   series:
-    up{job="kube-apiserver", node="m"}: 0x999
-    up{job="etcd", node="m"}: 0x999
+    up{job="kube-apiserver", node="m"}: "0x999"
+    up{job="etcd", node="m"}: "0x999"
     etcd_server_has_leader{job="etcd", node="m"}: _
   without_heartbeat: true
   firing: {1m: [EtcdNoQuorum]}
@@ -161,7 +161,7 @@ cases:
 
 - name: a Job has failed
   series:
-    kfs_job_failed_timestamp_seconds{namespace="shop", name="import", reason="BackoffLimitExceeded"}: 0x999
+    kfs_job_failed_timestamp_seconds{namespace="shop", name="import", reason="BackoffLimitExceeded"}: "0x999"
     kfs_job_failed_timestamp_seconds{namespace="shop", name="old", reason="DeadlineExceeded"}: -4000x999
   alert:
     name: JobFailed
@@ -215,7 +215,7 @@ cases:
 - name: a backup is late, and another master has no schedule
   series:
     kfs_backup_due_timestamp_seconds{node="m"}: 60x999
-    kfs_backup_due_timestamp_seconds{node="n"}: 0x999
+    kfs_backup_due_timestamp_seconds{node="n"}: "0x999"
   firing: {61m: []}
   alert:
     name: BackupLate
@@ -236,7 +236,7 @@ cases:
 
 - name: a rule of the user is invalid
   series:
-    prometheus_config_last_reload_successful{job="alerts"}: 0x999
+    prometheus_config_last_reload_successful{job="alerts"}: "0x999"
   alert:
     name: RulesInvalid
     at: 0s

@@ -19,7 +19,7 @@ from tests.support.programs.alert_receivers import PASSWORD, TOKEN, serve_receiv
 from tests.support.programs.ports import free_port
 
 RECIPE = load_recipe(RECIPES / "optional" / "alertmanager.yaml")
-WAIT_S = 60
+WAIT_S = 30
 
 
 class Container:

@@ -28,12 +28,12 @@ def list_alert_nodes(cluster: Cluster) -> set[str]:
 
 def test_alerts(clusters: Clusters, tmp_path: Path) -> None:
     cluster = clusters.lab(masters=3, control_plane="compact")
-    cluster.apply()
+    cluster.kfs("boot")  # this host gets its address in the machines' network
     with serve_receivers(str(IPv4Network(cluster.values["machine_cidr"])[1]), tmp_path) as receivers:
         cluster.write(alerts=receivers.setting)
         plan = cluster.kfs("plan", "--diff").stdout
         shown = plan + Path(cluster.apply()["log"]).read_text()
-        assert "Deployment/alerts" in plan and TOKEN not in shown and PASSWORD not in shown
+        assert "alerts" in plan and TOKEN not in shown and PASSWORD not in shown
         assert cluster.apply()["changes"] == []
         let_pass(330)  # most rules wait five minutes
         assert not receivers.list_messages() and not receivers.mails
