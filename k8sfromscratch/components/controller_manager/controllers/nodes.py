@@ -212,7 +212,7 @@ def taint_eviction_controller(context: Context) -> Controller:
 
     def is_replaceable(pod: Object) -> bool:
         replica_set = _find_controller(pod, replica_sets)
-        return agreement.is_safe_to_run_twice(pod, replica_set, _find_controller(replica_set, deployments))
+        return agreement.is_replaceable(pod, replica_set, _find_controller(replica_set, deployments))
 
     def read_causes(node: Object) -> object:
         return taints.no_execute_taints(node), is_agreed_unreachable(node)

@@ -5,6 +5,7 @@ An agreement proves no death: the machine may only be cut off. So it moves only 
 
 from datetime import datetime, timedelta
 
+from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, key_of, spec_of
 from k8sfromscratch.components.controller_manager.decisions.nodes import taints
 from k8sfromscratch.core.node_failures import read_suspects
@@ -12,7 +13,8 @@ from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 LATE_RENEWAL = timedelta(seconds=5)
 """A renewal that a machine has sent before its death can arrive after the first report."""
-_TAINT = {"key": taints.UNREACHABLE, "effect": "NoExecute"}
+_NO_EXECUTE = {"key": taints.UNREACHABLE, "effect": "NoExecute"}
+_NO_SCHEDULE = {"key": taints.UNREACHABLE, "effect": "NoSchedule"}
 _POD_VOLUMES = frozenset({"name", "emptyDir", "ephemeral", "configMap", "secret", "downwardAPI", "projected", "image"})
 """The fields of the volumes that end with their pod."""
 
@@ -46,19 +48,25 @@ class Reports:
         return sorted(self._seen_at.get(suspect, ()))
 
 
-def is_safe_to_run_twice(pod: Object, replica_set: Object | None, deployment: Object | None) -> bool:
-    """Receives the pod's controller and the controller of that, if they are of these kinds.
-
-    Only the template shows whether a toleration is the user's, because admission adds one to each pod.
-    """
+def is_replaceable(pod: Object, replica_set: Object | None, deployment: Object | None) -> bool:
+    """Receives the pod's controller and the controller of that, if they are of these kinds."""
     if replica_set is None or deployment is None:
         return False
-    own = spec_of(spec_of(replica_set).get("template") or {}).get("tolerations") or ()
-    return (
-        (spec_of(deployment).get("strategy") or {}).get("type") != "Recreate"
-        and not any(find_tolerations(own, _TAINT))
-        and all(
-            "tolerationSeconds" in found for found in find_tolerations(spec_of(pod).get("tolerations") or (), _TAINT)
-        )
-        and all(volume.keys() <= _POD_VOLUMES for volume in spec_of(pod).get("volumes") or ())
+    template = spec_of(spec_of(replica_set).get("template") or {})
+    is_safe_to_run_twice = (spec_of(deployment).get("strategy") or {}).get("type") != "Recreate" and all(
+        volume.keys() <= _POD_VOLUMES for volume in spec_of(pod).get("volumes") or ()
     )
+    return is_safe_to_run_twice and not _has_own_toleration(pod, template) and not _would_return(pod, template)
+
+
+def _has_own_toleration(pod: Object, template: Object) -> bool:
+    """Admission adds a toleration with a time limit to each pod, so only the template shows the user's."""
+    added = find_tolerations(spec_of(pod).get("tolerations") or (), _NO_EXECUTE)
+    is_unlimited = any("tolerationSeconds" not in toleration for toleration in added)
+    return is_unlimited or bool(find_tolerations(template.get("tolerations") or (), _NO_EXECUTE))
+
+
+def _would_return(pod: Object, template: Object) -> bool:
+    """Returns whether the replacement can get the same node. Its eviction would start an endless loop."""
+    is_scheduled = is_condition_true(pod, "PodScheduled") and not template.get("nodeName")
+    return not is_scheduled or bool(find_tolerations(spec_of(pod).get("tolerations") or (), _NO_SCHEDULE))

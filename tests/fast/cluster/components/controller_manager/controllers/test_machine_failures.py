@@ -28,6 +28,7 @@ TOLERATION = {
     "effect": "NoExecute",
     "tolerationSeconds": 300,
 }
+NO_SCHEDULE = {"key": TOLERATION["key"], "operator": "Exists", "effect": "NoSchedule"}
 
 
 async def begin(cluster, state=RUNNING, **workloads):
@@ -43,7 +44,8 @@ async def begin(cluster, state=RUNNING, **workloads):
 
 
 def on_n1(app, **fields):
-    return workload(1, app=app, pod_spec={"nodeName": "n1-1", **fields.pop("pod_spec", {})}, **fields)
+    selector = {"nodeSelector": {"kubernetes.io/hostname": "n1-1"}}
+    return workload(1, app=app, pod_spec=selector | fields.pop("pod_spec", {}), **fields)
 
 
 async def report(cluster, suspect, *witnesses):
@@ -58,16 +60,19 @@ async def list_evicted(cluster):
 def test_only_pods_that_are_safe_to_run_twice_leave_at_once(play):
     async def story(cluster):
         job = {"template": on_n1("job", pod_spec={"restartPolicy": "Never"})["template"]}
+        job["template"]["metadata"]["annotations"] = {"k8sfromscratch.io/simulated-run-s": "never"}
         await begin(
             cluster,
             web=(DEPLOYMENTS, on_n1("web", pod_spec={"volumes": [{"name": "v", "emptyDir": {}}]})),
             recreate=(DEPLOYMENTS, on_n1("recreate", strategy={"type": "Recreate"})),
-            claim=(
+            nfs=(
                 DEPLOYMENTS,
-                on_n1("claim", pod_spec={"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]}),
+                on_n1("nfs", pod_spec={"volumes": [{"name": "v", "nfs": {"server": "nas", "path": "/"}}]}),
             ),
             host=(DEPLOYMENTS, on_n1("host", pod_spec={"volumes": [{"name": "v", "hostPath": {"path": "/data"}}]})),
             patient=(DEPLOYMENTS, on_n1("patient", pod_spec={"tolerations": [TOLERATION]})),
+            pinned=(DEPLOYMENTS, on_n1("pinned", pod_spec={"nodeName": "n1-1"})),
+            returning=(DEPLOYMENTS, on_n1("returning", pod_spec={"tolerations": [NO_SCHEDULE]})),
             replicas=(REPLICA_SETS, on_n1("replicas")),
             db=(STATEFUL_SETS, on_n1("db")),
             job=(JOBS, job),
@@ -79,16 +84,17 @@ def test_only_pods_that_are_safe_to_run_twice_leave_at_once(play):
         await asyncio.sleep(10)
         assert "n2-1, n3-1" in condition_of(await cluster.get(NODES, "n1-1"), "Ready")["message"]
         assert await list_evicted(cluster) == {"web"}
-        await cluster.client.delete(DEPLOYMENTS, "web", "default")
         await asyncio.sleep(280)
         assert await list_evicted(cluster) == {"web"}
         await asyncio.sleep(30)
         assert await list_evicted(cluster) == {
             "web",
             "recreate",
-            "claim",
+            "nfs",
             "host",
             "patient",
+            "pinned",
+            "returning",
             "replicas",
             "db",
             "job",
@@ -164,7 +170,6 @@ def test_a_fence_releases_the_pod_of_a_stateful_set_at_once(play):
         taints = (await cluster.get(NODES, "n1-1"))["spec"]["taints"]
         fence = {"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}
         await cluster.client.patch(NODES, "n1-1", {"spec": {"taints": [*taints, fence]}})
-        await cluster.client.delete(STATEFUL_SETS, "db", "default")  # its next pod would have the same node
         await asyncio.sleep(1)
         assert earlier not in [pod["metadata"]["uid"] for pod in await cluster.every(PODS)]
 
