@@ -39,10 +39,14 @@ def send_test_alert(master: Machine, alerts: Alerts) -> list[Finding]:
                 if is_condition_true(pod, "Ready") and not is_deleting(pod):
                     path = f"{PODS}/{pod['metadata']['name']}"
                     return deliver(api, path, list_channels(alerts), master.data.cluster_name, master.deployment.clock)
-        problem, remedy = "no pod of Deployment/alerts is ready", APPLY
+        return [_describe_unsent("no pod of Deployment/alerts is ready")]
     except (NoCluster, ToolError, OSError) as error:
-        problem, remedy = str(error), "run `kfs why deployment/alerts --namespace monitoring`"
-    return [Finding("alerts", "", f"the test alert cannot be sent ({problem})", remedy, is_isolated=True)]
+        return [_describe_unsent(str(error))]
+
+
+def _describe_unsent(problem: str) -> Finding:
+    remedy = f"{APPLY}, and then `kfs why deployment/alerts --namespace monitoring`"
+    return Finding("alerts", "", f"the test alert cannot be sent ({problem})", remedy, is_isolated=True)
 
 
 def deliver(api: Api, pod: str, channels: Mapping[str, Channel], cluster: str, clock: Clock) -> list[Finding]:

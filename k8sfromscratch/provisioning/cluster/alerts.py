@@ -48,7 +48,7 @@ def render_rules(settings: ClusterSettings, *, shares_disk: bool) -> str:
 
 
 def build_files(settings: ClusterSettings) -> dict[str, str]:
-    """Returns the texts by their names, or none if the cluster has no alerts."""
+    """Returns the text of each file. The result is empty without the setting `alerts`."""
     alerts = settings.alerts
     if alerts is None:
         return {}

@@ -120,3 +120,9 @@ err="test/webhook[0]: notify retry canceled after 1 attempts: unexpected status 
         'alerts.mail has not accepted the test alert (dial "b": refused)',
         "alerts.heartbeat has not accepted the test alert (no response)",
     ]
+
+
+def test_an_alert_names_the_failed_node_and_not_that_of_the_controller_manager(tmp_path: Path) -> None:
+    configuration = yaml.safe_load(index(render(tmp_path, alerts=ALERTS))["ConfigMap/alerts"]["data"]["prometheus.yml"])
+    jobs = [job["job_name"] for job in configuration["scrape_configs"] if job.get("honor_labels")]
+    assert jobs == ["kube-controller-manager"]

@@ -64,7 +64,7 @@ class Container:
 def test_alerts_reach_the_receivers(
     needs: Callable[..., None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    needs("chroot", root=True)
+    needs(root=True)
     container = Container(tmp_path)
     monkeypatch.setattr(alert_delivery, "URL", f"http://{container.address}")
     others: list[dict[str, Any]] = [

@@ -42,7 +42,7 @@ def build_test(case: dict[str, Any], *, shares_disk: bool) -> dict[str, Any]:
 
 
 def test_each_rule_fires_when_it_should(needs: Callable[..., None], tmp_path: Path) -> None:
-    needs("chroot", root=True)
+    needs(root=True)
     files = open_archive(SUITE, "amd64").extract(["promtool"]).select(["usr/bin/promtool", "usr/lib*", "lib*"])
     subprocess.run(["tar", "-x", "-C", tmp_path], input=files.pack(), check=True)
     (tmp_path / "tmp").mkdir()
