@@ -17,8 +17,9 @@ from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
 def _check_http_url(text: str) -> str:
     try:
         parts = urlsplit(text)
-        is_valid = parts.scheme in ("http", "https") and re.fullmatch(r"[-\w.:]+", parts.hostname or "")
-        is_valid = is_valid and parts.port != 0 and not re.search(r"\s|%(?![0-9A-Fa-f]{2})", check_url(text))
+        has_host = re.fullmatch(r"[-\w.:]+", parts.hostname or "") and parts.port != 0
+        is_escaped = not re.search(r"\s|%(?![0-9A-Fa-f]{2})", check_url(text))
+        is_valid = bool(parts.scheme in ("http", "https") and has_host and is_escaped)
     except ValueError:
         is_valid = False
     if not is_valid or not text.isprintable():

@@ -215,6 +215,7 @@ def describe(requests: list[Attributes]) -> str:
 def test_a_worker_has_only_the_rights_of_the_list(machines: tuple[SimulatedHost, SimulatedHost]) -> None:
     master, worker = machines
     texts = [text for path, text in master.files.items() if path.startswith(MANIFESTS) and "gateway-api" not in path]
+    texts.append(render("manifests/monitoring-access.yaml"))
     texts.append(render("manifests/monitoring.yaml.j2", image="i", configuration="", configuration_hash="", disk_gb=0))
     texts.append(render("manifests/metrics-server.yaml.j2", image="i"))  # it sends its token to each kubelet
     manifests = [manifest for text in texts for manifest in read_manifests(text) if not is_removed(manifest)]

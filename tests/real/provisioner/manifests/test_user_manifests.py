@@ -219,11 +219,13 @@ def test_an_addon_keeps_the_users_replicas_and_can_be_removed(site: Site) -> Non
 
 
 def test_a_claim_of_an_addon_grows_and_a_smaller_size_names_the_remedy(site: Site) -> None:
+    access = render("manifests/monitoring-access.yaml")
+
     def deploy(disk_gb: int) -> list[str]:
         text = render(
             "manifests/monitoring.yaml.j2", image="a", configuration="", configuration_hash="", disk_gb=disk_gb
         )
-        return list(converge(site.api, read_manifests(text), is_dry=False))
+        return list(converge(site.api, read_manifests(f"{access}---\n{text}"), is_dry=False))
 
     deploy(2)
     site.cluster.wait_for("deployment/prometheus", "Available", namespace="monitoring")
