@@ -54,7 +54,7 @@ def serve_receivers(address: str, folder: Path) -> Iterator[Receivers]:
         def do_POST(self) -> None:
             body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             if receivers.is_refusing:
-                return self.send_error(404, explain=f"there is no {self.path}")
+                return self.send_error(503, explain=f"there is no {self.path}")
             receivers.calls.append((time.monotonic(), self.path, body))
             self.send_response(204)
             return self.end_headers()

@@ -108,7 +108,7 @@ def test_alerts_reach_the_receivers(
 
                 assert wait_until(lambda: "no response" not in list_causes(), WAIT_S, 0.05), container.request_text()
                 webhook, refusal, heartbeat = list_causes()
-                assert webhook == heartbeat == "unexpected status code 404"
+                assert webhook == heartbeat == "unexpected status code 503"
                 assert "535" in refusal and PASSWORD not in container.request_text()
                 assert TOKEN not in container.execute("", [*alert_delivery.WGET, f"{alert_delivery.URL}/api/v2/status"])
             finally:
