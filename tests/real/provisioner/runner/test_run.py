@@ -109,17 +109,23 @@ def test_pyinfra_and_its_programs_end_if_the_command_is_killed(tmp_path: Path, s
     until(lambda: has_ended(pyinfra), "pyinfra still runs")
 
 
-SLOW_STARTS = """
-import sys, time
+LAST_START = """
+import signal, sys
 from k8sfromscratch.provisioning import shell
-sys.addaudithook(lambda event, _: event == "subprocess.Popen" and time.sleep(0.5))
 program = ["sh", "-c", "exec 3>pipe; kill -9 $PPID; exec sleep 50"]
+started = []
+def start_nothing_after_the_program(event, arguments):
+    if event == "subprocess.Popen":
+        if program in started:
+            signal.pause()
+        started.append(list(arguments[1]))
+sys.addaudithook(start_nothing_after_the_program)
 """
 
 
 @pytest.mark.parametrize("call", ["shell.run(program)", "list(shell.stream(program))", "shell.feed(program, [])"])
 def test_a_program_ends_if_its_parent_is_killed_in_the_moment_of_its_start(tmp_path: Path, call: str) -> None:
     os.mkfifo(tmp_path / "pipe")
-    words = [sys.executable, "-c", f"{SLOW_STARTS}import os; os.chdir({str(tmp_path)!r}); {call}"]
+    words = [sys.executable, "-c", f"{LAST_START}import os; os.chdir({str(tmp_path)!r}); {call}"]
     with subprocess.Popen(words, cwd=ROOT), (tmp_path / "pipe").open() as pipe:
         assert select.select([pipe], [], [], 20)[0] and not pipe.read(), "the program still runs"

@@ -188,7 +188,7 @@ def _set_conditions_unknown(node: Object, witnesses: Sequence[str], now: datetim
     if witnesses:
         message = f"The node has missed a renewal of its lease, and does not answer {', '.join(witnesses)}."
         agreed = {**(find_condition(conditions, "Ready") or {}), "reason": AGREED, "message": message}
-        conditions = [agreed if condition["type"] == "Ready" else condition for condition in conditions]
+        conditions = with_condition(conditions, agreed)
     was_ready = is_condition_true(node, "Ready")
     event = (
         Emit(node, "Normal", "NodeNotReady", f"Node {objects.name(node)} status is now: NodeNotReady")
