@@ -88,6 +88,8 @@ def stop(arguments: argparse.Namespace) -> int:
     option = f"--name {cluster.name}" if is_found_by_name else f"-f {cluster.source.original}"
     command = " ".join(("kfs cluster start", option, *arguments.nodes))
     message = f"Stopped: {', '.join(names)}. `{command}` starts the machines again."
+    if arguments.power_off and provider.shares_disk():
+        message += " They have lost no unsynced data, because they use the disk of their host."
     return selection.report(arguments, message, name=cluster.name, stopped=names)
 
 

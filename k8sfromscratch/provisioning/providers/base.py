@@ -361,7 +361,10 @@ class Provider(ABC):
 
     @abstractmethod
     def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
-        """Shuts the machine down, or powers it off immediately with `power_off`. Its disk remains."""
+        """Shuts the machine down. Its disk remains. It may be off already.
+
+        With `power_off`, it falls silent at once, also if it is paused. Unless `shares_disk`, it loses unsynced data.
+        """
 
     @abstractmethod
     def remove(self, name: str) -> None:

@@ -93,6 +93,11 @@ def bridge_name(spec: ClusterSpec) -> str:
     return f"{spec.name}-br0"
 
 
+def name_fault_tables(bridge: str) -> str:
+    """Returns the beginning of the names of the tables in which faults drop packets."""
+    return f"{bridge}-fault-"
+
+
 def ensure(spec: ClusterSpec, state_directory: StateDirectory) -> None:
     """Creates the bridge, enables forwarding, and adds the firewall rules, if they are missing."""
     chain = f"{spec.name.upper()}-LAB-FORWARD"
@@ -130,6 +135,9 @@ def remove(state_directory: StateDirectory) -> None:
     if network is None:
         return
     attempt(["nft", "delete", "table", "inet", network.nft_table])
+    for table in attempt(["nft", "list", "tables", "bridge"]).stdout.splitlines():
+        if table.startswith(f"table bridge {name_fault_tables(network.bridge)}"):  # left by a killed test
+            attempt(["nft", f"delete {table}"])
     if network.iptables_chain:
         for program in IPTABLES:
             while attempt([program, "-w", "-D", "FORWARD", "-j", network.iptables_chain]).returncode == 0:

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.support.applications.application import Application, cut_power
+from tests.support.applications.application import Application
 
 
 @pytest.mark.application("patroni")
@@ -24,7 +24,7 @@ def test_patroni(app: Application) -> None:
     roles = app.get("endpoints/patroni-sync")["metadata"]["annotations"]
     standby, worker = roles["sync_standby"], app.get("pod", roles["leader"])["spec"]["nodeName"]
     try:
-        cut_power(app.lab, worker)
+        app.lab.provider.stop(app.lab.spec.machine(worker), power_off=True)
         insert(standby, "failover")
     finally:
         app.lab.start_worker(worker)

@@ -9,7 +9,7 @@ from collections import Counter
 
 import pytest
 
-from tests.support.applications.application import Application, cut_power, is_ready, try_request
+from tests.support.applications.application import Application, is_ready, try_request
 from tests.support.provisioner.lab.workloads import service, web
 
 
@@ -46,7 +46,7 @@ def test_traefik_after_a_power_loss(app: Application, request: pytest.FixtureReq
     remaining = Application(lab.through(next(master for master in lab.masters if master != lost)), app.name)
     try:
         start_s = time.monotonic()
-        cut_power(lab, lost)
+        lab.provider.stop(lab.spec.machine(lost), power_off=True)
         app.wait_until(is_served, remaining, "after")
         stale_s = time.monotonic() - start_s
     finally:

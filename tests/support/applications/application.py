@@ -115,12 +115,5 @@ class Application(Namespace):
         print(self.kubectl("logs", "--selector=!absent", "--all-containers", "--prefix", "--tail=30", check=False))
 
 
-def cut_power(lab: Lab, machine: str) -> None:
-    """Silences a machine and stops it. A kernel that it shares with this host would otherwise close its connections."""
-    chain = "add chain inet silence out { type filter hook postrouting priority 0; policy drop; }"
-    lab.ssh(machine, f"nft 'add table inet silence; {chain}; add rule inet silence out tcp sport 22 accept'")
-    lab.provider.stop(lab.spec.machine(machine), power_off=True)
-
-
 def is_ready(lab: Lab) -> bool:
     return lab.kubectl("get", "--raw=/readyz", "--request-timeout=5s", check=False) == "ok"

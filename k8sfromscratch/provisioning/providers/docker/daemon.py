@@ -1,5 +1,6 @@
 """Connects to the Docker daemon that the program `docker` would use, and turns its errors into messages for the user."""
 
+import logging
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -12,6 +13,8 @@ from requests import RequestException
 
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool
 from k8sfromscratch.provisioning.providers import seed
+
+log = logging.getLogger(__name__)
 
 API_VERSION_MIN = (1, 41)
 """Docker 20.10, the first release with cgroup namespaces."""
@@ -95,6 +98,20 @@ def find_container(client: docker.DockerClient, name: str) -> Container | None:
         return client.containers.get(name)
     except NotFound:
         return None
+
+
+def cut_power(container: Container) -> None:
+    """Silences the machine and kills it. The kernel would otherwise close its connections."""
+    try:
+        if container.status == "paused":
+            container.unpause()
+        status, output = container.exec_run(["ip", "link", "set", "eth0", "down"])
+        problem = output.decode(errors="replace").strip() if status else ""
+    except (APIError, RequestException) as error:
+        problem = str(error)
+    if problem:
+        log.warning("%s may close its connections, because its network cannot be cut: %s", container.name, problem)
+    container.kill()
 
 
 def remove_container(client: docker.DockerClient, name: str) -> None:

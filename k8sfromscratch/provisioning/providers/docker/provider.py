@@ -287,8 +287,8 @@ class DockerProvider(Provider):
     def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
         with explained(f"stop the machine {machine.name}"):
             if container := daemon.find_container(self.client, self.qualify(machine.name)):
-                if power_off and container.status == "running":
-                    container.kill()
+                if power_off and container.status in ("running", "paused"):
+                    daemon.cut_power(container)
                 container.stop(timeout=STOP_TIMEOUT_S + round(self.spec.shutdown_grace_s))
             with self._preparing:
                 if not any(self.names().values()):

@@ -11,12 +11,13 @@ before it becomes systemd-nspawn. The root of the machine's cgroup namespace is:
 import os
 import re
 import signal
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from k8sfromscratch.linux.cgroups import list_controllers, list_hierarchies, remove_group
 from k8sfromscratch.machine_tool.waiting import repeat
-from k8sfromscratch.provisioning.errors import NotReady
+from k8sfromscratch.provisioning.errors import MissingTool, NotReady
 
 POLL_S = 0.05
 PROCESSOR_WEIGHTS = {"cpu.shares": 1024, "cpu.weight": 100}
@@ -88,6 +89,29 @@ def processes(name: str) -> set[int]:
     return found
 
 
+@contextmanager
+def frozen(name: str) -> Iterator[None]:
+    """Halts all processes of the cgroup. With v2, they can still be killed."""
+    files = [file for hierarchy in list_hierarchies() if (file := hierarchy / name / "cgroup.freeze").exists()]
+    if not files:
+        raise MissingTool(f"this host cannot pause {name}: it needs Linux 5.2 and a mounted cgroup v2")
+    files[0].write_text("1")
+    try:
+        yield
+    finally:
+        with suppress(FileNotFoundError):  # the machine was stopped
+            files[0].write_text("0")
+
+
+def _thaw(name: str) -> None:
+    """With v1, a killed process does not end while it is frozen, as a pod is during its backup."""
+    for hierarchy in list_hierarchies():
+        if (hierarchy / name / "freezer.state").exists():
+            for directory, _, _ in os.walk(hierarchy / name):
+                with suppress(OSError):  # removed in the meantime
+                    Path(directory, "freezer.state").write_text("THAWED")
+
+
 def remove(name: str, *, timeout_s: float = 60) -> None:
     """Kills all processes in the cgroup, which belong to this lab, and removes it with its children."""
     for attempt in repeat(timeout_s, POLL_S):
@@ -95,7 +119,9 @@ def remove(name: str, *, timeout_s: float = 60) -> None:
         for pid in remaining:
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
-        if not remaining:
+        if remaining:
+            _thaw(name)
+        else:
             try:
                 return remove_group(name)
             except OSError:  # the cgroup can be busy for a moment after its last process has ended

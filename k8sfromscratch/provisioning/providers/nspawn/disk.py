@@ -9,6 +9,7 @@ system is mounted only in the mount namespace of the machine. The kernel unmount
 the machine ends, even if it is killed.
 """
 
+import os
 import shutil
 from contextlib import suppress
 from pathlib import Path
@@ -92,6 +93,12 @@ def _run_inside(file: Path, point: Path, *command: str | Path) -> None:
 def has_disk(machine: Path) -> bool:
     """Returns whether the machine has its own disk. With `disk_gb: 0`, it has none."""
     return (machine / FILE).exists()
+
+
+def is_device_of(image: Path, device: int) -> bool:
+    """Returns whether the device with this number is the loop device of the disk."""
+    file = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/loop/backing_file")
+    return file.exists() and file.read_text().strip() == str(image.resolve())
 
 
 def wait_released(image: Path) -> None:

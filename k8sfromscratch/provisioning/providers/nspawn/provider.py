@@ -45,7 +45,7 @@ from k8sfromscratch.provisioning.providers import (
     seed,
 )
 from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider
-from k8sfromscratch.provisioning.providers.nspawn import cgroups, disk
+from k8sfromscratch.provisioning.providers.nspawn import cgroups, disk, power
 from k8sfromscratch.provisioning.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
 from k8sfromscratch.provisioning.providers.pools import ROLES, MachineSpec
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
@@ -159,6 +159,9 @@ class NspawnProvider(Provider):
                 return
 
     def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
+        known = LabRecord.load(self.state_directory).machines.get(machine.name)
+        if power_off and known and known.pid and _is_alive(known):
+            power.cut(self.qualify(machine.name), Path(known.root), known.pid)
         self._stop_machine(machine.name, power_off=power_off)
 
     def remove(self, name: str) -> None:
@@ -272,7 +275,8 @@ class NspawnProvider(Provider):
         cgroups.remove(full_name)
         # The kernel removes the network interface of an ended machine with a delay. nspawn would fail because its name
         # exists.
-        attempt(["ip", "link", "delete", f"vb-{full_name}"])
+        attempt(["ip", "link", "delete", power.name_cable(full_name)])
+        power.wait_for_disk(Path(known.root))
         joins = cgroups.create(full_name)
         limit_memory(full_name, machine.memory_mb << 20)
         command = self._build_boot_command(machine, known)

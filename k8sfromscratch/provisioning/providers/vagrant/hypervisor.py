@@ -21,6 +21,14 @@ def virsh(spec: ClusterSpec, *words: str) -> str:
     return run(["virsh", "--connect", spec.libvirt_uri, *words], env={**os.environ, "LC_ALL": "C"})
 
 
+def power_off(spec: ClusterSpec, domain: str) -> None:
+    try:
+        virsh(spec, "destroy", domain)
+    except CommandFailed:
+        if virsh(spec, "domstate", domain).strip() != "shut off":
+            raise
+
+
 def check_libvirt(spec: ClusterSpec) -> None:
     require_programs({"virsh": "libvirt-clients libvirt-daemon-system"})
     start_daemon(spec.libvirt_uri)

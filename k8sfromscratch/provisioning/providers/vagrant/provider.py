@@ -138,7 +138,7 @@ class VagrantProvider(Provider):
     def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
         if power_off and vagrant.is_libvirt_machine(self.variables, machine.name):
             # vagrant-libvirt's `halt --force` does the same as `halt`, and fails if the shutdown takes a minute.
-            hypervisor.virsh(self.spec, "destroy", vagrant.machine_id(self.variables, machine.name))
+            hypervisor.power_off(self.spec, vagrant.machine_id(self.variables, machine.name))
         else:
             self._run("halt", *(["--force"] if power_off else []), machine.name)
 

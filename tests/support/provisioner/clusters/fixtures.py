@@ -30,7 +30,7 @@ import yaml
 
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import ROOT
-from k8sfromscratch.provisioning.providers.base import Access
+from k8sfromscratch.provisioning.providers.base import Access, Provider
 from k8sfromscratch.provisioning.providers.loader import load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
 from tests.support.programs import clients
@@ -143,9 +143,12 @@ class Cluster:
         """Returns the result of `apply --json`: `changes`, `failures`, `notices`, `pending_removals` and `log`."""
         return json.loads(self.kfs("apply", "--json", *words, **options).stdout)
 
+    def open_provider(self) -> Provider:
+        return provider_for(load_spec(self.file, {}), StateDirectory(self.directory))
+
     def lose_machines(self, *names: str) -> None:
         """Deletes machines of a lab with their disks."""
-        provider = provider_for(load_spec(self.file, {}), StateDirectory(self.directory))
+        provider = self.open_provider()
         for name in names:
             provider.remove(name)
 

@@ -99,6 +99,20 @@ def test_a_machine_is_powered_off_without_a_shutdown(
     assert said == [done]
 
 
+def test_a_domain_that_is_off_can_be_powered_off_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    states = ["shut off\n\n", "running\n\n"]
+
+    def virsh(_: ClusterSpec, action: str, domain: str) -> str:
+        if action == "destroy":
+            raise CommandFailed("refused")
+        return states.pop(0)
+
+    monkeypatch.setattr(hypervisor, "virsh", virsh)
+    hypervisor.power_off(ClusterSpec(), "1")
+    with pytest.raises(CommandFailed, match="refused"):
+        hypervisor.power_off(ClusterSpec(), "1")
+
+
 def test_the_directory_for_keys_is_created_if_machines_started_without_hooks(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
