@@ -20,7 +20,7 @@ from k8sfromscratch.provisioning.operations.units import component
 
 LAB_ELECTION_TIMEOUT_MS = 3000
 """The machines of a lab share the host's processors, so a busy host can pause a leader for longer than etcd's default of
-1 s. Each election loses the writes that the old leader has not sent on.
+1 s. Each election loses the writes that the old leader has not sent on. A dead leader is replaced after 3 to 4 s.
 """
 
 

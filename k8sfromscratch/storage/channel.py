@@ -7,6 +7,9 @@ With several endpoints, the channel also changes to the next one after a call fa
 cut off from the others accepts connections and keeps watches open, but never sends new events. A client that stayed
 connected to it would work with outdated data. Other active calls may still finish there: a new leader fails a read, but
 commits most writes.
+
+An election is no reason to leave a member that works, because the next endpoint may be the dead leader. So a read that
+fails with `LEADER_CHANGED` is repeated, and a failure does not count if a later call has already succeeded.
 """
 
 import asyncio
@@ -16,6 +19,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple, cast
 from urllib.parse import SplitResult, urlsplit
 
+from k8sfromscratch.component_base.http.sockets import watch_peer
 from k8sfromscratch.core.backoff import backoff_s
 from k8sfromscratch.core.protocols.rpc import grpc
 from k8sfromscratch.storage.interface import Unavailable
@@ -40,6 +44,12 @@ without a response it closes the connection, because a machine without power can
 
 etcd closes connections with pings more often than every 5 s, or without active calls.
 """
+UNACKNOWLEDGED_S = 3.0
+"""The channel tries its other endpoints if another machine acknowledges no data for this time. The kernel of a busy
+server still acknowledges them.
+"""
+LEADER_CHANGED = "etcdserver: leader changed"
+"""etcd returns this error only for calls that have changed nothing."""
 STREAM_QUEUE_MAX = 100_000
 """The number of unread messages after which a stream is canceled."""
 
@@ -115,6 +125,8 @@ class _Connection(asyncio.Protocol):
         self._usable = True
         self._is_draining = False
         self.lost = asyncio.Event()
+        self.last_served = 0
+        """The stream of the newest call that has succeeded."""
         self._heard = self._asked = False
         self._timer: asyncio.TimerHandle | None = None
 
@@ -273,6 +285,7 @@ class _Connection(asyncio.Protocol):
             if future.done():
                 return
             if code == grpc.OK and answer is not None:
+                self.last_served = max(self.last_served, stream)
                 future.set_result(answer)
             elif code == grpc.OK:
                 future.set_exception(RpcError(grpc.INTERNAL, "the response has no message"))
@@ -336,7 +349,7 @@ class Channel:
     async def call(self, method: str, message: bytes, *, is_repeated: bool = False) -> bytes:
         """Calls a unary method and returns the response. Raises RpcError, Unavailable.
 
-        Repeats a call once if it has crossed the GOAWAY of a server that stops.
+        Repeats a call once if it has crossed the GOAWAY of a server that stops, or an election.
         """
         connection = self._connection
         if connection is None or not connection.usable or self._closed:
@@ -352,9 +365,10 @@ class Channel:
             connection.cancel(stream)
             raise
         except (RpcError, Unavailable) as error:
-            if str(error) == grpc.REFUSED and not connection.usable and not is_repeated:
+            has_no_effect = str(error) == LEADER_CHANGED or (str(error) == grpc.REFUSED and not connection.usable)
+            if has_no_effect and not is_repeated:
                 return await self.call(method, message, is_repeated=True)
-            if isinstance(error, Unavailable) or error.code == grpc.UNAVAILABLE:
+            if (isinstance(error, Unavailable) or error.code == grpc.UNAVAILABLE) and connection.last_served < stream:
                 self._leave(connection, str(error))
             raise
 
@@ -427,12 +441,21 @@ class Channel:
                         lambda: _Connection("localhost", secure=False, call_s=self._call_s), endpoint.path
                     )
                 else:
-                    _, connection = await loop.create_connection(
+                    transport, connection = await loop.create_connection(
                         lambda: _Connection(endpoint.netloc, secure=secure, call_s=self._call_s),
                         endpoint.hostname or "",
                         endpoint.port or 2379,
                         ssl=self._tls if secure else None,
                     )
+                    if len(self._endpoints) > 1:
+                        _watch_other_machine(transport)
         except (OSError, TimeoutError, ssl.SSLError) as error:
             raise Unavailable(f"cannot connect to the store at {endpoint.geturl()}: {error or 'timeout'}") from error
         return connection
+
+
+def _watch_other_machine(transport: asyncio.BaseTransport) -> None:
+    """Raises OSError if the connection has ended."""
+    sock = transport.get_extra_info("socket")
+    if sock is not None and sock.getpeername()[0] != sock.getsockname()[0]:
+        watch_peer(sock, stall_max_s=UNACKNOWLEDGED_S)

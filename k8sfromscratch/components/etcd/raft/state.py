@@ -21,6 +21,11 @@ from k8sfromscratch.components.etcd.raft.log import RaftLog
 from k8sfromscratch.components.etcd.raft.progress import Progress
 from k8sfromscratch.components.etcd.raft.types import NONE, HardState, Message, MessageType, ReadState, Role, Snapshot
 
+SPREAD_HEARTBEATS = 10
+"""The random part of an election timeout only has to keep the candidates a round trip apart. In upstream etcd, it grows
+with the timeout, which doubles the longest time without a leader. Both are the same with the default timeout.
+"""
+
 
 class Random(Protocol):
     """The source of random election timeouts, for example a `random.Random`."""
@@ -32,8 +37,8 @@ class Random(Protocol):
 class Config:
     id: int
     election_tick: int = 10
-    """Ticks without a leader before an election. Each member draws its timeout from [election_tick, 2 *
-    election_tick).
+    """Ticks without a leader before an election. Each member adds a random number of ticks, which is less than this
+    one and than `SPREAD_HEARTBEATS` heartbeats.
     """
     heartbeat_tick: int = 1
     max_size_per_message: int = 512 * 1024
@@ -162,7 +167,8 @@ class Raft:
 
     def restart_election_timer(self) -> None:
         tick = self.config.election_tick
-        self.election_elapsed, self.election_timeout = 0, self.random.randrange(tick, 2 * tick)
+        spread = min(tick, SPREAD_HEARTBEATS * self.config.heartbeat_tick)
+        self.election_elapsed, self.election_timeout = 0, self.random.randrange(tick, tick + spread)
 
     def sync_progress(self) -> None:
         """Creates and removes `progress` entries so that there is one for each member of the configuration."""

@@ -325,6 +325,41 @@ def test_failed_read_does_not_abort_a_write_on_the_same_connection() -> None:
     several(scenario, ElectingServer, EchoServer)
 
 
+class RecoveringServer(ElectingServer):
+    """Fails only the first read."""
+
+    is_electing = True
+
+    def data_received(self, data: bytes) -> None:
+        for event in self.rpc.receive(data):
+            if isinstance(event, grpc.Message) and event.data == b"write":
+                self.write = event.stream
+            elif isinstance(event, grpc.Message) and self.is_electing:
+                self.is_electing = False
+                self.rpc.finish(event.stream, grpc.UNAVAILABLE, "etcdserver: leader changed")
+            elif isinstance(event, grpc.Message):
+                self.rpc.reply(event.stream, event.data)
+        self.flush()
+
+
+def test_channel_stays_with_a_member_that_works_after_an_election() -> None:
+    """The old leader has died with the write."""
+
+    async def scenario(channel: Channel, made: list[list[EchoServer]]) -> None:
+        write = asyncio.create_task(channel.call(METHOD, b"write"))
+        assert await asyncio.create_task(channel.call(METHOD, b"read")) == b"read"
+        (member,) = made[0]
+        assert isinstance(member, RecoveringServer)
+        member.rpc.finish(member.write, grpc.UNAVAILABLE, "etcdserver: request timed out")
+        member.flush()
+        with pytest.raises(Exception, match="timed out"):
+            await write
+        assert await channel.call(METHOD, b"read") == b"read"
+        assert [len(connections) for connections in made] == [1, 0]
+
+    several(scenario, RecoveringServer, EchoServer)
+
+
 def test_connection_to_the_only_endpoint_remains_open_after_an_error() -> None:
     async def scenario(channel: Channel, made: list[list[EchoServer]]) -> None:
         for _ in range(3):

@@ -327,3 +327,18 @@ def test_encoded_messages_decode_to_the_same_messages() -> None:
         assert raftpb.decode_message(raftpb.encode_message(each)) == each
     with_entry = Message(type=T.VOTE, to=1, from_=2, entries=(Entry(2, 3, b"hi"),))
     assert raftpb.encode_message(with_entry).hex().endswith("3a08" + "1002180322026869")  # field 7 has 8 bytes
+
+
+@pytest.mark.parametrize(("election_tick", "expected"), [(5, range(5, 10)), (10, range(10, 20)), (30, range(30, 40))])
+def test_an_election_begins_at_most_ten_heartbeats_after_the_timeout(election_tick: int, expected: range) -> None:
+    def count_ticks(seed: int) -> int:
+        node = RawNode(
+            Config(id=1, election_tick=election_tick), random.Random(seed), first_start((1, 2, 3)), lambda: None
+        )
+        ticks = 0
+        while node.role == Role.FOLLOWER:
+            node.tick()
+            ticks += 1
+        return ticks
+
+    assert {count_ticks(seed) for seed in range(100)} == {*expected}
