@@ -27,7 +27,7 @@ data:
     kubernetes: {use_endpoints: true, labels: {app: patroni}, ports: [{port: 5432}]}
     restapi: {listen: "0.0.0.0:8008"}
     bootstrap:
-      dcs: {synchronous_mode: true, ttl: 20, loop_wait: 2, retry_timeout: 9, failsafe_mode: true}
+      dcs: {synchronous_mode: true, ttl: 20, loop_wait: 1, retry_timeout: 9, failsafe_mode: true}
     postgresql:
       listen: 0.0.0.0:5432
       data_dir: /data/postgres

@@ -52,6 +52,10 @@ def plan(driver: str) -> Parts:
             _plan_clusters("user-data", 25, "test_user_data.py"),
             Group("killed", (run_pytest("20 seeds", 21, KILLED),), {"KFS_KILL_SEEDS": "20"}),
         ),
+        "failures": (
+            _plan_clusters("power-cuts", 4, "damaged/test_power_cut.py"),
+            _plan_clusters("false-alarms", 85, "damaged/test_no_false_alarm.py"),
+        ),
         "hostile": _plan_hostile_clients(),
         "heavy-writers": (Group("etcd-space", _plan_heavy_writers()),),
         "networks": (
