@@ -10,6 +10,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import yaml
+
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.machine_tool.layout import PYTHON
 from k8sfromscratch.machine_tool.waiting import repeat
@@ -90,8 +92,7 @@ class Site:
         for machine in (*MASTERS, *WORKERS) if "programs" in self.cluster.values else ():
             self._boot(machine)
         self.cluster.apply()
-        manifests = (json.dumps(web("web")), json.dumps(service("web")), OBJECTS)
-        self.kubectl("apply", "--filename=-", stdin="\n---\n".join(manifests))
+        self.kubectl("apply", "--filename=-", stdin=yaml.safe_dump_all([web("web"), service("web")]) + "---" + OBJECTS)
 
     def _boot(self, machine: str) -> None:
         if self._provider.ensure(self._provider.spec.machine(machine)) and "programs" in self.cluster.values:
