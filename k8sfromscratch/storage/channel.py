@@ -50,6 +50,8 @@ server still acknowledges them.
 """
 LEADER_CHANGED = "etcdserver: leader changed"
 """etcd returns this error only for calls that have changed nothing."""
+ELECTION_REPEATS_MAX = 4
+"""One election can fail a read twice: when the member loses its leader, and when it learns of the new one."""
 STREAM_QUEUE_MAX = 100_000
 """The number of unread messages after which a stream is canceled."""
 
@@ -346,10 +348,10 @@ class Channel:
         """The position of the endpoint to try first at the next attempt."""
         self._closed = False
 
-    async def call(self, method: str, message: bytes, *, is_repeated: bool = False) -> bytes:
+    async def call(self, method: str, message: bytes, *, repeats: int = 0) -> bytes:
         """Calls a unary method and returns the response. Raises RpcError, Unavailable.
 
-        Repeats a call once if it has crossed the GOAWAY of a server that stops, or an election.
+        Repeats a call if it has crossed an election, and once if it has crossed the GOAWAY of a server that stops.
         """
         connection = self._connection
         if connection is None or not connection.usable or self._closed:
@@ -365,9 +367,9 @@ class Channel:
             connection.cancel(stream)
             raise
         except (RpcError, Unavailable) as error:
-            has_no_effect = str(error) == LEADER_CHANGED or (str(error) == grpc.REFUSED and not connection.usable)
-            if has_no_effect and not is_repeated:
-                return await self.call(method, message, is_repeated=True)
+            is_refused = str(error) == grpc.REFUSED and not connection.usable
+            if (is_refused and not repeats) or (str(error) == LEADER_CHANGED and repeats < ELECTION_REPEATS_MAX):
+                return await self.call(method, message, repeats=repeats + 1)
             if (isinstance(error, Unavailable) or error.code == grpc.UNAVAILABLE) and connection.last_served < stream:
                 self._leave(connection, str(error))
             raise

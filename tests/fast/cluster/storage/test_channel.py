@@ -326,16 +326,16 @@ def test_failed_read_does_not_abort_a_write_on_the_same_connection() -> None:
 
 
 class RecoveringServer(ElectingServer):
-    """Fails only the first read."""
+    """Fails one read when it loses its leader, and one when it learns of the new one."""
 
-    is_electing = True
+    changes = 2
 
     def data_received(self, data: bytes) -> None:
         for event in self.rpc.receive(data):
             if isinstance(event, grpc.Message) and event.data == b"write":
                 self.write = event.stream
-            elif isinstance(event, grpc.Message) and self.is_electing:
-                self.is_electing = False
+            elif isinstance(event, grpc.Message) and self.changes:
+                self.changes -= 1
                 self.rpc.finish(event.stream, grpc.UNAVAILABLE, "etcdserver: leader changed")
             elif isinstance(event, grpc.Message):
                 self.rpc.reply(event.stream, event.data)
