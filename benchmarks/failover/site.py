@@ -6,6 +6,7 @@ import tempfile
 import time
 import uuid
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -13,9 +14,10 @@ from typing import Any, NamedTuple
 import yaml
 
 from k8sfromscratch.api.conditions import is_condition_true
-from k8sfromscratch.machine_tool.layout import PYTHON
+from k8sfromscratch.machine_tool.layout import CTR, PYTHON
 from k8sfromscratch.machine_tool.waiting import repeat
 from k8sfromscratch.provisioning.providers.nspawn.faults import Faults
+from k8sfromscratch.provisioning.providers.nspawn.provider import SHARED_INSIDE
 from tests.support.applications.application import EXAMPLES
 from tests.support.applications.images import find_reference, save_image
 from tests.support.programs.upstream_kubelet import PREPARE_CONTAINER
@@ -179,9 +181,10 @@ class Site:
     # PostgreSQL
 
     def deploy_database(self) -> None:
-        with tempfile.NamedTemporaryFile(suffix=".tar") as archive:
-            save_image("patroni", Path(archive.name))
-            self.cluster.kfs("images", "load", archive.name)
+        with tempfile.NamedTemporaryFile(dir=self.cluster.directory / "shared") as file, ThreadPoolExecutor() as pool:
+            save_image("patroni", Path(file.name))
+            command = f"{CTR} images import {SHARED_INSIDE}/{Path(file.name).name}"
+            list(pool.map(lambda worker: self.cluster.ssh(worker, command), WORKERS))
         self.kubectl("create", "secret", "generic", "patroni", f"--from-literal=password={secrets.token_hex()}")
         self.kubectl("apply", f"--filename={EXAMPLES / 'patroni.yaml'}")
         self.kubectl("rollout", "status", "statefulset/patroni", "--timeout=600s")
