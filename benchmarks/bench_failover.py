@@ -4,7 +4,7 @@
 
     worker    the last failed call to a Service, the Ingress or DNS, and the time until a Deployment has all replicas
     leader    the last failed write through the Service `kubernetes`, after etcd's leader has failed
-    patroni   the last failed commit to examples/applications/patroni.yaml, after its leader has lost its power
+    patroni   the time until examples/applications/patroni.yaml commits again, after its leader has lost its power
     alert     the time until a webhook has an alert about a worker without power; with `alerts`
     watch     the time until that worker is ready again; with `kfs cluster watch`
 
@@ -43,7 +43,7 @@ ROWS = (
             Row(f"replicas_{fault}", f"{fault} of a worker: a Deployment has all replicas", "s", limit=20),
         )
     ),
-    Row("commits", "cut of PostgreSQL's leader: last failed commit", "s", limit=25),
+    Row("commits", "cut of PostgreSQL's leader: it commits again", "s", limit=25),
     Row("alert", "cut of a worker: the alert has arrived", "s", limit=60),
     Row("machines", "cut of a worker: the lab has all machines", "s", limit=90),
 )

@@ -1,10 +1,10 @@
-"""The program of a pod that makes a call of each kind ten times a second. It has none of our modules.
+"""The program of a pod that makes a call of each kind at a fixed interval. It has none of our modules.
 
-    python caller.py KIND=ADDRESS…
+    python caller.py SECONDS KIND=ADDRESS…
 
 Each call has its own connection and thread, so a call that hangs delays no other. It prints a line when it ends:
 
-    KIND NUMBER ok|late|failed      NUMBER is the time at which it began, in nanoseconds of the clock that a lab shares
+    KIND NUMBER SECONDS ok|late|failed      NUMBER is the time at which it began, in nanoseconds of the clock that a lab shares
 
 A write stores its NUMBER. The benchmark can thus look for the acknowledged ones.
 """
@@ -21,7 +21,6 @@ from contextlib import closing
 from functools import cache
 from pathlib import Path
 
-INTERVAL_S = 0.1
 LIMIT_S = 1.0
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 QUESTION = b"\x03web\x07default\x03svc\x07cluster\x05local\x00\x00\x01\x00\x01"
@@ -76,17 +75,18 @@ def call(kind: str, address: str) -> None:
         is_done = KINDS[kind](address, number)
     except (OSError, http.client.HTTPException):
         is_done = False
-    in_time = "ok" if time.time() - number / 1e9 <= LIMIT_S else "late"
+    took_s = time.time() - number / 1e9
+    in_time = "ok" if took_s <= LIMIT_S else "late"
     result = in_time if is_done else "failed"
-    sys.stdout.write(f"{kind} {number} {result}\n")
+    sys.stdout.write(f"{kind} {number} {took_s:.3f} {result}\n")
     sys.stdout.flush()
 
 
 def main() -> None:
     while True:
-        for word in sys.argv[1:]:
+        for word in sys.argv[2:]:
             threading.Thread(target=call, args=word.split("="), daemon=True).start()
-        time.sleep(INTERVAL_S)
+        time.sleep(float(sys.argv[1]))
 
 
 if __name__ == "__main__":

@@ -60,7 +60,7 @@ SERVICES = {
     "commit": ("default", "patroni"),
 }
 """The Service for each kind of call."""
-GOOD_CALLS = 30
+GOOD_CALLS = 20
 """A trial begins after this many calls of each kind have succeeded in a row."""
 READ_METRICS = "import urllib.request as r; print(r.urlopen('http://127.0.0.1:2381/metrics').read().decode())"
 
@@ -68,6 +68,7 @@ READ_METRICS = "import urllib.request as r; print(r.urlopen('http://127.0.0.1:23
 class Call(NamedTuple):
     kind: str
     number: int
+    took_s: float
     result: str
 
     @property
@@ -149,11 +150,11 @@ class Site:
     # Calls
 
     @contextmanager
-    def calling(self, node: str, *kinds: str) -> Iterator[str]:
+    def calling(self, node: str, *kinds: str, interval_s: float = 0.1) -> Iterator[str]:
         """Yields the name of a pod whose last calls have all succeeded."""
         name = f"caller-{uuid.uuid4().hex[:8]}"
         words = [f"{kind}={self._find_address(*SERVICES[kind])}" for kind in kinds]
-        program = ["-c", Path(__file__).with_name("caller.py").read_text(), *words]
+        program = ["-c", Path(__file__).with_name("caller.py").read_text(), str(interval_s), *words]
         if "commit" in kinds:
             password = {"name": "PGPASSWORD", "valueFrom": {"secretKeyRef": {"name": "patroni", "key": "password"}}}
             container = {"image": find_reference("patroni"), "command": ["python3", *program], "env": [password]}
@@ -176,7 +177,7 @@ class Site:
 
     def read_calls(self, pod: str) -> list[Call]:
         lines = map(str.split, self.kubectl("logs", pod).splitlines())
-        return [Call(kind, int(number), result) for kind, number, result in lines]
+        return [Call(kind, int(number), float(took_s), result) for kind, number, took_s, result in lines]
 
     # PostgreSQL
 

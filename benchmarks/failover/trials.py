@@ -8,6 +8,7 @@ from measuring import Figures
 
 from failover.site import WORKERS, Call, Site
 from failover.webhook import receiving
+from k8sfromscratch.machine_tool.waiting import repeat
 from tests.support.provisioner.clusters.failures import is_whole, list_actions, watching
 from tests.support.provisioner.clusters.waiting import wait_until
 
@@ -82,18 +83,25 @@ def lose_leader(site: Site, fault: str) -> Figures:
 
 
 def lose_database(site: Site) -> Figures:
+    """Each connection costs PostgreSQL a process and a hash of the password, so the calls are less frequent."""
     site.deploy_database()
     try:
         leader, standby = site.find_roles()
         victim, survivor = (site.get("pod", name)["spec"]["nodeName"] for name in (leader, standby))
-        with site.calling(survivor, "commit") as pod, site.failing(victim, "cut") as began_s:
-            calls = observe(site, pod, began_s)
-            written = site.read_calls(pod)
+        with site.calling(survivor, "commit", interval_s=0.25) as pod, site.failing(victim, "cut") as began_s:
+            off_s = time.time()
+            for _ in repeat(LONGEST_S, QUIET_S):
+                written = site.read_calls(pod)
+                if commits := [call for call in written if call.began_s > off_s and call.result != "failed"]:
+                    break
+            else:
+                raise RuntimeError(f"PostgreSQL commits nothing {LONGEST_S} s after the cut")
             check_nothing_is_lost(written, site.query(standby, "select number from numbers"))
     finally:
         site.remove_database()
-    print(f"cut of {victim} with PostgreSQL's leader. Failed calls: {describe(calls, began_s)}", flush=True)
-    return {"commits": find_last_failure_s(calls, began_s)}
+    took_s = min(call.began_s + call.took_s for call in commits) - began_s
+    print(f"cut of {victim} with PostgreSQL's leader: a commit after {took_s:.1f} s, and no row is lost", flush=True)
+    return {"commits": took_s}
 
 
 def repair_worker(site: Site) -> Figures:

@@ -85,7 +85,8 @@ def cluster(clusters: Clusters) -> Cluster:
 @pytest.fixture
 def alarms(cluster: Cluster) -> Iterator[Alarms]:
     """Each worker has a pod that an agreement would replace."""
-    cluster.kfs("start")
+    if not all(cluster.open_provider().names().values()):  # an earlier test has failed
+        cluster.kfs("start")
     wait_until(lambda: is_whole(cluster), 300)
     wait_until(lambda: spread_pods(cluster))
     alarms = Alarms(cluster)
