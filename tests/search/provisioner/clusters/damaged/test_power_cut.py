@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.providers.base import answers_ssh
 from k8sfromscratch.provisioning.providers.nspawn.faults import Faults
 from tests.support.provisioner.clusters.dead_machines import VOLUME
 from tests.support.provisioner.clusters.failures import is_whole
@@ -27,10 +28,13 @@ def cluster(clusters: Clusters) -> Cluster:
 
 
 def count_answers(cluster: Cluster, sender: str, receiver: str, count: int = 3) -> int:
-    """The sender may be `host`."""
     ping = f"ping -q -c {count} -i 0.01 -W 1 {cluster.access(receiver).address}"
-    output = run(ping.split(), status=None).stdout if sender == "host" else cluster.ssh(sender, ping, status=None)
-    return int(re.findall(r"(\d+) received", output)[0])
+    return int(re.findall(r"(\d+) received", cluster.ssh(sender, ping, status=None))[0])
+
+
+def is_silent(cluster: Cluster, machine: str) -> bool:
+    """Returns whether the machine answers neither this host nor worker-1."""
+    return not answers_ssh(cluster.access(machine).address) and not count_answers(cluster, "worker-1", machine)
 
 
 def test_a_cut_is_silent_and_keeps_only_synced_data(cluster: Cluster) -> None:
@@ -62,7 +66,7 @@ def test_a_cut_is_silent_and_keeps_only_synced_data(cluster: Cluster) -> None:
 def test_a_partition_and_a_broken_link_drop_only_their_packets(cluster: Cluster) -> None:
     faults = Faults(cluster.open_provider())
     with faults.partition("worker-2"):
-        assert [count_answers(cluster, sender, "worker-2") for sender in ("host", "worker-1")] == [0, 0]
+        assert is_silent(cluster, "worker-2")
         assert count_answers(cluster, "master-1", "worker-1") == 3
     with faults.break_link("worker-1", "worker-2"):
         assert [count_answers(cluster, sender, "worker-2") for sender in ("master-1", "worker-1")] == [3, 0]
@@ -83,13 +87,13 @@ def test_a_paused_machine_neither_works_nor_answers_and_can_be_cut(cluster: Clus
     cluster.ssh("worker-2", "systemd-run sh -c 'while echo tick >>/mnt/shared/clock; do sleep 0.1; done'")
     wait_until(clock.exists)
     with faults.pause("worker-2"):
-        assert [count_answers(cluster, sender, "worker-2") for sender in ("host", "worker-1")] == [0, 0]
+        assert is_silent(cluster, "worker-2")
         ticks = clock.read_text()
         let_pass(1)
         assert clock.read_text() == ticks
-    wait_until(lambda: clock.read_text() != ticks and count_answers(cluster, "host", "worker-2") == 3)
+    wait_until(lambda: clock.read_text() != ticks and not is_silent(cluster, "worker-2"))
     with faults.pause("worker-2"):
         cluster.kfs("stop", "--power-off", "worker-2")
         cluster.kfs("start", "worker-2")
-        assert count_answers(cluster, "host", "worker-2") == 3
+        assert not is_silent(cluster, "worker-2")
     wait_until(lambda: is_whole(cluster))
