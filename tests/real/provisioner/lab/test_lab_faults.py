@@ -4,6 +4,7 @@ import json
 import time
 from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
+from subprocess import DEVNULL, PIPE, Popen
 
 import pytest
 
@@ -80,10 +81,17 @@ def wanted_containers(deployed: Namespace) -> dict[str, str]:
 
 @pytest.fixture
 def powered_off(lab: Lab, deployed: Namespace) -> Iterator[str]:
-    """A worker with some of the Deployment's pods, powered off during the test."""
+    """A worker with some of the Deployment's pods, powered off during the test.
+
+    The first worker has a half-open connection to one of them. Its attempts begin earlier, because it soon avoids them.
+    """
     worker = lab.workers[-1]
     assert any(pod["spec"]["nodeName"] == worker for pod in deployed.pods("app=web"))
-    lab.provider.stop(lab.spec.machine(worker), power_off=True)
+    connect = f"timeout 1 bash -c '</dev/tcp/{deployed.get('service', 'web')['spec']['clusterIP']}/80' 2>/dev/null"
+    until_one_hangs = f"echo; for _ in $(seq 5000); do {connect}; [ $? = 124 ] && break; done"
+    with Popen(lab.ssh_argv(lab.workers[0], until_one_hangs), stdin=DEVNULL, stdout=PIPE) as attempts:
+        assert attempts.stdout is not None and attempts.stdout.readline()
+        lab.provider.stop(lab.spec.machine(worker), power_off=True)
     yield worker
     lab.start_worker(worker)
 
@@ -95,10 +103,7 @@ def test_pods_of_a_powered_off_worker_are_replaced_and_it_gets_new_ones_later(
 ) -> None:
     lost = [pod["metadata"]["name"] for pod in deployed.pods("app=web") if pod["spec"]["nodeName"] == powered_off]
     client, service_ip = lab.workers[0], deployed.get("service", "web")["spec"]["clusterIP"]
-    # Each connection selects a random endpoint, so connections to lost endpoints soon remain half open.
     waiting = f"conntrack -L -p tcp --state SYN_SENT --orig-dst {service_ip} 2>/dev/null"
-    connect = f"timeout 1 bash -c '</dev/tcp/{service_ip}/80' 2>/dev/null"
-    lab.ssh(client, f"until {waiting} | grep -q SYN_SENT; do {connect} || true; done")
     lab.kubectl("wait", f"node/{powered_off}", "--for=condition=Ready=Unknown", "--timeout=90s", timeout_s=100)
     for name in lost:
         deployed.kubectl(
