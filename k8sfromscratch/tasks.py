@@ -18,8 +18,10 @@ from k8sfromscratch.provisioning.backups.take_over import take_keys
 from k8sfromscratch.provisioning.check.check import check_cluster
 from k8sfromscratch.provisioning.disruption.disruption import confirm_workloads
 from k8sfromscratch.provisioning.keys import rotation
+from k8sfromscratch.provisioning.members.changes import remove_dead, remove_departed
 from k8sfromscratch.provisioning.members.reset import reset_machines
 from k8sfromscratch.provisioning.operations.decorators import checks_only, procedure
+from k8sfromscratch.provisioning.preflight.checks import preflight
 from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import reboot_machines
 from k8sfromscratch.provisioning.rollout.rollback import go_back
@@ -48,6 +50,14 @@ def reboot(nodes: str | Sequence[str] = (), update: bool = False) -> None:
 def move_volume(claim: str, node: str = "") -> None:
     """Moves the local volume of the claim `NAMESPACE/NAME` to `node`, by default to the most suitable other node."""
     procedure(move_claim(claim, node))
+    procedure(confirm_workloads)
+
+
+def remove_machines() -> None:
+    """With the host data `prune`, removes the workers that have left the inventory, and deploys nothing."""
+    procedure(preflight)
+    procedure(remove_dead)
+    procedure(remove_departed)
     procedure(confirm_workloads)
 
 

@@ -29,6 +29,7 @@ from k8sfromscratch.provisioning.cluster.deployment import Procedure
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.model.host_data import HostData
 from k8sfromscratch.provisioning.model.sections.addons import Addons
+from k8sfromscratch.provisioning.model.sections.fence import Fence
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.providers.pools import ExtraDisk, MachineNetwork, MachinePool
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -193,7 +194,7 @@ def settings_markdown() -> str:
         ("machine_network", MachineNetwork),
     ):
         text += f"\n## The lab's `{title}`\n\n{_settings_table(section.model_fields, has_variables=False)}"
-    return text
+    return text + f"\n## The `fence` of your own machine\n\n{_settings_table(Fence.model_fields, has_variables=False)}"
 
 
 def _settings_table(fields: Mapping[str, FieldInfo], has_variables: bool) -> str:

@@ -298,4 +298,9 @@ def demote(api: Api, name: str) -> None:
 
 @repeated
 def delete(api: Api, name: str) -> None:
+    """Also deletes the remaining pods. The pod collector would first wait 40 s for the node to return."""
     api.request("DELETE", f"/api/v1/nodes/{name}")
+    for pod in api.list_items(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}"):
+        metadata = pod["metadata"]
+        options = {"gracePeriodSeconds": 0, "preconditions": {"uid": metadata["uid"]}}
+        api.request("DELETE", "/api/v1/namespaces/{namespace}/pods/{name}".format(**metadata), options)

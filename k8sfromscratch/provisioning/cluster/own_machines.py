@@ -35,6 +35,7 @@ from k8sfromscratch.provisioning.model.decisions.collisions import Kind, Use
 from k8sfromscratch.provisioning.model.ip_families import select_versions
 from k8sfromscratch.provisioning.model.sections.addresses import Host, resolve_machine
 from k8sfromscratch.provisioning.model.sections.containerd import join_patches
+from k8sfromscratch.provisioning.model.sections.fence import Fence
 from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.model.sections.nodes import NodeSettings
 from k8sfromscratch.provisioning.model.sections.section import STORED, OptionalPath, Section, is_stored
@@ -83,6 +84,8 @@ class OwnMachine(NodeSettings):
     address_ipv6: IPv6Address | None = None
     """Needed if the cluster has IPv6."""
     ssh: SshValues = Field(default_factory=dict)
+    fence: Fence | None = None
+    """How `kfs cluster watch` cuts its power."""
 
     def resolve(self) -> str:
         """Returns the IPv4 address. Raises SpecError if this host cannot resolve the name."""

@@ -2,6 +2,7 @@
 
 import argparse
 from concurrent.futures import Future, ThreadPoolExecutor, wait
+from functools import partial
 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
@@ -51,7 +52,7 @@ def start(arguments: argparse.Namespace) -> int:
     status = 0
     with provider.state_directory.lock():
         with ThreadPoolExecutor() as pool:
-            list(pool.map(provider.ensure, machines))
+            list(pool.map(provider.start, machines))
         running = provider.names()
         if all(running.values()) and cluster.kubeconfig.exists():
             # Without the limit, connecting would create the machines that are only in the file.
@@ -79,7 +80,8 @@ def stop(arguments: argparse.Namespace) -> int:
         stops: list[Future[None]] = []
         for role in ("worker", "master"):
             chosen = [machine for machine in machines if machine.role == role]
-            stops += [pool.submit(provider.stop, machine, power_off=arguments.power_off) for machine in chosen]
+            stop_machine = partial(provider.stop, power_off=True) if arguments.power_off else provider.stop_on_purpose
+            stops += [pool.submit(stop_machine, machine) for machine in chosen]
             wait(stops)
     for future in stops:
         future.result()  # only now, so that one unreachable host does not keep the others' machines running

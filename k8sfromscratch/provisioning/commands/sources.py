@@ -21,6 +21,7 @@ from k8sfromscratch.provisioning.model.state_directory import list_names as list
 from k8sfromscratch.provisioning.model.yaml_12 import LEADING_ZERO
 from k8sfromscratch.provisioning.paths import CLUSTERS_DIR
 from k8sfromscratch.provisioning.providers import loader
+from k8sfromscratch.provisioning.providers.pool_sizes import keep_sizes
 from k8sfromscratch.provisioning.providers.pools import ROLES, move_counts
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
 
@@ -96,7 +97,7 @@ def find_by_name(name: str) -> tuple[ClusterFile, StateDirectory]:
     file = loader.read_last_applied(ClusterFile.read(state_directory.applied_file))
     if os.environ.get("LAB_NAME", name) == name:
         file = loader.apply_variables(file, os.environ)
-    return loader.keep_range(file, state_directory), state_directory
+    return keep_sizes(loader.keep_range(file, state_directory), state_directory), state_directory
 
 
 def refuse_namesake(path: Path | None) -> None:

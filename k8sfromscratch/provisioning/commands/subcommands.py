@@ -136,8 +136,25 @@ def _add_power(group: Any) -> None:
     summary = "create and start machines of a lab, without deploying a cluster to them"
     _add(group, "boot", "power:boot", summary, add_cluster, _add_json, _add_nodes)
 
+    summary = "run until it is stopped: fence, start and replace failed machines, and resize the pools that have `max`"
+    watch = _add(group, "watch", "watch:run", summary, add_cluster)
+    watch.add_argument("--print-unit", action="store_true", help="print a systemd unit that runs this command")
+    watch.add_argument(
+        "--shrink-after",
+        type=_parse_seconds,
+        default=600,
+        metavar="SECONDS",
+        help="remove a machine of a pool after it has been spare for this time (default: %(default)s)",
+    )
+
     box = _add(group, "box", "box:run", "build a box for Vagrant from Debian's packages, and print its name")
     box.add_argument("--remove", action="store_true", help="remove all such boxes instead, after `vagrant destroy`")
+
+
+def _parse_seconds(text: str) -> int:
+    if not re.fullmatch(r"[1-9][0-9]{0,8}", text):
+        raise argparse.ArgumentTypeError(f"{text!r} is no positive number of seconds")
+    return int(text)
 
 
 def _add_snapshot(group: Any) -> None:

@@ -62,6 +62,8 @@ class ClusterFile:
     """Whether a deployment has written it, possibly with an earlier release."""
     is_empty: bool = False
     """Whether its text has no value. The user may have lost its content."""
+    is_resized: bool = False
+    """Whether `values` has other sizes of pools than the text. They are no overrides, which later commands would repeat."""
 
     @classmethod
     def read(cls, path: Path, *, is_copy: bool = False) -> Self:
@@ -156,9 +158,14 @@ class ClusterFile:
         link.symlink_to(original)
         write_private(path, self.build_copy(values))
 
+    def read_saved_s(self) -> float:
+        """Returns the Unix time at which `save` has written this copy. A resize of a pool changes only its text."""
+        link = _build_link_path(self.path)
+        return (link if link.is_symlink() else self.path).lstat().st_mtime
+
     def build_copy(self, values: Mapping[str, Any] | None = None) -> str:
         """Returns the text of a copy. It is the user's own text if that has the same meaning in a copy."""
-        if values is None and not self.origins and (self.is_copy or _is_unambiguous(self.text)):
+        if values is None and not self.origins and not self.is_resized and (self.is_copy or _is_unambiguous(self.text)):
             return self.text
         header = f"{OVERRIDES_HEADER}{', '.join(sorted(self.origins))}\n" if self.origins else ""
         return header + yaml.safe_dump(dict(self.values if values is None else values), sort_keys=False)
@@ -182,7 +189,7 @@ class ClusterFile:
 
     def save_for_programs(self) -> Path:
         """Returns a file from which another process reads these values, without the variables."""
-        return self.save_temporarily() if self.origins else self.path.absolute()
+        return self.save_temporarily() if self.origins or self.is_resized else self.path.absolute()
 
     def locate_field(self, name: str) -> str:
         """Returns `FILE:LINE`, or the variable that overrides the field."""

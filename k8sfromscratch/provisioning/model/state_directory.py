@@ -3,6 +3,7 @@
     pki/, admin.kubeconfig     the keys, and the administrator's access
     cluster.yaml               the settings of the last deployment
     logs/                      pyinfra's output
+    watch.json, power/         the journal of `kfs cluster watch`, and the machines that the user has stopped or started
     ssh/, machines/            only in a lab: the keys and the disks of its machines
 
 Its default place is CLUSTERS_DIR/NAME. A directory in another place, such as `.lab` of a checkout, has a symbolic link
@@ -15,6 +16,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Literal
 
 from k8sfromscratch.linux.file_locks import lock_file
 from k8sfromscratch.provisioning import paths
@@ -100,6 +102,18 @@ class StateDirectory:
     def locate_host_key(self, machine: str) -> Path:
         """Returns the path of a machine's private host key. The public key has the additional suffix `.pub`."""
         return self.path / "ssh" / f"host_{machine}"
+
+    def write_power_mark(self, machine: str, event: Literal["stopped", "started"]) -> None:
+        """Records that the user stops or starts a machine now, so that `kfs cluster watch` leaves it alone."""
+        (self.path / "power").mkdir(mode=0o700, exist_ok=True)
+        (self.path / "power" / f"{machine}.{event}").touch(0o600)
+
+    def read_power_mark(self, machine: str, event: Literal["stopped", "started"]) -> float:
+        """Returns the Unix time of the last such event, or 0."""
+        try:
+            return (self.path / "power" / f"{machine}.{event}").stat().st_mtime
+        except FileNotFoundError:
+            return 0.0
 
     @property
     def is_in_default_place(self) -> bool:

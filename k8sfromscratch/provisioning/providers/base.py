@@ -363,6 +363,22 @@ class Provider(ABC):
     def stop(self, machine: MachineSpec, *, power_off: bool = False) -> None:
         """Shuts the machine down, or powers it off immediately with `power_off`. Its disk remains."""
 
+    def start(self, machine: MachineSpec) -> None:
+        """The user's `ensure`. `kfs cluster watch` waits for this boot."""
+        if machine.name in self.list_existing() and not self.is_running(machine.name):
+            self.state_directory.write_power_mark(machine.name, "started")
+        self.ensure(machine)
+
+    def stop_on_purpose(self, machine: MachineSpec) -> None:
+        """The user's `stop`. `kfs cluster watch` leaves the machine off, also if its kubelet has announced no shutdown."""
+        self.state_directory.write_power_mark(machine.name, "stopped")
+        self.stop(machine)
+        self.state_directory.write_power_mark(machine.name, "stopped")  # later than the last renewal of its lease
+
+    def is_suspended(self, name: str) -> bool:
+        """Returns whether the machine is paused or saved with the commands of its engine."""
+        return False
+
     @abstractmethod
     def remove(self, name: str) -> None:
         """Stops the machine and deletes its disk. The machine need not be in the current configuration."""

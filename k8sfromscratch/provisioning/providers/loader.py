@@ -28,6 +28,7 @@ from k8sfromscratch.provisioning.model.sections.section import parse_yaml
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.model.state_directory import LAB_VARIABLE, StateDirectory
 from k8sfromscratch.provisioning.providers.detection import detect_provider
+from k8sfromscratch.provisioning.providers.pool_sizes import keep_sizes
 from k8sfromscratch.provisioning.providers.pools import move_counts
 from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
@@ -63,7 +64,9 @@ def load_file(path: Path | None = None, environ: Environment = os.environ) -> Cl
     file = ClusterFile(path) if is_left_out else ClusterFile.read(path)
     file = _add_provider(apply_variables(file, environ), environ)
     with suppress(ProvisioningError, OSError):  # the command that reads the name reports this
-        return keep_range(file, find_state_directory(file, environ))
+        state_directory = find_state_directory(file, environ)
+        file = keep_range(file, state_directory)
+        return keep_sizes(file, state_directory)
     return file
 
 

@@ -7,7 +7,7 @@ Addresses follow from the position in a pool, so that adding a machine changes n
 `provisioning.providers.created` refuses a file that would change the address of an existing machine.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
@@ -145,6 +145,8 @@ class MachineSettings(ClusterSettings):
         for name, pool in self.pools.items():
             if name in ROLES and "count" in pool.model_fields_set:
                 raise ValueError(f"pools.{name}.count and {name}s differ: keep one of them")
+            if name == "master" and pool.max is not None:
+                raise ValueError("pools.master.max: only pools of workers can change their size by themselves")
             for field in pool.model_dump(exclude_defaults=True):
                 self._require_field(f"pools.{name}.{field}", field)
             if pool.disk_gb and not self.disk_gb:
@@ -166,7 +168,7 @@ class MachineSettings(ClusterSettings):
         if not network[0] < self.gateway < network[-1]:
             raise ValueError(f"machine_network.gateway {self.gateway} is not an address of machine_cidr {network}")
         owners = {self.gateway: "the gateway"}
-        for machine in self.machines:
+        for machine in self.possible_machines:
             given = f"pools.{machine.pool}.addresses: {machine.name} would get {machine.address}"
             if not network[0] < machine.address < network[-1]:
                 raise ValueError(f"{given}, which is not an address of machine_cidr {network}")
@@ -208,14 +210,30 @@ class MachineSettings(ClusterSettings):
     @cached_property
     def machines(self) -> tuple[MachineSpec, ...]:
         """The machines of the lab, masters first."""
+        return self._build_machines(self.list_sizes())
+
+    @cached_property
+    def possible_machines(self) -> tuple[MachineSpec, ...]:
+        """The machines if each pool had the size `max`."""
+        largest = {name: pool.max for name, pool in self.pools.items() if pool.max is not None}
+        return self._build_machines(self.list_sizes() | largest)
+
+    def list_sizes(self) -> dict[str, int]:
+        """Returns the number of machines of each pool, within its `min` and `max`."""
         counts = {"master": self.masters, "worker": self.workers}
         counts |= {name: pool.count for name, pool in self.pools.items() if name not in ROLES}
-        return tuple(self.build_machine(f"{pool}-{n + 1}") for pool, count in counts.items() for n in range(count))
+        for name, pool in self.pools.items():
+            if pool.max is not None:
+                counts[name] = max(pool.min, min(counts[name], pool.max))
+        return counts
+
+    def _build_machines(self, sizes: Mapping[str, int]) -> tuple[MachineSpec, ...]:
+        return tuple(self.build_machine(f"{pool}-{n + 1}") for pool, size in sizes.items() for n in range(size))
 
     @property
     def hosts(self) -> list[str]:
         """The libvirt URIs of the machines."""
-        return list(dict.fromkeys(machine.libvirt_uri for machine in self.machines))
+        return list(dict.fromkeys(machine.libvirt_uri for machine in self.possible_machines))
 
     def build_machine(self, name: str) -> MachineSpec:
         """Returns the machine with a name such as `worker-2`, also if its pool now has fewer machines."""
@@ -269,15 +287,20 @@ class MachineSettings(ClusterSettings):
     def dump_settings(self) -> dict[str, Any]:
         """Adds the labels and taints of the pools to `nodes`, whose own entries override them."""
         settings = super().dump_settings()
-        has_several_hosts = len(self.hosts) > 1
+        for name in self.surplus(self.nodes) if self.machines != self.possible_machines else ():
+            del settings["nodes"][name]
         for machine in self.machines:
-            pool = self.pools.get(machine.pool, MachinePool())
-            own = self.nodes.get(machine.name, NodeSettings())
-            labels = ({HOST_LABEL: name_host(machine.libvirt_uri)} if has_several_hosts else {}) | pool.labels
-            if labels or pool.taints:
-                merged = {"labels": labels | own.labels, "taints": [*pool.taints, *own.taints]}
-                settings["nodes"][machine.name] = own.model_dump(mode="json") | merged
+            merged = self.merge_node_settings(machine)
+            if merged.labels or merged.taints:
+                settings["nodes"][machine.name] = merged.model_dump(mode="json")
         return settings
+
+    def merge_node_settings(self, machine: MachineSpec) -> NodeSettings:
+        """Returns the machine's entry of `nodes`, with the labels and taints of its pool."""
+        pool = self.pools.get(machine.pool, MachinePool())
+        own = self.nodes.get(machine.name, NodeSettings())
+        labels = ({HOST_LABEL: name_host(machine.libvirt_uri)} if len(self.hosts) > 1 else {}) | pool.labels
+        return own.model_copy(update={"labels": labels | own.labels, "taints": [*pool.taints, *own.taints]})
 
     @property
     def machine_cidr_ipv6(self) -> IPv6Network:

@@ -71,7 +71,11 @@ class ExtraDisk(Section):
 class MachinePool(Section):
     """Equal machines. Missing fields have the value of the cluster file's field of the same name."""
 
-    count: int = Field(1, ge=0, le=90, description="number of machines")
+    count: int = Field(1, ge=0, le=90, description="number of machines; with `max`, only of a new pool")
+    min: int = Field(0, ge=0, le=90, description="`kfs cluster watch` keeps at least so many machines")
+    max: int | None = Field(
+        None, ge=0, le=90, description="`kfs cluster watch` adds machines up to this number, and removes spare ones"
+    )
     cpus: int | None = Field(None, ge=1, le=64, description="processors")
     memory_mb: int | None = Field(None, ge=512, le=1 << 20, description="memory")
     disk_gb: int | None = Field(None, ge=2, le=1000, description="size of the system's disk")
@@ -91,6 +95,8 @@ class MachinePool(Section):
 
     @model_validator(mode="after")
     def _check(self) -> Self:
+        if self.min > (self.max or 0):
+            raise ValueError("`min` needs a `max` that is at least as large")
         if sum(disk.use == "local-volumes" for disk in self.extra_disks.values()) > 1:
             raise ValueError("only one disk can hold the local volumes")
         if self.image_checksum and not self.image:

@@ -71,7 +71,7 @@ class ClusterSpec(MachineSettings):
     def _check_machines(self, info: ValidationInfo) -> "ClusterSpec":
         self._check_default_balancers()
         if not is_stored(info):
-            self.check_machines({machine.name: str(machine.address) for machine in self.machines})
+            self.check_machines({machine.name: str(machine.address) for machine in self.possible_machines})
         if (virtual := self.api_virtual_address) and not self.machine_cidr[0] < virtual < self.machine_cidr[-1]:
             raise ValueError(
                 f"api_virtual_address {virtual} must be a free address of machine_cidr, such as {self.machine_cidr[0] + 10}"
@@ -98,7 +98,7 @@ class ClusterSpec(MachineSettings):
 
     def _check_default_balancers(self) -> None:
         first, last = (self.machine_cidr.network_address + number for number in BALANCER_ADDRESSES)
-        used = (self.gateway, *(machine.address for machine in self.machines))
+        used = (self.gateway, *(machine.address for machine in self.possible_machines))
         is_free = last in self.machine_cidr and not any(first <= address <= last for address in used)
         if self.load_balancer_addresses == "auto" and not is_free:
             raise ValueError(f"set load_balancer_addresses: {first} to {last} are not free addresses of machine_cidr")
@@ -107,7 +107,7 @@ class ClusterSpec(MachineSettings):
         if self.ports or self.first_host_port:
             self._require("ports" if self.ports else "first_host_port", lambda traits: traits.publishes_ports)
         if self.traits.publishes_ports:
-            for machine in self.machines:
+            for machine in self.possible_machines:
                 host_ports.get_ssh_port(self.own_ports_from, self.machine_cidr, machine.address)
         for port in self.published_ports:
             if port.machine not in (machine.name for machine in self.machines):

@@ -6,7 +6,7 @@ the paths of the classes, because the providers import the configuration, and so
 
 from dataclasses import dataclass, replace
 
-_POOL_FIELDS = ("count", "memory_mb", "labels", "taints", "addresses")
+_POOL_FIELDS = ("count", "min", "max", "memory_mb", "labels", "taints", "addresses")
 _VM_POOL_FIELDS = (*_POOL_FIELDS, "cpus", "disk_gb", "extra_disks")
 
 

@@ -23,6 +23,7 @@ from k8sfromscratch.provisioning.parallel import run_in_parallel
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, Change, describe_absent
 from k8sfromscratch.provisioning.providers import created, loader
 from k8sfromscratch.provisioning.providers.base import Provider
+from k8sfromscratch.provisioning.providers.pool_sizes import keep_sizes
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.providers.table import load_provider_class
@@ -116,6 +117,11 @@ class LabCluster(ManagedCluster):
         try:
             self.provider.check_changes()
             with self.state_directory.lock():
+                kept = keep_sizes(self.source, self.state_directory)
+                if kept is not self.source and parse_spec(kept).machines != self.spec.machines:
+                    raise ProvisioningError(
+                        "`kfs cluster watch` has just resized a pool: run the command again", code=Code.COMMAND_RUNNING
+                    )
                 return self._deploy_machines(pyinfra, data)
         finally:
             if not self.provider.has_state():
@@ -138,7 +144,7 @@ class LabCluster(ManagedCluster):
         self.check_deployment()
         with self.state_directory.lock(is_shared=True):
             with ThreadPoolExecutor() as pool:
-                list(pool.map(self.provider.ensure, machines))
+                list(pool.map(self.provider.start, machines))
             # This does not register the name, which the user's cluster on these machines may have too.
             with cache_lock("file", self.state_directory.path):
                 if not self.state_directory.applied_file.exists():

@@ -11,35 +11,20 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from k8sfromscratch.api.objects import Object, key_of, labels_of, spec_of
-from k8sfromscratch.api.pods.spec import is_terminal
+from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import (
-    CSI_DRIVERS,
-    CSI_NODES,
-    CSI_STORAGE_CAPACITIES,
-    DEVICE_CLASSES,
-    DEVICE_TAINT_RULES,
-    NAMESPACES,
-    NODES,
-    PERSISTENT_VOLUME_CLAIMS,
-    PERSISTENT_VOLUMES,
-    PODS,
     REPLICA_SETS,
-    RESOURCE_CLAIMS,
-    RESOURCE_SLICES,
     SERVICES,
     STATEFUL_SETS,
-    STORAGE_CLASSES,
-    VOLUME_ATTACHMENTS,
 )
 from k8sfromscratch.components.scheduler.decisions import scores
 from k8sfromscratch.components.scheduler.decisions.algorithm import Refusal, diagnose, feasible_rows
 from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
 from k8sfromscratch.components.scheduler.decisions.device_filters import PLUGIN
 from k8sfromscratch.components.scheduler.decisions.filters import TOO_MANY_PODS, find_taint, node_affinity
+from k8sfromscratch.components.scheduler.decisions.from_view import build_cluster
 from k8sfromscratch.components.scheduler.decisions.topology_spread import find_default_constraints
 from k8sfromscratch.components.scheduler.decisions.volume_filters import explain_missing_claims
-from k8sfromscratch.core import objects
 from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
 from k8sfromscratch.tools.explain.devices import describe_device_refusal, explain_missing_claim, suggest_for_devices
 from k8sfromscratch.tools.explain.types import NodeResult, Snapshot
@@ -84,41 +69,6 @@ def _suggest_for_claims(pod: PodInfo, cluster: ClusterState) -> str:
     if missing:
         return f"Create the PersistentVolumeClaim {missing[0]}, or correct the pod's volumes."
     return f"Run {' and '.join(f'`kfs why pvc/{name}`' for name in sorted(pod.claims))}."
-
-
-def build_cluster(snapshot: Snapshot) -> ClusterState:
-    """Fills the scheduler's arrays with the nodes, pods and storage objects of the snapshot."""
-    cluster = ClusterState()
-    for namespace in snapshot.list(NAMESPACES):
-        cluster.set_namespace(objects.name(namespace), labels_of(namespace))
-    for node in snapshot.list(NODES):
-        cluster.set_node(node)
-    storage = cluster.storage
-    for resource, known in (
-        (PERSISTENT_VOLUME_CLAIMS, storage.claims),
-        (PERSISTENT_VOLUMES, storage.volumes),
-        (STORAGE_CLASSES, storage.classes),
-        (CSI_DRIVERS, storage.csi_drivers),
-        (CSI_NODES, storage.csi_nodes),
-        (VOLUME_ATTACHMENTS, storage.attachments),
-        (CSI_STORAGE_CAPACITIES, storage.capacities),
-    ):
-        for obj in snapshot.list(resource):
-            storage.put(known, key_of(obj), obj)
-    devices = cluster.devices
-    for resource, put in (
-        (DEVICE_CLASSES, devices.put_class),
-        (DEVICE_TAINT_RULES, devices.put_taint_rule),
-        (RESOURCE_SLICES, devices.put_slice),
-        (RESOURCE_CLAIMS, devices.put_claim),
-    ):
-        for obj in snapshot.list(resource):
-            put(key_of(obj), obj)
-    for pod in snapshot.list(PODS):
-        node_name = spec_of(pod).get("nodeName")
-        if node_name and not is_terminal(pod):
-            cluster.add_pod(read_pod(pod), node_name)
-    return cluster
 
 
 def compare_nodes(pod: PodInfo, cluster: ClusterState, snapshot: Snapshot) -> Placement:

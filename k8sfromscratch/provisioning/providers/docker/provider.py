@@ -304,6 +304,12 @@ class DockerProvider(Provider):
         }
         return dict(sorted(found.items()))
 
+    def is_suspended(self, name: str) -> bool:
+        return any(
+            (container["Labels"][MACHINE_LABEL], container["State"]) == (name, "paused")
+            for container in self._list_machines()
+        )
+
     def recover(self) -> None:
         """Does nothing, because `tear_down` finds everything by its label."""
 

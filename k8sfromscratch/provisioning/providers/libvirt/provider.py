@@ -259,6 +259,9 @@ class LibvirtProvider(Provider):
     def is_running(self, name: str) -> bool:
         return self._get_domain(name).read_state() == "running"
 
+    def is_suspended(self, name: str) -> bool:
+        return self._get_domain(name).read_state() == "suspended"
+
     def _list_sites(self) -> list[Site]:
         recorded = LabRecord.load(self.state_directory).libvirt
         uris = (recorded.uri, *recorded.more_uris) if recorded else ()

@@ -152,6 +152,9 @@ class VagrantProvider(Provider):
             if state != "not_created"
         }
 
+    def is_suspended(self, name: str) -> bool:
+        return vagrant.read_states(self.variables).get(name) in ("paused", "saved", "suspended")
+
     def tear_down(self) -> None:
         self._run("destroy", "--force")
 

@@ -73,6 +73,16 @@ def test_pods_that_nothing_would_replace_are_listed(running: Running) -> None:
     assert running.remote.list_unmanaged_pods(running.second) == []
 
 
+def test_the_pods_of_a_deleted_node_do_not_wait_for_the_collector(running: Running) -> None:
+    metadata = {"name": "lost", "labels": {"k8sfromscratch.io/simulated": "false"}}
+    running.api.request("POST", "/api/v1/nodes", {"metadata": metadata})
+    spec = {"nodeName": "lost", "containers": [{"name": "main", "image": "nginx"}]}
+    running.api.request("POST", PODS, {"metadata": {"name": "orphan"}, "spec": spec})
+    running.start_pod("other")
+    running.remote.delete_node("lost")
+    assert [pod["metadata"]["name"] for pod in running.api.list_items(PODS)] == ["other"]
+
+
 def is_accepted(api: Api) -> bool:
     try:
         api.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", {"kind": "SelfSubjectReview"})
