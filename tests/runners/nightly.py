@@ -24,7 +24,9 @@ def plan(driver: str) -> Parts:
     own = run_pytest("a cluster on Debian 13 over SSH", 5, "tests/vm/test_vm_own_machines.py")
     pools = run_pytest("pools, sizes and a snapshot on two hosts", 17, "tests/vm/test_vm_pools.py")
     host = run_pytest("README's lab on an ordinary host", 25, "tests/vm/test_vm_ordinary_host.py")
+    fence = run_pytest("a fence with a real agent", 20, "tests/vm/test_vm_fence.py")
     elsewhere = [
+        *fence.paths,
         *host.paths,
         *vagrant.paths,
         *small.paths,
@@ -38,6 +40,7 @@ def plan(driver: str) -> Parts:
         build_vagrant_group(driver, ROOT),
         Group("machines", (others,), needs_libvirt=True),
         Group("own-machines", (own,), needs_libvirt=True),
+        Group("fence", (fence,), {"LAB_NAME": "kfsf", "LAB_MACHINE_CIDR": "10.87.0.0/24"}, needs_libvirt=True),
         Group("ordinary-host", (host,)),
         Group("vagrant-small", (vagrant, small), needs_libvirt=True),
     )

@@ -66,7 +66,7 @@ def test_a_missing_agent_is_reported_at_the_start(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("options", [{"password": "hunter2"}, {"action": "reboot"}, {"ip": "hunter2\naction=on"}])
 def test_unsafe_options_are_refused_without_their_values(tmp_path: Path, options: dict[str, str]) -> None:
-    with pytest.raises(SpecError, match="fence.options") as caught:
+    with pytest.raises(SpecError, match=r"fence\.options") as caught:
         open_site(tmp_path, OwnSite, masters=list_masters({"agent": "a", "options": options}))
     assert "hunter2" not in str(caught.value)
 

@@ -64,6 +64,7 @@ class Host:
 class World:
     def __init__(self, env: Env, masters: int, workers: int) -> None:
         self.env = env
+        self._loop = asyncio.get_running_loop()
         names = [f"{role}-{n + 1}" for role, count in (("master", masters), ("worker", workers)) for n in range(count)]
         self.hosts = {name: Host(name) for name in names}
         self.blocked: list[tuple[str, str]] = []
@@ -74,7 +75,7 @@ class World:
 
     @property
     def now_s(self) -> float:
-        return self.env.clock.monotonic()
+        return self._loop.time()
 
     def spawn(self, work: Coroutine[Any, Any, Any]) -> None:
         self.tasks.append(asyncio.create_task(work))
