@@ -40,7 +40,7 @@ def plan(driver: str) -> Parts:
         build_vagrant_group(driver, ROOT),
         Group("machines", (others,), needs_libvirt=True),
         Group("own-machines", (own,), needs_libvirt=True),
-        Group("fence", (fence,), {"LAB_NAME": "kfsf", "LAB_MACHINE_CIDR": "10.87.0.0/24"}, needs_libvirt=True),
+        Group("fence", (fence,), {"LAB_NAME": "kfsf", "LAB_MACHINE_CIDR": "10.92.0.0/24"}, needs_libvirt=True),
         Group("ordinary-host", (host,)),
         Group("vagrant-small", (vagrant, small), needs_libvirt=True),
     )

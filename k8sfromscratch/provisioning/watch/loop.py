@@ -75,7 +75,7 @@ class Watch:
             return pause
         if not context.is_locked:
             self._repairs.search_for_data(machines)
-        return None if context.journal.repair else self._pools.advance(machines)
+        return self._pools.advance(machines)
 
     def _publish(self) -> None:
         """A full etcd rejects the record, and must not stop a repair."""

@@ -39,14 +39,15 @@ class Pools:
 
     def advance(self, machines: Sequence[Machine]) -> Pause:
         context = self._context
-        if (resize := self._journal.resize) is not None:
+        if (resize := self._journal.resize) is not None and self._journal.repair is None:
             if context.now_s < resize.failed_s + RETRY_S:
                 return None
             return self._continue(resize) if context.is_locked else context.lock(machines)
         pools = self._lab.list_pools()
-        is_healthy = all(machine.node and is_ready(machine.node) for machine in machines)
+        is_healthy = not self._journal.repair and all(machine.node and is_ready(machine.node) for machine in machines)
         if not pools or not is_healthy or context.now_s < self._journal.resizes_from_s:
             self._spare_since_s.clear()
+            self._growth_checked_s = context.now_s  # a node that returns keeps its taints for a moment
             return None
         try:
             chosen = self._choose_addition(pools) or self._choose_removal(pools, machines)
