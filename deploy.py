@@ -38,7 +38,7 @@ from k8sfromscratch.roles.renewal import renewal
 from k8sfromscratch.roles.runtime import runtime
 
 
-def cluster() -> None:
+def cluster(*, with_manifests: bool = True) -> None:
     """Your own deploy can call this function: `from k8sfromscratch.deploy import cluster`."""
     machine = get_machine()
 
@@ -89,7 +89,7 @@ def cluster() -> None:
     # The user's own objects, and the machines that have left the inventory.
     procedure(move_volumes)
     procedure(remove_dead)
-    if machine.is_master:
+    if machine.is_master and with_manifests:
         procedure(apply_manifests)
     procedure(remove_departed)
     procedure(confirm_workloads)

@@ -18,7 +18,7 @@ from k8sfromscratch.provisioning.backups.take_over import take_keys
 from k8sfromscratch.provisioning.check.check import check_cluster
 from k8sfromscratch.provisioning.disruption.disruption import confirm_workloads
 from k8sfromscratch.provisioning.keys import rotation
-from k8sfromscratch.provisioning.members.changes import remove_dead, remove_departed
+from k8sfromscratch.provisioning.members.changes import label_nodes, remove_dead, remove_departed
 from k8sfromscratch.provisioning.members.reset import reset_machines
 from k8sfromscratch.provisioning.operations.decorators import checks_only, procedure
 from k8sfromscratch.provisioning.preflight.checks import preflight
@@ -51,6 +51,12 @@ def move_volume(claim: str, node: str = "") -> None:
     """Moves the local volume of the claim `NAMESPACE/NAME` to `node`, by default to the most suitable other node."""
     procedure(move_claim(claim, node))
     procedure(confirm_workloads)
+
+
+def add_machines() -> None:
+    """Deploys the machines in `--limit`, with the labels of their nodes. It never applies the setting `manifests`."""
+    cluster(with_manifests=False)
+    procedure(label_nodes)
 
 
 def remove_machines() -> None:

@@ -155,6 +155,18 @@ def _remove_if(*, all_are_dead: bool) -> Procedure:
     )
 
 
+def _label(deployment: Deployment) -> None:
+    nodes = [
+        {"apiVersion": "v1", "kind": "Node", "metadata": {"name": machine.name, "labels": machine.labels}}
+        | {"spec": {"taints": machine.taints}}
+        for machine in deployment.active
+        if not machine.taint_waits_for_volumes
+    ]
+    deployment.leading_master.remote.apply_objects(nodes, (), is_dry=False)
+
+
+label_nodes = Procedure("Members | Labels and taints", _label)
+"""Does this part of the role `addons` in a run whose limit excludes the masters."""
 join_members = Procedure(
     "etcd | Members",
     _join,

@@ -6,6 +6,7 @@ from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
 from typing import Protocol
 
+from k8sfromscratch.api.objects import Object
 from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUMES
 from k8sfromscratch.core.watch_actions import ACTIONS_MAX, Action
 from k8sfromscratch.machine_tool.nodes import list_bound_volumes
@@ -135,5 +136,5 @@ class Context:
 
     def list_volume_holders(self) -> set[str]:
         """Returns the nodes to which a volume is bound, also one whose claim was just deleted."""
-        volumes = [volume | {"status": {}} for volume in self.api.list_objects(PERSISTENT_VOLUMES)]
+        volumes: list[Object] = [volume | {"status": {}} for volume in self.api.list_objects(PERSISTENT_VOLUMES)]
         return set(list_bound_volumes(volumes, self.api.list_objects(NODES))) if volumes else set()

@@ -3,6 +3,7 @@
 It deploys only the applied file, and only to the machine that it adds or replaces. The manifests are never applied.
 """
 
+import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -23,15 +24,13 @@ from k8sfromscratch.provisioning.permissions import write_private
 from k8sfromscratch.provisioning.providers import pool_sizes
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec, parse_spec
 from k8sfromscratch.provisioning.runner.lab_cluster import LabCluster
-from k8sfromscratch.provisioning.runner.managed_cluster import DEPLOY
 from k8sfromscratch.provisioning.runner.run import Outcome
 from k8sfromscratch.provisioning.watch.decisions.sizes import Pool, estimate_memory_mib
 from k8sfromscratch.provisioning.watch.site import SshSite
 
+ADD = "k8sfromscratch.tasks.add_machines"
 REMOVE = "k8sfromscratch.tasks.remove_machines"
 REGISTRY = "/var/lib/docker-registry"
-VERSION_FILE = PACKAGE / "__init__.py"
-"""An installation of another release writes it."""
 
 
 class LabSite(SshSite):
@@ -92,7 +91,7 @@ class LabSite(SshSite):
         cluster.check_deployment()
         _refuse_surplus(cluster)
         applied_s = cluster.source.read_saved_s()
-        for file in (VERSION_FILE, *_list_inputs(cluster.spec)):
+        for file in (*_list_code(), *_list_inputs(cluster.spec)):
             if file.stat().st_mtime > applied_s:
                 raise StepFailed(f"{file} has changed since the last deployment: run `kfs cluster apply`")
 
@@ -115,7 +114,7 @@ class LabSite(SshSite):
         cluster = self._open_strictly()
         cluster.provider.ensure(cluster.spec.machine(name))
         self._sessions.close()  # the deployment locks the machine itself
-        _require_success(cluster.build_pyinfra(limit=[name]).run([DEPLOY], {KEEPS_STOPPED: True}))
+        _require_success(cluster.build_pyinfra(limit=[name]).run([ADD], {KEEPS_STOPPED: True}))
 
     def remove_node(self, name: str) -> None:
         cluster = self._open_strictly()
@@ -164,6 +163,13 @@ def _predict_node(spec: ClusterSpec, name: str) -> Object:
         "spec": {"taints": parse_taints([*spec.node_taints, *own.taints])},
         "status": {"allocatable": allocatable},
     }
+
+
+def _list_code() -> Iterator[Path]:
+    """Yields the files of this package. In a checkout, the roles and the templates are behind links."""
+    for folder, _, names in os.walk(PACKAGE, followlinks=True):
+        if not folder.endswith("__pycache__"):
+            yield from filter(Path.exists, (Path(folder, name) for name in names))
 
 
 def _list_inputs(spec: ClusterSpec) -> Iterator[Path]:
