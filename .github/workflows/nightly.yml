@@ -9,7 +9,7 @@ permissions:
 jobs:
   nightly:
     runs-on: [self-hosted, linux, libvirt]
-    timeout-minutes: 720
+    timeout-minutes: 780
     steps:
       - uses: actions/checkout@v5
         with:

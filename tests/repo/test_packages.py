@@ -32,6 +32,7 @@ PACKAGES = {
     "wireguard-go": "wireguard-go",
     "etcd": "etcd-server",
     "etcdctl": "etcd-client",
+    "fence_virsh": "fence-agents",
     "ip": "iproute2",
     "iptables": "iptables",
     "libvirtd": "libvirt-daemon-system",
