@@ -96,18 +96,6 @@ class Api:
             fields = [cause["field"] for cause in status["details"]["causes"] if "field" in cause]
         raise ApiFailure(answer.status, text, f"{method} {path.partition('?')[0]}", fields)
 
-    def wait_for_event(self, path: str) -> None:
-        """Returns when the watch at this path has sent an event, or has ended. Raises ApiFailure and OSError."""
-        try:
-            with contextlib.closing(self._connection):
-                self._connection.request("GET", self._prefix + path, None, self._headers)
-                answer = self._connection.getresponse()
-                line = answer.readline()
-        except (OSError, http.client.HTTPException) as error:
-            raise OSError(f"GET {path.partition('?')[0]}: {error}") from error
-        if answer.status >= 300:
-            raise ApiFailure(answer.status, line.decode(errors="replace"))
-
     def execute(self, pod: str, command: Sequence[str]) -> str:
         """Runs a command in the pod with this path, and returns its output. Raises ToolError and OSError."""
         from wsproto import ConnectionType, WSConnection, events
@@ -143,6 +131,18 @@ class Api:
 
     def list_items(self, path: str) -> list[Object]:
         return self.request("GET", path)["items"] or []
+
+    def wait_for_event(self, path: str) -> None:
+        """Returns when the watch at this path has sent an event, or has ended. Raises ApiFailure and OSError."""
+        try:
+            with contextlib.closing(self._connection):
+                self._connection.request("GET", self._prefix + path, None, self._headers)
+                answer = self._connection.getresponse()
+                line = answer.readline()
+        except (OSError, http.client.HTTPException) as error:
+            raise OSError(f"GET {path.partition('?')[0]}: {error}") from error
+        if answer.status >= 300:
+            raise ApiFailure(answer.status, line.decode(errors="replace"))
 
     def collection(self, manifest: Mapping[str, Any]) -> str | None:
         """Returns the path of the collection for objects of this kind, or None if the apiserver does not serve it."""

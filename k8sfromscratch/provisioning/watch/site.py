@@ -182,7 +182,7 @@ class OwnSite(SshSite):
         except CommandFailed:
             raise CommandFailed(f"{words[0]} did not end within {timeout_s:g} s") from None
         if done.returncode != status:
-            output = (done.stderr.strip() or done.stdout.strip()).rpartition("\n")[2]
+            output = " ".join((done.stderr.strip() or done.stdout).split())
             raise CommandFailed(f"{words[0]} ended with {done.returncode} instead of {status}: {output[-300:]}")
 
     def _get_directory(self) -> Path:
