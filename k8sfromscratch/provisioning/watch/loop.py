@@ -11,7 +11,7 @@ from k8sfromscratch.core import objects
 from k8sfromscratch.machine_tool.waiting import FOREVER
 from k8sfromscratch.provisioning.watch.cluster_api import CutOff
 from k8sfromscratch.provisioning.watch.context import Context, Pause
-from k8sfromscratch.provisioning.watch.decisions.repairs import Machine
+from k8sfromscratch.provisioning.watch.decisions.repairs import Machine, count_witnesses
 from k8sfromscratch.provisioning.watch.pools import Pools
 from k8sfromscratch.provisioning.watch.repairs import Repairs
 
@@ -58,7 +58,10 @@ class Watch:
         context = self._context
         listed = context.site.list_machines()
         nodes = {objects.name(node): node for node in context.api.list_nodes()}
-        machines = [replace(machine, node=nodes.get(machine.name)) for machine in listed]
+        witnesses = count_witnesses(nodes.values())
+        machines = [
+            replace(machine, node=nodes.get(machine.name), witnesses=witnesses[machine.name]) for machine in listed
+        ]
         if context.journal.repair or any(machine.is_fenced or not machine.is_up for machine in machines):
             leases = {objects.name(lease): lease for lease in context.api.list_objects(LEASES, LEASE_NAMESPACE)}
             machines = [replace(machine, lease=leases.get(machine.name)) for machine in machines]

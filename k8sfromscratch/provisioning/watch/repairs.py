@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import cast
 
 from k8sfromscratch.api.registry import VOLUME_ATTACHMENTS
+from k8sfromscratch.core.node_failures import is_agreed_unreachable
 from k8sfromscratch.machine_tool.nodes import CORDONED
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -65,6 +66,8 @@ class Repairs:
         restraint = repairs.explain_restraint(machine, machines, now_s, self._site.boot_s, CORDONED)
         if restraint or self._site.is_suspended(name):
             self._context.note(name, f"left alone: {restraint or 'it is suspended'}")
+        elif not is_agreed_unreachable(machine.node or {}) and self._site.responds(name):
+            raise StepFailed("it responds to SSH, so only its kubelet and its pings fail")
         elif not self._site.has_fence(name):
             self._give_up(name, "It is unreachable, and the cluster file has no `fence` for it.")
         elif len(repairs.list_recent(self._journal.began_s.get(name, ()), now_s)) >= repairs.REPAIRS_MAX:

@@ -14,7 +14,7 @@ from pathlib import Path
 from k8sfromscratch.provisioning import shell
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.remote import LOCK_FILE
-from k8sfromscratch.provisioning.connections.shell import build_script
+from k8sfromscratch.provisioning.connections.shell import SSH_FAILED, build_script
 from k8sfromscratch.provisioning.errors import CommandFailed, MissingTool, ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.sections.fence import Fence
@@ -119,6 +119,13 @@ class SshSite:
         if done.returncode != 0:
             raise StepFailed(f"{name}: {words[0]} has failed: {done.stderr.strip()}")
         return done.stdout.strip()
+
+    def responds(self, name: str) -> bool:
+        try:
+            done = shell.attempt(self._build_command(name, "true"), timeout_s=SSH_S * self.timeout_factor)
+        except CommandFailed:
+            return False
+        return done.returncode != SSH_FAILED or "Permission denied" in done.stderr
 
     def count_healthy_members(self, masters: Sequence[str]) -> int:
         def is_healthy(master: str) -> bool:

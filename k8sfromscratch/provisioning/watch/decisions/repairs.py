@@ -15,15 +15,16 @@ Invariants:
 Each step can be repeated, and the Node shows whether it has the taint. A repair can therefore continue after any kill.
 """
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 
-from k8sfromscratch.api.conditions import condition_of
+from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, metadata_of, spec_of
 from k8sfromscratch.api.times import parse_optional_time
 from k8sfromscratch.components.controller_manager.decisions.nodes.taints import OUT_OF_SERVICE, taints_of
-from k8sfromscratch.core.node_failures import is_agreed_unreachable, was_running
+from k8sfromscratch.core.node_failures import WITNESSES_MIN, is_agreed_unreachable, read_suspects, was_running
 from k8sfromscratch.core.pods.tolerations import find_tolerations
 
 TAINT = {"key": OUT_OF_SERVICE, "value": "fenced", "effect": "NoExecute"}
@@ -100,6 +101,8 @@ class Machine:
     stopped_s: float = 0.0
     started_s: float = 0.0
     """The times of the last `kfs cluster stop` and `start`."""
+    witnesses: int = 0
+    """The ready nodes that report it as silent."""
 
     @property
     def is_up(self) -> bool:
@@ -129,10 +132,17 @@ def is_fence(taint: Object) -> bool:
     return TAINT.items() <= taint.items()
 
 
+def count_witnesses(nodes: Iterable[Object]) -> Counter[str]:
+    return Counter(name for node in nodes if is_condition_true(node, "Ready") for name in read_suspects(node))
+
+
 def has_failed(machine: Machine, now_s: float) -> bool:
-    """A kubelet that returns renews its lease before it corrects the node's condition."""
+    """The nodes never agree on a machine that dies long after their reports. Without an agreement, the caller must confirm
+    that it does not respond. A kubelet that returns renews its lease before it corrects the node's condition.
+    """
+    is_reported = not machine.is_up and machine.witnesses >= WITNESSES_MIN
     return (
-        is_agreed_unreachable(machine.node or {})
+        (is_agreed_unreachable(machine.node or {}) or is_reported)
         and not machine.is_stopped_on_purpose
         and abs(now_s - machine.renewed_s) > RENEWAL_S
     )

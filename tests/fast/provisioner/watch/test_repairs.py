@@ -96,6 +96,18 @@ def test_nothing_happens_while_watch_is_cut_off_or_another_command_runs(simulati
     assert simulation.effects == ["off worker-1", "on worker-1"]
 
 
+def test_a_machine_that_dies_long_after_the_reports_is_fenced_if_ssh_fails_too(simulation: Simulation) -> None:
+    world = simulation.world
+    world.blocked += [(other, "worker-1") for other in simulation.listed if other != "worker-1"]
+    simulation.watch(30)
+    world.hosts["worker-1"].is_installed = False  # only its kubelet ends
+    simulation.watch(70)
+    assert simulation.effects == []
+    world.hosts["worker-1"].cut_power()
+    simulation.watch(40)
+    assert simulation.effects == ["off worker-1", "on worker-1"]
+
+
 def test_a_master_that_etcd_needs_keeps_its_power(simulation: Simulation, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(simulation, "count_healthy_members", lambda masters: 1)
     for name in ("master-3", "worker-2"):

@@ -165,6 +165,9 @@ class Simulation(Clock):
     def count_healthy_members(self, masters: Sequence[str]) -> int:
         return sum(self.world.talks(WATCH, master) for master in masters if master in self.world.list_serving())
 
+    def responds(self, name: str) -> bool:
+        return self.world.talks(WATCH, name)
+
     def has_fence(self, name: str) -> bool:
         return True
 
