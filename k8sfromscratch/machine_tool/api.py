@@ -133,6 +133,18 @@ class Api:
     def list_items(self, path: str) -> list[Object]:
         return self.request("GET", path)["items"] or []
 
+    def wait_for_event(self, path: str) -> None:
+        """Returns when the watch at this path has sent an event, or has ended. Raises ApiFailure and OSError."""
+        try:
+            with contextlib.closing(self._connection):
+                self._connection.request("GET", self._prefix + path, None, self._headers)
+                answer = self._connection.getresponse()
+                line = answer.readline()
+        except (OSError, http.client.HTTPException) as error:
+            raise OSError(f"GET {path.partition('?')[0]}: {error}") from error
+        if answer.status >= 300:
+            raise ApiFailure(answer.status, line.decode(errors="replace"))
+
     def collection(self, manifest: Mapping[str, Any]) -> str | None:
         """Returns the path of the collection for objects of this kind, or None if the apiserver does not serve it."""
         version = manifest["apiVersion"]
