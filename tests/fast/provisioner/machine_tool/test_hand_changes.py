@@ -157,7 +157,8 @@ def test_a_customized_container_loses_only_what_contradicts_a_new_manifest(addon
     addons.create_again(DNS)
     before = addons.read(DNS)
     addons.edit(DNS, f"metadata annotations {KEEP_CHANGES}", "true")
-    edit_container(addons, env=[{"name": "A", "value": "1"}], terminationMessagePolicy="FallbackToLogsOnError")
+    own = before["spec"]["template"]["spec"]["containers"][0]["env"]
+    edit_container(addons, env=[*own, {"name": "A", "value": "1"}], terminationMessagePolicy="FallbackToLogsOnError")
     customized = addons.read(DNS)
     addons.upgrade(DNS)
     assert addons.read(DNS) == customized
