@@ -9,7 +9,7 @@ import os
 import signal
 import subprocess
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from k8sfromscratch.machine_tool.waiting import FOREVER, wait_until
@@ -17,25 +17,37 @@ from k8sfromscratch.machine_tool.waiting import FOREVER, wait_until
 PARENT_VARIABLE = "KFS_PARENT_PID"
 """Contains the ID of a parent without which `kfs cluster` must not continue. The Makefile sets it."""
 POLL_S = 0.2
-_GUARD = 'read -r pid && [ "$pid" ] && ! read -r _ && kill "$pid"'
-"""Reads the child's ID, and then an empty line when the guard is no longer needed. If its parent ends, it reads the end
-of the pipe instead."""
+_REPORT = 'echo $$ >"$0" && exec "$@"'
+_GUARD = 'read -r pid <"$0" && ! read -r _ && kill "$pid"'
+"""Reads the child's ID, and then a line when the guard is no longer needed. If its parent ends, it reads the end of the
+pipe instead."""
 
 
 @contextmanager
-def guard() -> Iterator[Callable[[], object]]:
-    """Yields the `preexec_fn` for one `Popen`, whose child gets SIGTERM if this process ends during the block.
+def guard(words: Sequence[str]) -> Iterator[tuple[list[str], int]]:
+    """Yields the command for `Popen`, and a descriptor for its `pass_fds`. The program gets SIGTERM if this process ends
+    during the block.
 
-    The guard starts first, and the child reports its own ID before its program runs. In any other order, a kill between
-    the two starts would leave the program running.
+    The guard starts first, and the child reports its own ID before it becomes the program. In any other order, a kill
+    between the two starts would leave the program running. `preexec_fn` needs a full fork, which can abort with grpcio.
     """
+    reader, writer = os.pipe()
     quiet = subprocess.DEVNULL
-    with subprocess.Popen(["/bin/sh", "-c", _GUARD], stdin=subprocess.PIPE, stdout=quiet, stderr=quiet) as shell:
-        assert shell.stdin is not None
-        pipe = shell.stdin.fileno()
+    with (
+        open(reader, "rb"),
+        open(writer, "wb") as report,
+        subprocess.Popen(
+            ["/bin/sh", "-c", _GUARD, f"/dev/fd/{reader}"],
+            stdin=subprocess.PIPE,
+            stdout=quiet,
+            stderr=quiet,
+            pass_fds=[reader],
+        ) as shell,
+    ):
         try:
-            yield lambda: os.write(pipe, b"%d\n" % os.getpid())
+            yield ["/bin/sh", "-c", _REPORT, f"/dev/fd/{writer}", *words], writer
         finally:
+            report.close()  # the child may never have started
             shell.communicate(b"\n")
 
 

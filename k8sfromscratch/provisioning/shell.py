@@ -66,8 +66,7 @@ def run_alone(argv: Sequence[str | Path], *, timeout_s: float, env: Mapping[str,
     Programs that mount parts of the host into a directory need this. If such a mount remained, the next build would
     delete the files of the host together with the unfinished directory.
     """
-    if shutil.which(str(argv[0])) is None:
-        raise _build_missing_tool_error(str(argv[0]))
+    _require(str(argv[0]))
     return run([*_ALONE, *argv], timeout_s=timeout_s, env=env)
 
 
@@ -86,11 +85,12 @@ def attempt(
     """
     words = [str(word) for word in argv]
     pipe = subprocess.PIPE
+    _require(words[0], cwd, env)
     try:
         with (
-            guard() as enroll,
+            guard(words) as (command, report),
             subprocess.Popen(
-                words, stdin=pipe, stdout=pipe, stderr=pipe, encoding="utf-8", cwd=cwd, env=env, preexec_fn=enroll
+                command, stdin=pipe, stdout=pipe, stderr=pipe, encoding="utf-8", cwd=cwd, env=env, pass_fds=[report]
             ) as process,
         ):
             try:
@@ -123,12 +123,11 @@ def feed(argv: Sequence[str | Path], chunks: Iterable[bytes]) -> None:
 
 @contextmanager
 def _start(argv: Sequence[str | Path], *, stdin: int, stdout: int) -> Iterator[subprocess.Popen[bytes]]:
-    if not is_installed(str(argv[0])):
-        raise _build_missing_tool_error(str(argv[0]))
+    _require(str(argv[0]))
     with tempfile.TemporaryFile() as errors:
         with (
-            guard() as enroll,
-            subprocess.Popen(argv, stdin=stdin, stdout=stdout, stderr=errors, preexec_fn=enroll) as process,
+            guard([str(word) for word in argv]) as (command, report),
+            subprocess.Popen(command, stdin=stdin, stdout=stdout, stderr=errors, pass_fds=[report]) as process,
         ):
             yield process
         if process.returncode != 0:
@@ -144,6 +143,12 @@ def _build_failure(argv: Sequence[str | Path], status: int, output: str) -> Comm
             output = f"{lines[-1]}\nWhat to do: {remedy}"
             break
     return CommandFailed(f"{shlex.join(map(str, argv))} ended with {status}: {output}")
+
+
+def _require(program: str, cwd: Path | None = None, env: Mapping[str, str] | None = None) -> None:
+    path = os.pathsep.join(os.get_exec_path(env))
+    if shutil.which(os.path.join(cwd or "", program) if os.sep in program else program, path=path) is None:
+        raise _build_missing_tool_error(program)
 
 
 def _build_missing_tool_error(program: str) -> MissingTool:

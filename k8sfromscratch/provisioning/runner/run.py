@@ -188,17 +188,16 @@ class Pyinfra:
         with (
             progress.log.open("ab") as log,
             os.fdopen(read_fd) as events,
-            guard() as enroll,
+            guard([*self.build_command(words, data), "--yes", f"--config={FILES / 'config.py'}"]) as (command, report),
             subprocess.Popen(
-                [*self.build_command(words, data), "--yes", f"--config={FILES / 'config.py'}"],
+                command,
                 cwd=self.cwd,
                 env=self.build_environment() | variables,
                 stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=subprocess.STDOUT,
-                pass_fds=[write_fd],
+                pass_fds=[write_fd, report],
                 bufsize=0,
-                preexec_fn=enroll,
             ) as child,
         ):
             os.close(write_fd)

@@ -116,7 +116,7 @@ program = ["sh", "-c", "exec 3>pipe; kill -9 $PPID; exec sleep 50"]
 started = []
 def start_nothing_after_the_program(event, arguments):
     if event == "subprocess.Popen":
-        if program in started:
+        if any(words[-len(program) :] == program for words in started):
             signal.pause()
         started.append(list(arguments[1]))
 sys.addaudithook(start_nothing_after_the_program)
