@@ -29,7 +29,8 @@ def guard(words: Sequence[str]) -> Iterator[tuple[list[str], int]]:
     during the block.
 
     The guard starts first, and the child reports its own ID before it becomes the program. In any other order, a kill
-    between the two starts would leave the program running. `preexec_fn` needs a full fork, which can abort with grpcio.
+    between the two starts would leave the program running. Python code in the child would need a full fork, which can
+    abort with grpcio.
     """
     reader, writer = os.pipe()
     quiet = subprocess.DEVNULL
