@@ -11,10 +11,11 @@ import pytest
 from k8sfromscratch.provisioning.shell import run
 from tests.support.programs import libvirtd
 from tests.support.programs.libvirt_hosts import BRIDGE, run_host
+from tests.support.provisioner.clusters.failures import watching
 from tests.support.provisioner.clusters.fixtures import NETWORK, Clusters
 from tests.support.provisioner.clusters.fixtures import clusters as clusters
 from tests.support.provisioner.clusters.waiting import wait_until
-from tests.support.provisioner.watch.process import DATABASE, find_database, list_actions, list_ready, watching
+from tests.support.provisioner.watch.process import DATABASE, describe_actions, find_database, list_ready
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(5400)]
 
@@ -59,5 +60,5 @@ def test_a_frozen_machine_is_fenced_and_returns(clusters: Clusters, needs: Calla
         host.virsh("suspend", domains[first])
         wait_until(lambda: find_database(cluster) not in ("", first), TIMEOUT_S)
         wait_until(lambda: len(list_ready(cluster)) == 3, TIMEOUT_S)
-    assert list_actions(cluster) == [f"{action} {first}" for action in ("fence", "release", "start")]
+    assert describe_actions(cluster) == [f"{action} {first}" for action in ("fence", "release", "start")]
     assert cluster.ssh(first, READ_BOOT) != boot

@@ -11,10 +11,10 @@ from tests.support.provisioner.clusters.fixtures import Cluster
 
 
 @contextmanager
-def watching(cluster: Cluster) -> Iterator[None]:
-    """Fails if the command has ended before the block. Its output is in `watch.log`, beside the cluster file."""
+def watching(cluster: Cluster, *words: str) -> Iterator[None]:
+    """Ends it with SIGKILL, and fails if it has ended earlier. Its output is in `watch.log`, beside the cluster file."""
     log = cluster.file.with_name("watch.log")
-    command = cluster.build_command("watch")
+    command = cluster.build_command("watch", *words)
     with (
         log.open("w") as output,
         subprocess.Popen(
@@ -25,7 +25,7 @@ def watching(cluster: Cluster) -> Iterator[None]:
             yield
             assert process.poll() is None, f"`kfs cluster watch` has ended:\n{log.read_text()}"
         finally:
-            process.terminate()
+            process.kill()
 
 
 def list_actions(cluster: Cluster) -> list[watch_actions.Action]:

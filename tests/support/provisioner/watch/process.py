@@ -1,10 +1,6 @@
-"""Runs `kfs cluster watch` for a real cluster."""
+"""A StatefulSet for the tests of `kfs cluster watch`, and what they read of a real cluster."""
 
-import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
-
-from k8sfromscratch.core import watch_actions
+from tests.support.provisioner.clusters.failures import list_actions
 from tests.support.provisioner.clusters.fixtures import Cluster
 
 DATABASE = """
@@ -21,23 +17,8 @@ spec:
 """
 
 
-@contextmanager
-def watching(cluster: Cluster, *words: str) -> Iterator[None]:
-    """Ends it with SIGKILL. pytest shows its log after a failure."""
-    command = cluster.build_command("watch", *words)
-    with subprocess.Popen(command, cwd=cluster.file.parent, env=cluster.environment) as process:
-        try:
-            yield
-            assert process.poll() is None
-        finally:
-            process.kill()
-
-
-def list_actions(cluster: Cluster) -> list[str]:
-    found = cluster.get(
-        "configmaps", "--namespace=kube-system", f"--field-selector=metadata.name={watch_actions.CONFIG_MAP}"
-    )
-    return [f"{action.name} {action.machine}" for item in found["items"] for action in watch_actions.read_actions(item)]
+def describe_actions(cluster: Cluster) -> list[str]:
+    return [f"{action.name} {action.machine}" for action in list_actions(cluster)]
 
 
 def find_database(cluster: Cluster) -> str:
