@@ -6,6 +6,7 @@ one machine, and starts the services that do not run. A *procedure* runs once, a
 
 from k8sfromscratch.provisioning.backups.copies import restore_volumes
 from k8sfromscratch.provisioning.disruption.disruption import confirm_workloads
+from k8sfromscratch.provisioning.history.history import begin_entry, check_origin, end_entry
 from k8sfromscratch.provisioning.manifests.synchronize import apply_manifests
 from k8sfromscratch.provisioning.members.changes import (
     join_members,
@@ -22,6 +23,7 @@ from k8sfromscratch.provisioning.preflight.checks import preflight
 from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import resize_machines
 from k8sfromscratch.provisioning.rollout.rollout import confirm_rollout, report_health, roll_out
+from k8sfromscratch.provisioning.users.users import apply_users
 from k8sfromscratch.provisioning.volumes.moves import move_volumes
 from k8sfromscratch.roles.addons import addons, dns_pods
 from k8sfromscratch.roles.api_address import api_address
@@ -44,9 +46,11 @@ def cluster(*, with_manifests: bool = True) -> None:
 
     # Lock and check all machines. If one has a problem, none is changed.
     procedure(preflight)
+    procedure(check_origin)
     procedure(remember_state)
     base()
     pki()
+    procedure(begin_entry)
 
     # The masters start the services that the workers wait for.
     if machine.is_master:
@@ -73,6 +77,8 @@ def cluster(*, with_manifests: bool = True) -> None:
     procedure(roll_out)
     if machine.is_master and not machine.is_new:
         addons()
+    if machine.is_master:
+        procedure(apply_users)
 
     # If the changed cluster is not healthy, all machines go back.
     node_ready()
@@ -94,6 +100,7 @@ def cluster(*, with_manifests: bool = True) -> None:
     procedure(remove_departed)
     procedure(confirm_workloads)
     procedure(report_health)
+    procedure(end_entry)
     name_kubeconfig_at_end()
 
 

@@ -17,6 +17,7 @@ from k8sfromscratch.provisioning.backups.restore import restore_backup
 from k8sfromscratch.provisioning.backups.take_over import take_keys
 from k8sfromscratch.provisioning.check.check import check_cluster
 from k8sfromscratch.provisioning.disruption.disruption import confirm_workloads
+from k8sfromscratch.provisioning.history.history import export_history, record_command
 from k8sfromscratch.provisioning.keys import rotation
 from k8sfromscratch.provisioning.members.changes import label_nodes, remove_dead, remove_departed
 from k8sfromscratch.provisioning.members.reset import reset_machines
@@ -68,11 +69,18 @@ def remove_machines() -> None:
     procedure(remove_dead)
     procedure(remove_departed)
     procedure(confirm_workloads)
+    procedure(record_command("remove"))
 
 
 def rollback() -> None:
     """Returns the cluster to the version before its last upgrade, or takes an interrupted deployment back."""
     procedure(go_back)
+    procedure(record_command("rollback"))
+
+
+def history(file: str) -> None:
+    """Writes the history of the cluster's deployments to `file`, as JSON."""
+    procedure(export_history(_locate(file)))
 
 
 def rotate(parts: str | Sequence[str] = ()) -> None:

@@ -6,6 +6,7 @@ import base64
 import contextlib
 import http.client
 import json
+import os
 import tempfile
 import time
 import urllib.parse
@@ -24,6 +25,8 @@ from k8sfromscratch.machine_tool.waiting import TIMEOUT_FACTOR
 ANSWER_S = 30 * TIMEOUT_FACTOR
 REUSE_S = min(TIMEOUT_FACTOR, 10)
 """A handshake costs more than a request. But after a longer pause, the server may have closed the connection."""
+PERSON_VARIABLE = "KFS_TOOL_PERSON"
+"""Has the name of the control host that runs the tool."""
 EXEC_PROTOCOL = "v4.channel.k8s.io"
 STDOUT = 1
 STDERR = 2
@@ -42,8 +45,13 @@ class Reader(Protocol):
 class Api:
     """A client for the first cluster of a kubeconfig with a client certificate or a token."""
 
-    def __init__(self, kubeconfig: Path, timeout_s: float = ANSWER_S, *, host: str = "", url: str = "") -> None:
-        """`url` replaces the kubeconfig's server, and `host` only its address."""
+    def __init__(
+        self, kubeconfig: Path, timeout_s: float = ANSWER_S, *, host: str = "", url: str = "", person: str = ""
+    ) -> None:
+        """`url` replaces the kubeconfig's server, and `host` only its address.
+
+        The super-administrator can impersonate a `person` with its own rights. The audit log then has both names.
+        """
         (config,) = read_manifests(kubeconfig.read_text())
         cluster = config["clusters"][0]["cluster"]
         user = config["users"][0]["user"]
@@ -55,6 +63,8 @@ class Api:
                 pair.write(_decode(user["client-certificate-data"]) + _decode(user["client-key-data"]))
                 pair.flush()
                 tls.load_cert_chain(pair.name)
+        if person:
+            self._headers |= {"Impersonate-User": person, "Impersonate-Group": "system:masters"}
         # Unlike urllib, this ignores the machine's HTTP proxy, which does not reach the cluster.
         self._connection = http.client.HTTPSConnection(
             host or str(server.hostname), server.port, timeout=timeout_s, context=tls
@@ -182,7 +192,8 @@ class Api:
 
 def connect(timeout_s: float = ANSWER_S) -> Api:
     """Returns a client of this master's apiserver. The loopback address also works after the machine's has changed."""
-    return Api(Path(layout.SUPER_ADMINISTRATOR), timeout_s, host="127.0.0.1")
+    person = os.environ.get(PERSON_VARIABLE, "")
+    return Api(Path(layout.SUPER_ADMINISTRATOR), timeout_s, host="127.0.0.1", person=person)
 
 
 def read_manifests(text: str) -> list[Object]:

@@ -70,6 +70,12 @@ class Code(Enum):
     KEYS_DAMAGED = "A file in the directory of the keys is damaged or cannot be accessed."
     ROTATION_BLOCKED = "The next stage of a key rotation would lock out a machine or a pod."
 
+    # Teams
+    OUTDATED_FILE = "The checkout or the cluster file is not based on the last deployment, and could undo it."
+    PLAN_OUTDATED = "The files, the cluster or the release have changed since `plan --out` has saved the plan."
+    UNKNOWN_USER = "The last deployment from this computer had no such name in `users`."
+    USER_NOT_ADMIN = "The control host has the name of a user that has left, or does not administer the cluster."
+
     # etcd and its members
     NO_QUORUM = "etcd does not respond, or has no quorum."
     QUORUM_AT_RISK = "A restart or a removal would end etcd's quorum."

@@ -68,15 +68,16 @@ class Plan:
         return "1 change" if count == 1 else f"{count or 'no'} changes"
 
     def summarize(self) -> list[str]:
-        """Returns a line for each machine, such as `  worker-1: restart kubelet.service, update (3)`."""
+        """Returns a line for each machine, such as `  worker-1: restart kubelet.service, update (3)`. It names all deletions."""
         subjects: dict[str, dict[str, list[str]]] = {}
         for machine, action, subject in self._list_distinct():
             subjects.setdefault(machine, {}).setdefault(action, []).append(subject)
         lines = []
         for machine, actions in subjects.items():
-            parts = [
-                f"{verb} {names[0]}" if len(names) == 1 else f"{verb} ({len(names)})" for verb, names in actions.items()
-            ]
+            parts = []
+            for verb, names in actions.items():
+                is_named = len(names) == 1 or verb in ("delete", "replace")
+                parts += [f"{verb} {name}" for name in names] if is_named else [f"{verb} ({len(names)})"]
             lines.append(f"  {machine}: {', '.join(parts)}")
         return lines
 

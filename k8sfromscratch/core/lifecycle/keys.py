@@ -38,15 +38,19 @@ SPEC = "spec.json"
 REVOCATIONS = "revoked-nodes.json"
 MACHINES = "machines.json"
 MOVED_VOLUMES = "moved-volumes.json"
+HISTORY = "deployments.json"
+PEOPLE = "people.json"
+TAKEN = "rotation.taken"
+"""Has the names of the users that have left with the keys, until a rotation has replaced all of these."""
 DUE = "rotation.due"
-"""Has the parts that a master had when it left the cluster, and that no rotation has replaced since."""
+"""Has the parts that a master or a user had when it left the cluster, and that no rotation has replaced since."""
 EXPOSED = "rotation.exposed"
 """Exists if a machine has left with the new keys of the rotation in progress."""
 NEXT = "next/"
 PREVIOUS = "previous/"
 RETIRING = "retiring/"
 RETIRED = "retired/"
-_RECORDS = (SPEC, REVOCATIONS, MACHINES, MOVED_VOLUMES, DUE, EXPOSED)
+_RECORDS = (SPEC, REVOCATIONS, MACHINES, MOVED_VOLUMES, HISTORY, PEOPLE, TAKEN, DUE, EXPOSED)
 _AUTHORITY_FILES = {f"{name.rpartition('/')[2]}.crt" for name in AUTHORITIES} | {CROSS_CERTIFICATES}
 
 Part = Literal["certificates", "authorities", "service-account", "encryption"]
@@ -86,6 +90,12 @@ def is_outdated(own: KeySet, other: KeySet) -> bool:
     """Returns whether `other` is a newer copy of the keys of the same cluster."""
     is_same = own.cluster == other.cluster or own.files.get("ca.key", "") == other.files.get("ca.key")
     return is_same and (own.step, own.revision) < (other.step, other.revision)
+
+
+def has_other_records(own: KeySet, other: KeySet) -> bool:
+    """Returns whether two control hosts have given the same revision to different deployments or people."""
+    is_tie = (own.cluster, own.step, own.revision) == (other.cluster, other.step, other.revision)
+    return is_tie and any(own.files.get(name) != other.files.get(name) for name in (HISTORY, PEOPLE))
 
 
 def hash_files(files: Files) -> str:

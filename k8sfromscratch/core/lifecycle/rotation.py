@@ -29,6 +29,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     PREVIOUS,
     RETIRED,
     RETIRING,
+    TAKEN,
     Files,
     KeySet,
     Part,
@@ -56,6 +57,16 @@ _CONDITIONS: Mapping[tuple[Stage, Part], Condition] = {
 def is_exposed_by(running: Rotation | None, *, is_master: bool) -> bool:
     """Returns whether a machine that leaves now has new keys. Of a worker's, only kube-proxy's is not revoked."""
     return running is not None and (is_master or ("authorities" in running.parts and running.stage != "trust"))
+
+
+def mark_keys_taken(keys: KeySet, names: Iterable[str]) -> dict[str, str]:
+    """Returns the records for users that leave with all keys, also with the new ones of a rotation in progress."""
+    files = {DUE: " ".join(PARTS), TAKEN: " ".join(sorted({*list_takers(keys), *names}))}
+    return files | ({EXPOSED: ""} if keys.rotation else {})
+
+
+def list_takers(keys: KeySet) -> list[str]:
+    return keys.files.get(TAKEN, "").split()
 
 
 def list_due_parts(keys: KeySet) -> list[str]:
@@ -128,6 +139,8 @@ def advance(keys: KeySet) -> KeySet:
         following = Rotation(parts, "retire")
     else:
         files = _move(files, PREVIOUS if stage == "switch" else RETIRING, f"{RETIRED}{keys.step}/")
+        if DUE not in files:
+            files.pop(TAKEN, None)
     return replace(keys, step=keys.step + 1, rotation=following, files=files)
 
 

@@ -1,4 +1,4 @@
-"""Gives this control host the keys and the kubeconfig of a running cluster. It changes no machine."""
+"""Gives this control host the keys and the kubeconfig of a running cluster. The masters only record its name."""
 
 from pathlib import Path
 
@@ -9,8 +9,10 @@ from k8sfromscratch.provisioning.cluster.deployment import Deployment, Procedure
 from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
+from k8sfromscratch.provisioning.history.origin import adopt_deployed
 from k8sfromscratch.provisioning.model.decisions.restored_keys import list_other_keys, select_newest
 from k8sfromscratch.provisioning.model.fingerprints import has_common_authority
+from k8sfromscratch.provisioning.users.users import add_holder, check_own_name
 
 
 def take_keys(backup: Path | None, identity: str) -> Procedure:
@@ -25,7 +27,10 @@ def take_keys(backup: Path | None, identity: str) -> Procedure:
 def _take_over(deployment: Deployment, backup: Path | None, identity: str) -> None:
     store = deployment.key_store
     masters = deployment.active_masters
-    copies = [keys for keys in run_on_all(lambda master: master.remote.read_keys(), masters).values() if keys]
+    holders = {
+        master: keys for master, keys in run_on_all(lambda master: master.remote.read_keys(), masters).items() if keys
+    }
+    copies = list(holders.values())
     if len({keys.cluster for keys in copies}) > 1:
         raise StepFailed(
             "the masters belong to different clusters: correct the list of masters", code=Code.OTHER_CLUSTER
@@ -49,12 +54,22 @@ def _take_over(deployment: Deployment, backup: Path | None, identity: str) -> No
             f"{store.directory} contains the keys of another cluster: choose another name or directory for this one",
             code=Code.OTHER_CLUSTER,
         )
+    keys = select_newest([keys, *copies]) or keys  # the records of a backup are older
+    check_own_name(deployment, keys)
     if not (present and is_outdated(keys, present)):
         store.replace(keys)
+    files = add_holder(deployment)
+    if files:
+        # Without a copy on the masters, the next deployment writes the name there.
+        recorded = store.record(files)
+        for master in holders:
+            master.remote.write_keys(recorded)
+    adopt_deployed(deployment, store.read() or keys)
     kubeconfig = deployment.pki.administrators_kubeconfig()
     kubeconfig.write_on_control_host()
     deployment.report.notify(
-        f"This computer now has the cluster's keys. Use it with: kubectl --kubeconfig {kubeconfig.path} get nodes"
+        f"This computer now has the cluster's keys, and acts as {deployment.user}."
+        f" Use it with: kubectl --kubeconfig {kubeconfig.path} get nodes"
     )
 
 

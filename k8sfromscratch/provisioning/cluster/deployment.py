@@ -26,6 +26,7 @@ from k8sfromscratch.provisioning import system
 from k8sfromscratch.provisioning.artifacts import build, mirror
 from k8sfromscratch.provisioning.artifacts.bundle import BundledSystem, open_bundle
 from k8sfromscratch.provisioning.artifacts.wheelhouse import ARCHITECTURES
+from k8sfromscratch.provisioning.cluster.control_host import build_default_name, find_own_name
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.pki import Pki
@@ -41,6 +42,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.decisions.containerd_places import Containerd
+from k8sfromscratch.provisioning.model.decisions.people import choose_unused_name
 from k8sfromscratch.provisioning.model.decisions.reserves import MASTER_MIN_MIB, TINY_THRESHOLD_MIB
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, KUBELET, Release
 from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
@@ -340,6 +342,7 @@ class Deployment:
     """False while pyinfra prepares the operations, which is all that a dry run does."""
     has_changed: bool = False
     """False as long as it is certain that the machines are as they were before this run."""
+    inventory_file: Path | None = None
     machines: list[Machine] = field(default_factory=list)
     report: Report = field(default_factory=Report)
     irreversible_steps: list[str] = field(default_factory=list)
@@ -397,8 +400,13 @@ class Deployment:
         return KeyStore(self.data.pki_directory, self.report, "copy" if self.is_dry else "real")
 
     @cached_property
+    def user(self) -> str:
+        """The name of this control host in the history and in its kubeconfig."""
+        return find_own_name(self.data) or choose_unused_name(build_default_name(), self.key_store.read_people())
+
+    @cached_property
     def pki(self) -> Pki:
-        return Pki(self.key_store, self.data, self.settings, self.machines)
+        return Pki(self.key_store, self.data, self.settings, self.machines, lambda: self.user)
 
     @property
     def is_rolling(self) -> bool:

@@ -34,7 +34,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     is_stored,
     parse_key_set,
 )
-from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL, find_certificate, is_renewal, replace_certificate
+from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL, find_certificate, is_issued_by, replace_certificate
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.permissions import ensure_private_directory
@@ -121,9 +121,13 @@ def renew_kubeconfig(kubeconfig: Path, directory: Path) -> None:
     if end - datetime.now(UTC) > (end - begin) * LEFT_AT_RENEWAL:
         return
     issue_certificates(directory)
-    issued = pki.read_certificate(directory / "admin.crt")
+    shared = pki.read_certificate(directory / "admin.crt")
     authority = pki.read_certificate(directory / "ca.crt")
-    if issued and authority and issued != held and is_renewal(issued, held, authority):
+    key = pki.read_key(directory / "ca.key")
+    if shared and authority and key and shared.public_key() == held.public_key() and is_issued_by(held, authority):
+        # Unlike the shared certificate, that in the kubeconfig has the name of this control host.
+        now = datetime.now(UTC)
+        issued = pki.extend(held, pki.Authority(authority, key), shared.not_valid_after_utc - now, now)
         pki.write(kubeconfig, replace_certificate(text, issued).encode(), pki.KEY_MODE)
 
 

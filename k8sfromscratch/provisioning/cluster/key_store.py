@@ -24,9 +24,19 @@ from k8sfromscratch.provisioning.cluster.key_directory import (
 from k8sfromscratch.provisioning.cluster.report import Report
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
+from k8sfromscratch.provisioning.model.decisions.people import People, read_people
 from k8sfromscratch.provisioning.model.fingerprints import read_fingerprints
 from k8sfromscratch.provisioning.permissions import make_private, write_private
 from k8sfromscratch.provisioning.plan import THIS_HOST, Change
+
+
+def parse_people(keys: KeySet | None) -> People:
+    try:
+        return read_people(keys.files if keys else {})
+    except ValueError as error:
+        raise StepFailed(
+            f"{error}: upgrade this host, or delete the file and take over again", code=Code.KEYS_DAMAGED
+        ) from error
 
 
 class KeyStore:
@@ -62,6 +72,9 @@ class KeyStore:
         """Returns the keys as they are, or None."""
         with self._converting_errors():
             return read_key_set(self.place)
+
+    def read_people(self) -> People:
+        return parse_people(self.read())
 
     def read_fingerprints(self) -> dict[str, str]:
         with self._converting_errors():

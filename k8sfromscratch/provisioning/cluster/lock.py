@@ -6,10 +6,10 @@ the deployment, however that ends, and needs no second connection and no time li
 server's process can remain, so the error names it.
 """
 
-import getpass
 import os
 import socket
 
+from k8sfromscratch.provisioning.cluster.control_host import find_login, find_own_name
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, once, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -42,14 +42,10 @@ def lock_again(machine: Machine) -> None:
 
 def _name_holder(deployment: Deployment) -> str:
     since = f"{deployment.clock.now():%Y-%m-%d %H:%M:%S} UTC"
-    return f"{_get_user()}@{socket.gethostname()} (process {os.getpid()}, since {since})"
-
-
-def _get_user() -> str:
-    try:
-        return getpass.getuser()
-    except (KeyError, OSError):  # a container's user may have no name
-        return str(os.getuid())
+    login = f"{find_login()}@{socket.gethostname()}"
+    name = find_own_name(deployment.data)
+    person = "" if login.startswith(name) else f"{name} as "
+    return f"{person}{login} (process {os.getpid()}, since {since})"
 
 
 def _lock(machine: Machine, holder: str) -> str:

@@ -8,11 +8,12 @@ its certificates from clients and kubelets. During a rotation, the CA files cont
 import base64
 import hmac
 import json
-from collections.abc import Mapping, Sequence
-from datetime import timedelta
+from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from typing import Any, Literal
 
+from k8sfromscratch.component_base.tls.pki import certificate_pem
 from k8sfromscratch.core.lifecycle.keys import (
     AUTHORITIES,
     CROSS_CERTIFICATES,
@@ -20,19 +21,17 @@ from k8sfromscratch.core.lifecycle.keys import (
     join_trusted,
     list_encryption_keys,
 )
-from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL
+from k8sfromscratch.core.lifecycle.renewal import LEFT_AT_RENEWAL, find_certificate
 from k8sfromscratch.core.lifecycle.volume_copies import AGENTS_SECRET, derive_agent_key
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.machine_tool.layout import API_PORT, ENCRYPTION, PKI
 from k8sfromscratch.provisioning.cluster import backup_keys
 from k8sfromscratch.provisioning.cluster.key_store import KeyStore
 from k8sfromscratch.provisioning.cluster.logins import Login
+from k8sfromscratch.provisioning.cluster.user_certificates import ADMINISTRATORS, ensure_host_certificate
 from k8sfromscratch.provisioning.files import PRIVATE, PUBLIC, CertificateFile, File, render
 from k8sfromscratch.provisioning.model.host_data import HostData, Node
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
-
-ADMINISTRATORS = "kubeadm:cluster-admins"
-"""Group that `templates/manifests/administrators.yaml.j2` binds to the role cluster-admin."""
 
 
 class Pki:
@@ -40,7 +39,15 @@ class Pki:
     belongs to these machines. All methods raise StepFailed.
     """
 
-    def __init__(self, store: KeyStore, data: HostData, settings: ClusterSettings, nodes: Sequence[Node]) -> None:
+    def __init__(
+        self,
+        store: KeyStore,
+        data: HostData,
+        settings: ClusterSettings,
+        nodes: Sequence[Node],
+        find_user: Callable[[], str],
+    ) -> None:
+        self._find_user = find_user
         self._store = store
         self._data = data
         self._settings = settings
@@ -99,6 +106,8 @@ class Pki:
     def administrators_kubeconfig(self) -> File:
         """Returns the kubeconfig for the control host. It has the API address, and with several masters also each of
         them: kubectl does not try other servers itself, but the user can select one with `--context`.
+
+        Its certificate has the name of this control host. The names of its contexts are the same on all hosts.
         """
         name = self._data.cluster_name
         ports = self._data.published_api_ports
@@ -109,16 +118,28 @@ class Pki:
         clusters = {name: urls[self._masters[0].name] if ports else f"https://{self._data.api_address}:{API_PORT}"}
         if len(self._masters) > 1:
             clusters |= {f"{name}-{master}": url for master, url in urls.items()}
-        return File(str(self._data.admin_kubeconfig), self._render_kubeconfig("admin", clusters))
+        return File(str(self._data.admin_kubeconfig), self._render_kubeconfig("admin", clusters, self._own_certificate))
 
-    def _render_kubeconfig(self, name: str, clusters: Mapping[str, str]) -> str:
+    @cached_property
+    def _own_certificate(self) -> str:
+        file = self._data.admin_kubeconfig
+        present = find_certificate(file.read_text(errors="replace")) if file.is_file() else None
+        certificate = ensure_host_certificate(self.keys, self._find_user(), present, self.lifetime, datetime.now(UTC))
+        return certificate_pem(certificate).decode()
+
+    def build_own_credentials(self) -> dict[str, str]:
+        """Returns the fields of a kubeconfig's user for this control host."""
+        pems = {"client-certificate-data": self._own_certificate, "client-key-data": self._read("admin.key")}
+        return {name: base64.b64encode(pem.encode()).decode() for name, pem in pems.items()}
+
+    def _render_kubeconfig(self, name: str, clusters: Mapping[str, str], certificate: str = "") -> str:
         """`clusters` maps names to URLs of the apiserver. The current context uses the first."""
         return render(
             "kubeconfig.j2",
             clusters=clusters,
             ca=base64.b64encode(self._read_trusted("ca.crt").encode()).decode(),
             user=self._certificates[name]["common_name"],
-            certificate=base64.b64encode(self._read(f"{name}.crt").encode()).decode(),
+            certificate=base64.b64encode((certificate or self._read(f"{name}.crt")).encode()).decode(),
             key=base64.b64encode(self._read(f"{name}.key").encode()).decode(),
         )
 

@@ -4,8 +4,12 @@ import argparse
 from datetime import UTC, datetime
 from pathlib import Path
 
+from k8sfromscratch.provisioning.cluster.control_host import USER_VARIABLE
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
 from k8sfromscratch.provisioning.commands.backups.backup import ask_passphrase
+from k8sfromscratch.provisioning.errors import SpecError
+from k8sfromscratch.provisioning.model.sections.users import check_user_name
 
 MOVE_VOLUME = "k8sfromscratch.tasks.move_volume"
 REBOOT = "k8sfromscratch.tasks.reboot"
@@ -48,6 +52,11 @@ def take_over(arguments: argparse.Namespace) -> int:
     cluster.require_machines()
     if arguments.backup:
         cluster.variables |= ask_passphrase(arguments.backup)
+    if arguments.user is not None:
+        try:
+            cluster.variables[USER_VARIABLE] = check_user_name(arguments.user)
+        except ValueError as error:
+            raise SpecError(f"--user: {error}", code=Code.INVALID_ARGUMENTS) from error
     status = cluster.run_on_running(TAKE_OVER, backup=arguments.backup or "", identity=arguments.identity)
     if status == 0 and not cluster.state_directory.applied_file.exists():
         cluster.source.save(cluster.state_directory.applied_file)

@@ -71,7 +71,7 @@ class OwnCluster(ManagedCluster):
         for folder in (directory / "pki", *([] if self.state_directory.is_lab else [self.state_directory.path])):
             with suppress(FileNotFoundError):
                 shutil.rmtree(folder)
-        for name in ("admin.kubeconfig", "pki.machines.json"):
+        for name in ("admin.kubeconfig", "pki.machines.json", "pki.host.json"):
             (directory / name).unlink(missing_ok=True)
         with suppress(OSError):
             directory.rmdir()

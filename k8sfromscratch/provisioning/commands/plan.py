@@ -1,36 +1,30 @@
-"""`kfs cluster plan`: lists what `apply` would change. It runs `pyinfra --dry`, which writes the plan to a file."""
+"""`kfs cluster plan`: lists what `apply` would change, and saves that for `apply --plan`. `plans` computes it."""
 
 import argparse
-from dataclasses import replace
+import sys
 
+from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection
-from k8sfromscratch.provisioning.plan import Plan
-from k8sfromscratch.provisioning.runner.managed_cluster import DEPLOY, ManagedCluster
+from k8sfromscratch.provisioning.commands.plans import plan_file
+from k8sfromscratch.provisioning.commands.plans.planning import Scope, plan_from_record, plan_on_machines
+from k8sfromscratch.provisioning.errors import SpecError
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if arguments.out:
+        plan_file.clear_output(arguments.out)
     cluster = selection.select(arguments)
-    machines, is_any_running = cluster.plan_machines(prunes=arguments.prune)
-    if arguments.limit:
-        plan = _run_dry(cluster, arguments)
+    scope = Scope(arguments.prune, tuple(arguments.limit), selection.read_consents(arguments))
+    if arguments.kubeconfig is None:
+        bundle = selection.read_bundle(arguments, cluster)
+        planned = plan_on_machines(cluster, scope, bundle, with_diff=arguments.diff, with_basis=bool(arguments.out))
+    elif arguments.diff or arguments.limit or arguments.bundle:
+        raise SpecError("--kubeconfig reads no machine: omit --diff, --limit and --bundle", code=Code.INVALID_ARGUMENTS)
     else:
-        plan = _run_dry(cluster, arguments) if is_any_running else Plan()
-        # The roles also report the machines that wait for a confirmation.
-        subjects = {f"machine {change.machine}" for change in machines}
-        listed = {replace(change, detail="") for change in machines}
-        others = [
-            change
-            for change in plan.changes
-            if change.subject not in subjects and replace(change, detail="") not in listed
-        ]
-        plan = replace(plan, changes=tuple(dict.fromkeys((*machines, *others))))
-    plan = replace(plan, notes=(*cluster.list_warnings(), *plan.notes))
-    has_changes = plan.changes and arguments.exit_code
-    return selection.report_plan(arguments, plan) or (selection.HAS_CHANGES if has_changes else 0)
-
-
-def _run_dry(cluster: ManagedCluster, arguments: argparse.Namespace) -> Plan:
-    data = {"prune": arguments.prune, **selection.read_consents(arguments)}
-    pyinfra = cluster.build_pyinfra(limit=arguments.limit)
-    pyinfra = replace(pyinfra, options=[*pyinfra.options, *["--diff"] * arguments.diff])
-    return pyinfra.plan([DEPLOY], data | selection.read_bundle(arguments, cluster))
+        planned = plan_from_record(cluster, scope, arguments.kubeconfig)
+    if status := selection.report_plan(arguments, planned.plan):
+        return status
+    if arguments.out:
+        plan_file.write_plan(arguments.out, cluster.name, scope, planned)
+        print(f"Saved. `kfs cluster apply --plan {arguments.out}` applies this plan.", file=sys.stderr)
+    return selection.HAS_CHANGES if planned.plan.changes and arguments.exit_code else 0

@@ -30,6 +30,7 @@ NOT_CONFIRMED = 3
 INTERRUPTED = 130
 HAS_CHANGES = 4
 """Exit code of `plan --exit-code`."""
+CONSENTS = ("discard_volumes", "skip_unreachable", "allow_downgrade", "allow_outdated")
 
 
 def read_bundle(arguments: argparse.Namespace, cluster: "ManagedCluster") -> dict[str, Any]:
@@ -48,8 +49,7 @@ def read_bundle(arguments: argparse.Namespace, cluster: "ManagedCluster") -> dic
 
 def read_consents(arguments: argparse.Namespace) -> dict[str, Any]:
     """Returns the host data for the options with which the user accepts a risk."""
-    names = ("discard_volumes", "skip_unreachable", "allow_downgrade")
-    return {name: True for name in names if getattr(arguments, name, False)}
+    return {name: True for name in CONSENTS if getattr(arguments, name, False)}
 
 
 def print_json(value: Any) -> None:

@@ -64,11 +64,25 @@ def _add_deployment(group: Any) -> None:
     plan.add_argument("--diff", action="store_true", help="show the changed lines of files, without secrets")
     plan.add_argument("--prune", action="store_true", help="show what `apply --prune` would do")
     plan.add_argument("--exit-code", action="store_true", help=f"exit with {HAS_CHANGES} if there are changes")
+    plan.add_argument("--out", type=Path, metavar="FILE", help="save the plan for `apply --plan`")
+    plan.add_argument(
+        "--kubeconfig",
+        type=Path,
+        metavar="FILE",
+        help="plan without SSH and keys, as a user with the role `plan`: compare the files with the last deployment",
+    )
 
     summary = "create the cluster, or change it so that it matches the file"
     apply = _add(group, "apply", "apply:run", summary, add_cluster, _add_scope, _add_bundle, _add_yes, _add_json)
     apply.add_argument("--prune", action="store_true", help="remove machines and objects that have left the file")
     apply.add_argument("--timings", action="store_true", help="print how long each phase has taken on each machine")
+    apply.add_argument(
+        "--plan", type=Path, metavar="FILE", help="apply a file of `plan --out`, or refuse if anything has changed"
+    )
+
+    summary = "list the deployments: their users, commits and changes"
+    history = _add(group, "history", "history:run", summary, add_cluster, _add_json)
+    history.add_argument("number", nargs="?", type=int, metavar="NUMBER", help="list the changes of this deployment")
 
     summary = "test the cluster from end to end, and name the cause and the remedy of each failure"
     check = _add(group, "check", "check.check:run", summary, add_cluster, add_report_formats, _allow_processes)
@@ -194,6 +208,7 @@ def _add_access(group: Any) -> None:
         action="store_true",
         help="add the context kfs-NAME to the first file in $KUBECONFIG or to ~/.kube/config, and select it",
     )
+    output.add_argument("--user", metavar="NAME", help="print a new kubeconfig for this name of the setting `users`")
 
     summary = "run kubectl with the cluster's kubeconfig"
     kubectl = _add(group, "kubectl", "foreground:run_kubectl", summary, add_cluster, _allow_processes)
@@ -256,6 +271,11 @@ def _add_keys(group: Any) -> None:
     summary = "get the keys of a running cluster, to manage it from this computer"
     take = _add(group, "take-over", "maintenance:take_over", summary, add_cluster, _add_identity)
     take.add_argument("--backup", type=Path, metavar="FILE", help="read the keys from a backup, not from the masters")
+    take.add_argument(
+        "--user",
+        metavar="NAME",
+        help="this computer's name in the history and the audit log (default: KFS_USER, or LOGIN@HOST)",
+    )
 
 
 def _parse_time(text: str) -> datetime:
@@ -389,6 +409,11 @@ def _add_downgrade(parser: Parser) -> None:
 
 def _add_scope(parser: Parser) -> None:
     _add_downgrade(parser)
+    parser.add_argument(
+        "--allow-outdated",
+        action="store_true",
+        help="agree to files that are not based on the last deployment; --yes does not include this",
+    )
     parser.add_argument("--skip-unreachable", action="store_true", help="continue without the machines that are down")
     parser.add_argument(
         "--discard-volumes",

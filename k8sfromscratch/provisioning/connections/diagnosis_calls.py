@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from k8sfromscratch.core.backup_status import parse_status
-from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES
+from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, TAKEN
 from k8sfromscratch.provisioning.connections.installation import Installed
 from k8sfromscratch.provisioning.connections.shell import Shell, build_optional_call, checking_answer, convert
 from k8sfromscratch.provisioning.model.decisions.observations import Clues, Examination
@@ -21,7 +21,7 @@ class DiagnosisCalls:
         self, checks: Mapping[str, tuple[str, str]], ports: Sequence[tuple[str, int]], sysctls: Mapping[str, str]
     ) -> Examination | None:
         """`checks` are units with the words of their check. Returns None if the machine lacks our Python."""
-        arguments = {"checks": checks, "ports": ports, "sysctls": sysctls, "records": (MACHINES, DUE)}
+        arguments = {"checks": checks, "ports": ports, "sysctls": sysctls, "records": (MACHINES, DUE, TAKEN)}
         output = self._shell.run_with_tool(build_optional_call("examination.read"), arguments, EXAMINE_S)
         found = json.loads(output.rpartition("\n")[2])
         return self._parse_examination(found) if found else None

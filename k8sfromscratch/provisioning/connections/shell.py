@@ -18,6 +18,7 @@ from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, cast
 from pydantic import TypeAdapter
 
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.machine_tool.api import PERSON_VARIABLE
 from k8sfromscratch.machine_tool.packing import pack_tool
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed, Unreachable
@@ -113,8 +114,10 @@ def build_script(*names: str, **variables: str) -> str:
 class Shell:
     """All methods raise StepFailed. `timeout_factor` multiplies their time limits. Secrets belong in `stdin`."""
 
-    def __init__(self, name: str, connection: Connection, timeout_factor: float) -> None:
+    def __init__(self, name: str, connection: Connection, timeout_factor: float, person: str = "") -> None:
+        """The tool's requests to the API have the name `person` in the audit log."""
         self.name = name
+        self._person = person
         self.connection = connection
         self.timeout_factor = timeout_factor
         self.unreachable_reason = ""
@@ -160,7 +163,8 @@ class Shell:
         name, content = pack_tool()
         path = f"{TOOL_DIRECTORY}/{name}"
         stdin = json.dumps(arguments)
-        script = f"{layout.SET_PATH}\nexport KFS_TOOL_TIMEOUT_FACTOR={self.timeout_factor}\n{script}"
+        variables = f"KFS_TOOL_TIMEOUT_FACTOR={self.timeout_factor} {PERSON_VARIABLE}={shlex.quote(self._person)}"
+        script = f"{layout.SET_PATH}\nexport {variables}\n{script}"
         guard = f'[ -d {path} ] || [ ! -x {layout.PYTHON} ] || {{ cat >/dev/null; echo "{_NO_TOOL}" >&2; exit 1; }}\n'
         result = self.attempt(guard + script, stdin=stdin, timeout_s=timeout_s)
         if not result.succeeded and result.stderr.endswith(_NO_TOOL):

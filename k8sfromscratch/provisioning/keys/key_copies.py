@@ -7,7 +7,15 @@ the control host's keys to the masters. Before that, the preflight replaces thes
 import json
 from collections.abc import Iterable
 
-from k8sfromscratch.core.lifecycle.keys import DUE, EXPOSED, MACHINES, PARTS, REVOCATIONS, is_outdated
+from k8sfromscratch.core.lifecycle.keys import (
+    DUE,
+    EXPOSED,
+    MACHINES,
+    PARTS,
+    REVOCATIONS,
+    has_other_records,
+    is_outdated,
+)
 from k8sfromscratch.core.lifecycle.rotation import is_exposed_by
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Master, run_on_all
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
@@ -24,7 +32,7 @@ def take_newer_keys(deployment: Deployment, masters: Iterable[Master]) -> None:
     """Replaces the control host's keys if a master has newer ones of the same cluster."""
     store = deployment.key_store
     for master, other in run_on_all(lambda master: master.remote.read_keys(), masters).items():
-        if other and (own := store.read()) and is_outdated(own, other):
+        if other and (own := store.read()) and (is_outdated(own, other) or has_other_records(own, other)):
             store.replace(other)
             master.announce("update", str(store.directory), f"{master.name} has newer keys", place=THIS_HOST)
             if not deployment.is_dry:
@@ -67,7 +75,7 @@ def record_departure(deployment: Deployment, *, is_master: bool) -> None:
 
 
 def record_machines(deployment: Deployment, machines: Iterable[KnownMachine]) -> None:
-    """Stores the list of machines with the keys. If `--limit` excludes all masters, they still get it."""
+    """Stores the list of machines with the keys."""
     if (keys := deployment.key_store.read()) is None:
         return
     skipped = {entry.name for entry in read_machine_list(keys.files) if entry.was_skipped}
@@ -76,9 +84,13 @@ def record_machines(deployment: Deployment, machines: Iterable[KnownMachine]) ->
     text = format_machine_list(
         Entry(machine.name, machine.address, machine.was_master, machine.name in skipped) for machine in machines
     )
-    if keys.files.get(MACHINES) == text:
-        return
-    update_copies(deployment, {MACHINES: text})
+    if keys.files.get(MACHINES) != text:
+        share_with_masters(deployment, {MACHINES: text})
+
+
+def share_with_masters(deployment: Deployment, files: dict[str, str]) -> None:
+    """The same as `update_copies`. If `--limit` excludes all masters, they still get the files."""
+    update_copies(deployment, files)
     if deployment.active_masters:
         return
     for master in deployment.masters:

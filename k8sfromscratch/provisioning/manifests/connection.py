@@ -1,4 +1,4 @@
-"""Connects the control host to an apiserver, with the administrator's credentials of a master."""
+"""Connects the control host to an apiserver, under its own name."""
 
 import contextlib
 import tempfile
@@ -32,6 +32,7 @@ def connect(master: Machine) -> Iterator[Path]:
     config = yaml_limits.load(master.remote.read_text(ADMINISTRATOR))
     if not config:
         raise NoCluster(f"{master.name} has no {ADMINISTRATOR}", is_installed=False)
+    config["users"][0]["user"] = master.pki.build_own_credentials()
     problems = []
     with tempfile.TemporaryDirectory(prefix="kfs-") as directory, contextlib.ExitStack() as stack:
         kubeconfig = Path(directory) / "kubeconfig"

@@ -12,12 +12,12 @@ deployment has seen ready. The next one waits for all others: those that it chan
 """
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from k8sfromscratch.api.objects import annotations_of, spec_of
+from k8sfromscratch.api.objects import annotations_of, is_deleting, spec_of
 from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.apply import apply, retry_conflicts
 from k8sfromscratch.machine_tool.errors import ApiFailure
@@ -88,13 +88,15 @@ class Manifests:
         self._api = Api(kubeconfig)
         self._kubeconfig = kubeconfig
         self._sources = sources
+        self.deleted: list[Reference] = []
+        """The objects and releases that `apply` has deleted, also those that Helm has deleted for it."""
 
     def plan(self, *, replaces: bool = True) -> list[Change]:
         """Returns the changes of `apply` with `prune`. Changes nothing.
 
         Without `replaces`, it omits the changes that wait for a replacement.
         """
-        recorded = self._read_record()
+        recorded = self.read_record()
         changes: list[Change] = []
         is_waiting = False
         for source in self._sources:
@@ -111,7 +113,7 @@ class Manifests:
 
         Without `prune`, it also returns the replacements at which the entries have ended.
         """
-        self._write_record([*self._read_record(), *list_contents(self._api, self._sources)])
+        self._write_record([*self.read_record(), *list_contents(self._api, self._sources)])
         blocking = self._apply_entries(prune=prune)
         removal, changes = self._plan_removal()
         deletions = [change.subject for change in changes if change.action == "delete"]
@@ -189,11 +191,23 @@ class Manifests:
     def _apply_chart(self, source: Source, *, is_changed: bool) -> None:
         if is_changed:
             self._protect_data(source)
+            before = {
+                reference: live
+                for reference, manifest in self._list_objects(source).items()
+                if (live := self._api.get(manifest))
+            }
             try:
                 releases.install(self._api, self._kubeconfig, source)
             except CommandFailed as error:
                 raise self._add_causes(error, source) from error
+            after = self._list_objects(source)
+            self._note_deletions(live for reference, live in before.items() if reference not in after)
         self._wait_for_definitions(list(self._list_objects(source).values()), source)
+
+    def _note_deletions(self, objects: Iterable[Object]) -> None:
+        for earlier in objects:
+            if (live := self._api.get(earlier)) is None or is_deleting(live):
+                self.deleted.append(refer_to(self._api, earlier))
 
     def _add_causes(self, error: CommandFailed, source: Source) -> CommandFailed:
         """With `wait: true`, helm itself waits for a release before its last hooks. Its message names no cause."""
@@ -272,7 +286,7 @@ class Manifests:
 
     def _plan_removal(self) -> tuple[Removal, list[Change]]:
         wanted = set(list_contents(self._api, self._sources))
-        leaving = [reference for reference in reversed(self._read_record()) if reference not in wanted]
+        leaving = [reference for reference in reversed(self.read_record()) if reference not in wanted]
         for source in self._sources:
             if leaving and source.chart:
                 installed = self._list_objects(source)
@@ -300,10 +314,12 @@ class Manifests:
                 self._set_policy(live, "keep" if live in staying else annotations_of(manifest).get(releases.POLICY))
             removal.release_claims(live for _, live in found if live not in staying)
             releases.uninstall(self._kubeconfig, revision, updates.REMOVAL_S, keeps_objects=bool(staying))
+            self._note_deletions(live for _, live in found)
+        self.deleted.append(reference)
 
     # -- the record
 
-    def _read_record(self) -> list[Reference]:
+    def read_record(self) -> list[Reference]:
         record = self._api.get(RECORD.build_stub())
         return [self._refresh(Reference(*fields)) for fields in json.loads(record["data"]["objects"])] if record else []
 

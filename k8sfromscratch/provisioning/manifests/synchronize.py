@@ -25,7 +25,7 @@ def _converting_errors() -> Iterator[None]:
         raise StepFailed(f"manifests: {error}") from error
 
 
-def _list_sources(deployment: Deployment) -> list[Source]:
+def list_sources(deployment: Deployment) -> list[Source]:
     """Returns the entries. A bundle replaces their downloads."""
 
     def locate(source: Source) -> Source:
@@ -38,14 +38,14 @@ def _list_sources(deployment: Deployment) -> list[Source]:
             )
         return source
 
-    return deployment.remember(_list_sources, lambda: list(map(locate, deployment.settings.manifests)))
+    return deployment.remember(list_sources, lambda: list(map(locate, deployment.settings.manifests)))
 
 
 @_converting_errors()
 def _check(master: Machine) -> None:
     """An invalid file or a missing program ends the deployment before it changes a machine."""
     if master is master.deployment.leading_master:
-        steps.list_contents(None, _list_sources(master.deployment))
+        steps.list_contents(None, list_sources(master.deployment))
         if any(source.chart for source in master.settings.manifests):
             kubectl.find("kubectl")
             kubectl.find("helm")
@@ -69,7 +69,7 @@ def _plan(master: Machine) -> list[Change]:
         master.settings.manifests or _has_record(deployment.leading_master)
     ):
         return []
-    sources = _list_sources(deployment)
+    sources = list_sources(deployment)
     try:
         with connect(master) as kubeconfig:
             cluster = steps.Manifests(kubeconfig, sources)
@@ -103,7 +103,16 @@ def _report_kept(deployment: Deployment, change: steps.Change) -> None:
 @_converting_errors()
 def _run(deployment: Deployment) -> None:
     with connect(deployment.leading_master) as kubeconfig:
-        left = steps.Manifests(kubeconfig, _list_sources(deployment)).apply(prune=deployment.data.prune)
+        cluster = steps.Manifests(kubeconfig, list_sources(deployment))
+        try:
+            left = cluster.apply(prune=deployment.data.prune)
+        except (ProvisioningError, ApiFailure, OSError):
+            if cluster.deleted:
+                deployment.report.notify(f"Deleted before the failure: {', '.join(map(str, cluster.deleted))}")
+            raise
+        finally:
+            for reference in cluster.deleted:  # the plan has only the release of a chart's objects
+                deployment.leading_master.announce("delete", str(reference), place=CLUSTER)
     for change in left:
         if change.needs_prune and not deployment.data.prune:
             _report_kept(deployment, change)

@@ -38,6 +38,14 @@ class HostData(BaseModel):
     discard_volumes: bool = False
     skip_unreachable: bool = False
     allow_downgrade: bool = False
+    allow_outdated: bool = False
+    is_watch: bool = False
+    """True if `kfs cluster watch` deploys the last applied file."""
+    basis_file: Path | None = None
+    """A dry run writes there what its plan is bound to."""
+    reviewed_inputs: str = ""
+    reviewed_deployment: int | None = None
+    """The digest of the inputs and the number of the last deployment, for which a saved plan is valid."""
     deletes_machines: bool = False
     """True if the lab deletes the machines that leave, with their disks."""
     machine_resize: str = ""

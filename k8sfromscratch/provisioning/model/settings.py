@@ -46,6 +46,7 @@ from k8sfromscratch.provisioning.model.sections.nodes import Labels, NodeSetting
 from k8sfromscratch.provisioning.model.sections.programs import Programs
 from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, FROM_YAML
 from k8sfromscratch.provisioning.model.sections.storage import FROM_SWITCH, Backups, ExternalEtcd
+from k8sfromscratch.provisioning.model.sections.users import Users
 from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
 
 NODE_MONITOR_GRACE_PERIOD_S = 40.0
@@ -160,6 +161,9 @@ class ClusterSettings(ComponentFlags):
         "flannel", description="network plugin; with none, you install one; it cannot change while the cluster runs"
     )
     manifests: Sources = Field([], description="your own manifests, kustomizations and Helm charts, applied in order")
+    users: Users = Field(
+        [], description="people and CI jobs: `name`, `role` (admin, edit, view or plan), `namespaces` and `has_keys`"
+    )
     hooks: Annotated[list[Hook], FROM_YAML] = Field(
         [], description="pyinfra deploy files that run before or after a role"
     )

@@ -25,6 +25,7 @@ from pyinfra.context import ctx_host, state
 
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.history.history import record_failure
 from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
 from k8sfromscratch.provisioning.operations.read_ahead import Reads
 from k8sfromscratch.provisioning.operations.session import get_machine, get_session
@@ -202,6 +203,7 @@ def _execute(step: Procedure, deployment: Deployment, leader: Machine, op_hash: 
             step.run(deployment)
     except (ProvisioningError, OSError) as failure:
         error = failure
+        record_failure(deployment)
     changed = frozenset(
         machine for machine in machines if len(deployment.report.changes[machine.name]) > before[machine]
     )

@@ -5,14 +5,18 @@ callback handlers of pyinfra's state.
 """
 
 import inspect
+import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 from pyinfra import logger
 from pyinfra.api import BaseStateCallback, Host, State
 from pyinfra.api.exceptions import PyinfraError
 from pyinfra.context import ctx_host, ctx_state
 
+from k8sfromscratch.provisioning.cluster.control_host import build_default_name, find_own_name
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master
 from k8sfromscratch.provisioning.cluster.known_machines import KnownMachine
 from k8sfromscratch.provisioning.cluster.recording import record_cluster
@@ -21,6 +25,8 @@ from k8sfromscratch.provisioning.connections.remote import Remote
 from k8sfromscratch.provisioning.connections.shell import Presence, Shell
 from k8sfromscratch.provisioning.dry_run import CREATED, is_dry_run
 from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.model.decisions.people import WATCH
+from k8sfromscratch.provisioning.model.host_data import HostData
 from k8sfromscratch.provisioning.notices import report_fatal
 from k8sfromscratch.provisioning.operations.connection import HostConnection, build_former_host, describe_login
 from k8sfromscratch.provisioning.operations.inventory import load_inventory
@@ -37,6 +43,7 @@ class Session(BaseStateCallback):
             lambda: record_cluster(self._hosts),
             is_dry=is_dry_run(),
             is_limited=state.limit_hosts is not None,
+            inventory_file=_find_inventory_file(),
         )
         self.machines: dict[Host, Machine] = {}
         self.read_ahead = ReadAhead(self.deployment)
@@ -61,7 +68,7 @@ class Session(BaseStateCallback):
 
     def _load(self) -> None:
         for host, (data, settings) in load_inventory(self._state).items():
-            remote = Remote(Shell(data.node_name, HostConnection(host), data.timeout_factor))
+            remote = Remote(Shell(data.node_name, HostConnection(host), data.timeout_factor, _name_person(data)))
             login = describe_login(host)
             kind = Master if login.was_master else Machine
             self.machines[host] = kind(self.deployment, data, settings, remote, login)
@@ -69,7 +76,8 @@ class Session(BaseStateCallback):
 
     def _connect_former(self, machine: KnownMachine) -> Remote:
         host = build_former_host(machine, next(candidate for candidate in self._hosts if "masters" in candidate.groups))
-        return Remote(Shell(machine.name, HostConnection(host), machine.access.get("timeout_factor") or 1))
+        timeout_factor = machine.access.get("timeout_factor") or 1
+        return Remote(Shell(machine.name, HostConnection(host), timeout_factor, _name_person(self.deployment.data)))
 
     @contextmanager
     def ending_on_errors(self) -> Iterator[None]:
@@ -159,6 +167,15 @@ class Session(BaseStateCallback):
                     title = ", ".join(sorted(self._state.get_op_meta(op_hash).names))
                     detail = "if its condition is true" if data.global_arguments["_if"] else ""
                     yield Change(self.machines[host].name, "run", title, detail)
+
+
+def _find_inventory_file() -> Path | None:
+    """pyinfra keeps no path of the inventory, which is its first argument that names a Python file."""
+    return next((Path(word).absolute() for word in sys.argv[1:] if word.endswith(".py") and os.path.isfile(word)), None)
+
+
+def _name_person(data: HostData) -> str:
+    return WATCH if data.is_watch else find_own_name(data) or build_default_name()
 
 
 def get_session() -> Session:

@@ -10,6 +10,7 @@ ends with pending restarts fails. What has failed before the restarts is no reas
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
+from k8sfromscratch.core.lifecycle.keys import EXPOSED, TAKEN
 from k8sfromscratch.machine_tool.layout import DROP_INS
 from k8sfromscratch.provisioning.check.decisions.deployments import judge_rotation
 from k8sfromscratch.provisioning.check.diagnosis import CRASHES_MAX, fail_with, list_causes
@@ -58,7 +59,7 @@ def _record_health(machine: Machine) -> None:
 
 def _report_health(deployment: Deployment) -> None:
     keys = deployment.key_store.read()
-    if keys and not keys.rotation:
+    if keys and (not keys.rotation or (EXPOSED in keys.files and TAKEN in keys.files)):
         for finding in judge_rotation(keys):
             deployment.report.notify(f"Warning: {finding}")
     if deployment.old_failures:

@@ -114,13 +114,13 @@ class LabSite(SshSite):
         cluster = self._open_strictly()
         cluster.provider.ensure(cluster.spec.machine(name))
         self._sessions.close()  # the deployment locks the machine itself
-        _require_success(cluster.build_pyinfra(limit=[name]).run([ADD], {KEEPS_STOPPED: True}))
+        _require_success(cluster.build_pyinfra(limit=[name]).run([ADD], {KEEPS_STOPPED: True, "is_watch": True}))
 
     def remove_node(self, name: str) -> None:
         cluster = self._open_strictly()
         _refuse_surplus(cluster, name)
         self._sessions.close()
-        data = {KEEPS_STOPPED: True, "prune": True, "deletes_machines": True}
+        data = {KEEPS_STOPPED: True, "prune": True, "deletes_machines": True, "is_watch": True}
         _require_success(cluster.build_pyinfra().run([REMOVE], data))
 
     def set_listed(self, name: str, *, is_listed: bool) -> None:

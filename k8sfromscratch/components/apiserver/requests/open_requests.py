@@ -24,7 +24,7 @@ from k8sfromscratch.components.apiserver.decisions.authn.credentials import (
     Standing,
     choose_action,
 )
-from k8sfromscratch.components.apiserver.decisions.authn.revocation import read_entries
+from k8sfromscratch.components.apiserver.decisions.authn.revocation import USERS, read_entries
 from k8sfromscratch.components.apiserver.requests.access import AccessControl, Authenticator
 from k8sfromscratch.components.apiserver.requests.info import RequestInfo
 from k8sfromscratch.components.apiserver.store.catalog import CacheView
@@ -142,7 +142,7 @@ class OpenRequests:
                 await self._has_requests.wait()
             await asyncio.sleep(TICK_S)
             now_s = loop.time()
-            revocations = read_entries(self._view)
+            revocations = (read_entries(self._view), read_entries(self._view, USERS))
             if now_s < check_at_s and revocations == checked_revocations:
                 continue
             rbac = [self._view.changes(resource) for resource in _RBAC]

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 
 from k8sfromscratch.core.lifecycle.keys import KeySet
-from k8sfromscratch.core.lifecycle.rotation import list_due_parts
+from k8sfromscratch.core.lifecycle.rotation import list_due_parts, list_takers
 from k8sfromscratch.provisioning.model.decisions.findings import APPLY, Finding
 from k8sfromscratch.provisioning.model.decisions.machine_list import read_machine_list
 from k8sfromscratch.provisioning.model.decisions.observations import Examination, Observed, list_examined
@@ -66,7 +66,10 @@ def _judge_key_copies(newest: KeySet, examined: Sequence[tuple[Observed, Examina
 
 
 def judge_rotation(keys: KeySet) -> Iterator[Finding]:
-    if keys.rotation:
+    if names := list_takers(keys):
+        cause = f"{', '.join(names)} had the cluster's keys or root's login, and can still use the cluster"
+        yield Finding("deployments", "", cause, f"remove their SSH logins from all machines, and then {ROTATE}")
+    elif keys.rotation:
         cause = f"a rotation has stopped in the stage `{keys.rotation.stage}`"
         yield Finding("deployments", "", cause, ROTATE, is_warning=True)
     elif parts := list_due_parts(keys):

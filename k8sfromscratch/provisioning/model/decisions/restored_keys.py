@@ -7,14 +7,18 @@ from k8sfromscratch.core.lifecycle.keys import (
     AUTHORITIES,
     ENCRYPTION_KEY,
     EXPOSED,
+    HISTORY,
     MACHINES,
     MOVED_VOLUMES,
+    PEOPLE,
     SPEC,
     KeySet,
     list_encryption_keys,
 )
 
 IDENTITY = (*(f"{name}.key" for name in AUTHORITIES), "sa.key")
+LASTING = (MACHINES, MOVED_VOLUMES, HISTORY, PEOPLE)
+"""These records also stay if the keys of a backup replace the others."""
 
 
 def list_other_keys(used: KeySet | None, saved: KeySet) -> list[str]:
@@ -39,7 +43,7 @@ def select_restored_keys(saved: KeySet, found: Iterable[KeySet | None]) -> KeySe
     copies = [saved, *(keys for keys in found if keys and keys.cluster == saved.cluster)]
     newest = select_newest(copies) or saved
     if list_other_keys(newest, saved):
-        listed = {name: text for name, text in newest.files.items() if name in (MACHINES, MOVED_VOLUMES)}
+        listed = {name: text for name, text in newest.files.items() if name in LASTING}
         newest = replace(saved, step=newest.step + 1, revision=newest.revision, files={**saved.files, **listed})
     files = {name: text for name, text in newest.files.items() if name != SPEC}
     if newest.rotation:

@@ -4,7 +4,7 @@
     credential has expired        ends                  continues
     credential is revoked         ends                  is closed after GRACE_S
     user has lost the right       ends                  is closed after GRACE_S
-    node is revoked               is closed at once     is closed at once
+    node or user is revoked       is closed at once     is closed at once
 
 A watch ends normally, like at its timeout, and the client continues it with a new credential. If it is still open after
 GRACE_S, because the client does not read, it is closed too. A client cannot continue a shell, and many tokens last only

@@ -1,5 +1,5 @@
-"""Decides whether the client certificate of a node is revoked. Kubernetes has no revocation, so a kubelet registers its
-node again after an administrator has deleted it.
+"""Decides whether the client certificate of a node or a user is revoked. Kubernetes has no revocation, so a kubelet
+registers its node again after an administrator has deleted it.
 
 The ConfigMap kube-system/revoked-nodes has an entry for each name of a removed node:
 
@@ -8,6 +8,9 @@ The ConfigMap kube-system/revoked-nodes has an entry for each name of a removed 
 
 A later machine with the same name gets a later certificate. The exception is for a machine that takes over a name: its
 certificate exists before the old machine is locked out.
+
+The ConfigMap kube-system/revoked-users has such entries for the common names of other certificates. The value `all` revokes
+each certificate with the name.
 """
 
 from datetime import datetime, timedelta
@@ -19,6 +22,9 @@ from k8sfromscratch.components.apiserver.decisions.authz.node import NODE_USER_P
 from k8sfromscratch.core.view import View
 
 NAMESPACE, NAME = "kube-system", "revoked-nodes"
+USERS = "revoked-users"
+_OWN_USERS = ("system:", "kubernetes-", "kube-", "front-proxy-client")
+"""The right to write the ConfigMap must not suffice to lock these out."""
 BACKDATED = timedelta(minutes=5)
 """Our CAs and upstream's signer make a certificate valid from this time before they issue it."""
 WRITE_DELAY = timedelta(seconds=10)
@@ -45,13 +51,20 @@ def is_requester_revoked(request: Object, view: View) -> bool:
     return is_covered(entry, sent - WRITE_DELAY - BACKDATED, credentials[0].removeprefix("X509SHA256=") or "unknown")
 
 
-def read_entries(view: View) -> dict[str, str]:
-    return (view.get(CONFIG_MAPS, NAME, NAMESPACE) or {}).get("data") or {}
+def build_user_key(user: str) -> str:
+    """The key of a ConfigMap cannot contain `@`."""
+    return user.replace("_", "__").replace("@", "_at_")
+
+
+def read_entries(view: View, name: str = NAME) -> dict[str, str]:
+    return (view.get(CONFIG_MAPS, name, NAMESPACE) or {}).get("data") or {}
 
 
 def find_entry(user: str, view: View) -> str | None:
-    """Returns the entry of a node's user, or None."""
-    return read_entries(view).get(user.removeprefix(NODE_USER_PREFIX)) if user.startswith(NODE_USER_PREFIX) else None
+    """Returns the entry of a node or of a person, or None. Other components cannot be revoked."""
+    if user.startswith(NODE_USER_PREFIX):
+        return read_entries(view).get(user.removeprefix(NODE_USER_PREFIX))
+    return None if user.startswith(_OWN_USERS) else read_entries(view, USERS).get(build_user_key(user))
 
 
 def is_covered(entry: str, not_before: datetime, fingerprint: str) -> bool:

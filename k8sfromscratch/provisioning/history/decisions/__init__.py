@@ -1,0 +1,1 @@
+"""The pure rules of the history and of saved plans."""
