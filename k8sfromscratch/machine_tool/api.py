@@ -25,8 +25,6 @@ from k8sfromscratch.machine_tool.waiting import TIMEOUT_FACTOR
 ANSWER_S = 30 * TIMEOUT_FACTOR
 REUSE_S = min(TIMEOUT_FACTOR, 10)
 """A handshake costs more than a request. But after a longer pause, the server may have closed the connection."""
-PERSON_VARIABLE = "KFS_TOOL_PERSON"
-"""Has the name of the control host that runs the tool."""
 EXEC_PROTOCOL = "v4.channel.k8s.io"
 STDOUT = 1
 STDERR = 2
@@ -192,7 +190,7 @@ class Api:
 
 def connect(timeout_s: float = ANSWER_S) -> Api:
     """Returns a client of this master's apiserver. The loopback address also works after the machine's has changed."""
-    person = os.environ.get(PERSON_VARIABLE, "")
+    person = os.environ.get(layout.PERSON_VARIABLE, "")
     return Api(Path(layout.SUPER_ADMINISTRATOR), timeout_s, host="127.0.0.1", person=person)
 
 

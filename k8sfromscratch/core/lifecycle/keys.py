@@ -98,6 +98,12 @@ def has_other_records(own: KeySet, other: KeySet) -> bool:
     return is_tie and any(own.files.get(name) != other.files.get(name) for name in (HISTORY, PEOPLE))
 
 
+def has_other_keys(own: KeySet, other: KeySet) -> bool:
+    """Returns whether two copies differ in more than the records of deployments and people."""
+    names = (own.files.keys() | other.files.keys()) - {HISTORY, PEOPLE}
+    return own.step != other.step or any(own.files.get(name) != other.files.get(name) for name in names)
+
+
 def hash_files(files: Files) -> str:
     return hashlib.sha256(json.dumps(dict(files), sort_keys=True).encode()).hexdigest()
 

@@ -140,7 +140,7 @@ def advance(keys: KeySet) -> KeySet:
     else:
         files = _move(files, PREVIOUS if stage == "switch" else RETIRING, f"{RETIRED}{keys.step}/")
         if DUE not in files:
-            files.pop(TAKEN, None)
+            files = {path: text for path, text in files.items() if path != TAKEN}
     return replace(keys, step=keys.step + 1, rotation=following, files=files)
 
 

@@ -18,7 +18,6 @@ from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, cast
 from pydantic import TypeAdapter
 
 from k8sfromscratch.machine_tool import layout
-from k8sfromscratch.machine_tool.api import PERSON_VARIABLE
 from k8sfromscratch.machine_tool.packing import pack_tool
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed, Unreachable
@@ -163,8 +162,8 @@ class Shell:
         name, content = pack_tool()
         path = f"{TOOL_DIRECTORY}/{name}"
         stdin = json.dumps(arguments)
-        variables = f"KFS_TOOL_TIMEOUT_FACTOR={self.timeout_factor} {PERSON_VARIABLE}={shlex.quote(self._person)}"
-        script = f"{layout.SET_PATH}\nexport {variables}\n{script}"
+        person = f"{layout.PERSON_VARIABLE}={shlex.quote(self._person)}"
+        script = f"{layout.SET_PATH}\nexport KFS_TOOL_TIMEOUT_FACTOR={self.timeout_factor} {person}\n{script}"
         guard = f'[ -d {path} ] || [ ! -x {layout.PYTHON} ] || {{ cat >/dev/null; echo "{_NO_TOOL}" >&2; exit 1; }}\n'
         result = self.attempt(guard + script, stdin=stdin, timeout_s=timeout_s)
         if not result.succeeded and result.stderr.endswith(_NO_TOOL):

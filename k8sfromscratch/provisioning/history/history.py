@@ -70,12 +70,12 @@ def _check(deployment: Deployment) -> None:
         return
     keys = deployment.key_store.read()
     # A restore has replaced the objects, and new machines have nothing to lose.
-    if keys and not data.allow_outdated and not all(master.is_new for master in deployment.masters):
-        if reason := explain_refusal(deployment, keys):
-            problem = Code.OUTDATED_FILE.mark(f"{reason}. To deploy these files anyway, add --allow-outdated")
-            if not deployment.is_dry:
-                refuse([problem])
-            deployment.report.problems[THIS_HOST] = problem
+    is_guarded = not data.allow_outdated and not all(master.is_new for master in deployment.masters)
+    if keys and is_guarded and (reason := explain_refusal(deployment, keys)):
+        problem = Code.OUTDATED_FILE.mark(f"{reason}. To deploy these files anyway, add --allow-outdated")
+        if not deployment.is_dry:
+            refuse([problem])
+        deployment.report.problems[THIS_HOST] = problem
     check_own_name(deployment)
     if data.basis_file or data.reviewed_inputs:
         basis = describe_basis(read_workspace(deployment).inputs, keys)

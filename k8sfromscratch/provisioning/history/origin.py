@@ -1,5 +1,6 @@
 """Finds out what this control host is about to deploy, and how that relates to the history. Functions raise StepFailed."""
 
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -28,6 +29,7 @@ from k8sfromscratch.provisioning.history.git import Checkout, find_checkout
 from k8sfromscratch.provisioning.history.inputs import Inputs, derive_key, ensure_local_key, sign
 from k8sfromscratch.provisioning.manifests.synchronize import list_sources
 from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE, RECORDED_HEADER, ClusterFile
+from k8sfromscratch.provisioning.model.state_directory import MACHINES_VARIABLE
 
 
 @dataclass(frozen=True)
@@ -69,7 +71,8 @@ def find_users_checkout(file: Path) -> Checkout | None:
 def read_workspace(deployment: Deployment) -> Workspace:
     """Reads the files once, so that later changes of them are no part of this deployment's record."""
     data = deployment.data
-    file = ClusterFile.read(data.cluster_file) if data.cluster_file else None
+    named = data.cluster_file or os.environ.get(MACHINES_VARIABLE)  # an inventory can read a cluster file too
+    file = ClusterFile.read(Path(named).expanduser()) if named else None
     # The settings of a host already contain those of its own entry.
     settings = parse_machines(file) if file and file.lists_own_machines else deployment.settings
     machines = [machine.name for machine in deployment.machines]

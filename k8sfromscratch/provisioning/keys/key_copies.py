@@ -13,6 +13,7 @@ from k8sfromscratch.core.lifecycle.keys import (
     MACHINES,
     PARTS,
     REVOCATIONS,
+    has_other_keys,
     has_other_records,
     is_outdated,
 )
@@ -34,6 +35,8 @@ def take_newer_keys(deployment: Deployment, masters: Iterable[Master]) -> None:
     for master, other in run_on_all(lambda master: master.remote.read_keys(), masters).items():
         if other and (own := store.read()) and (is_outdated(own, other) or has_other_records(own, other)):
             store.replace(other)
+            if not has_other_keys(own, other):
+                continue  # each deployment of a colleague adds to the history
             master.announce("update", str(store.directory), f"{master.name} has newer keys", place=THIS_HOST)
             if not deployment.is_dry:
                 logger.info(f"{master.name} has newer keys: {store.directory} now contains them")

@@ -134,7 +134,7 @@ class OpenRequests:
         """Checks the open requests until canceled. Start it when the caches are filled."""
         loop = asyncio.get_running_loop()
         check_at_s = rights_at_s = loop.time()
-        checked_revocations: dict[str, str] = {}
+        checked_revocations: tuple[dict[str, str], dict[str, str]] = ({}, {})
         checked_rbac: list[int] = []
         while True:
             if not self._groups:

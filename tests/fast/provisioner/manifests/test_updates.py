@@ -88,7 +88,7 @@ def test_a_deployment_asks_for_a_replacement_and_announces_nothing_that_waits(
     connect = MagicMock()
     connect.return_value.__enter__.return_value = Path(shop.kubeconfig)
     monkeypatch.setattr(synchronize, "connect", connect)
-    monkeypatch.setattr(synchronize, "_list_sources", lambda _: [source])
+    monkeypatch.setattr(synchronize, "list_sources", lambda _: [source])
     assert list(synchronize.apply_manifests.plan(master)) == []
     master.deployment.report.report_removal.assert_called_once_with(
         f"the earlier Deployment/web in {shop.name} (to create it again: spec.selector cannot change)"

@@ -8,7 +8,14 @@ import pytest
 
 from k8sfromscratch import tasks
 from k8sfromscratch.components.pki.config import Expectation
-from k8sfromscratch.core.lifecycle.keys import EXPOSED, REVOCATIONS, KeySet, format_key_set, parse_key_set
+from k8sfromscratch.core.lifecycle.keys import (
+    EXPOSED,
+    REVOCATIONS,
+    KeySet,
+    format_key_set,
+    has_other_keys,
+    parse_key_set,
+)
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.backups.opening import open_backup
 from k8sfromscratch.provisioning.cluster.key_directory import read_key_set
@@ -189,7 +196,8 @@ def test_a_new_control_host_takes_the_cluster_over(site: Site) -> None:
     keys = read_key_set(site.pki_directory)
     write_tree(site.directory, {}, read_tree(site.directory))
     take_over(site)
-    assert site.list_calls() == [] and read_key_set(site.pki_directory) == keys
+    assert {call.split()[1] for call in site.list_calls()} == {"write_keys"}, "the masters record its name"
+    assert not has_other_keys(read_key_set(site.pki_directory), keys)
     assert "client-key-data" in (site.directory / "admin.kubeconfig").read_text() and "kubectl" in site.notes
     site.apply()
     require_data(site)
@@ -229,4 +237,4 @@ def test_a_backup_gives_the_keys_only_if_the_masters_have_no_others(site: Site) 
     del site[ONE[0]].files[layout.KEYS]
     refuse(site, naming(Code.KEYS_MISSING), partial(take_over, site))
     from_backup()
-    assert read_key_set(site.pki_directory) == keys
+    assert not has_other_keys(read_key_set(site.pki_directory), keys)

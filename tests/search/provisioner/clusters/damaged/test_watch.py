@@ -46,3 +46,5 @@ def test_a_lab_looks_after_itself(clusters: Clusters) -> None:
         cluster.kubectl("delete", "pod", "bare")
         wait_until(lambda: "remove extra-1" in describe_actions(cluster), 400)
     assert cluster.apply()["pending_removals"] == [] and list_ready(cluster) == MACHINES
+    users = [entry["user"] for entry in json.loads(cluster.kfs("history", "--json").stdout)["deployments"]]
+    assert users.count("kfs-watch") == 3

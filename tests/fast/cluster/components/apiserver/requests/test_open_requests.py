@@ -270,6 +270,23 @@ def test_a_revoked_node_loses_its_watches_and_uploads_at_once(play: Play) -> Non
     play(story)
 
 
+def test_a_revoked_user_loses_its_watches_at_once_and_components_cannot_be_revoked(play: Play) -> None:
+    async def story(scene: Scene) -> None:
+        names = ("bob@example.org", "bob_at_example.org", "kubernetes-super-admin")
+        peers = [scene.connect(scene.issue_certificate(name, "system:masters")) for name in names]
+        watches = [await scene.watch(peer=peer) for peer in peers]
+        entries = dict.fromkeys(names[1:], "all")
+        await scene.create("/api/v1/namespaces/kube-system/configmaps", "revoked-users", data=entries)
+        await asyncio.sleep(1.1)
+        assert [watch.reset is not None for watch in watches] == [True, False, False]
+        peer = scene.connect(scene.issue_certificate(names[0], "system:masters"))
+        answer = peer.answers[peer.request("GET", f"{DEFAULT}/configmaps", {})]
+        await asyncio.sleep(0.1)
+        assert answer.statuses == [401]
+
+    play(story)
+
+
 @pytest.mark.parametrize("cause", ["deletion", "expiry"])
 def test_a_watch_ends_with_its_bootstrap_token(play: Play, cause: str) -> None:
     async def story(scene: Scene) -> None:
