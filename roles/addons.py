@@ -30,6 +30,7 @@ from k8sfromscratch.machine_tool.layout import (
     REGISTRY_PORT,
 )
 from k8sfromscratch.machine_tool.objects import REMOVED, REPLACEABLE, list_created
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.cluster import alerts
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.cluster.logins import USER
@@ -57,7 +58,8 @@ def addons(machine: Machine, *, with_dns_pods: bool = True) -> None:
         return
     texts = render_addons(machine)
     manifests = [
-        File(f"{MANIFESTS}/{name}.yaml", text, has_secrets=name.endswith("-login")) for name, text in texts.items()
+        File(f"{MANIFESTS}/{name}.yaml", _omit_encrypted(machine, text), has_secrets=name.endswith("-login"))
+        for name, text in texts.items()
     ]
     files("Manifests", [machine.kubeconfig("admin"), machine.kubeconfig("super-admin"), *manifests])
     if machine is machine.deployment.leading_master:
@@ -287,6 +289,14 @@ def _render_monitoring_secrets(machine: Machine) -> str:
         return text
     receivers = _render_secret("monitoring", "alerts", alerts.build_files(settings))
     return f"{text}---\n{receivers if settings.alerts else build_removal(receivers)}"
+
+
+def _omit_encrypted(machine: Machine, text: str) -> str:
+    """Keeps receivers that the user has encrypted off the master's disk. A rollback then leaves their Secret as it is."""
+    receivers = alerts.build_files(machine.settings)
+    if not any(decrypted.hide(content) != content for content in receivers.values()):
+        return text
+    return text.removesuffix(f"---\n{_render_secret('monitoring', 'alerts', receivers)}")
 
 
 def _is_partial_upgrade(machine: Machine) -> bool:

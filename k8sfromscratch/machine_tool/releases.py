@@ -53,6 +53,7 @@ SETTINGS = (
     "etc/kubernetes/containerd-spec.json",
     "etc/kubernetes/containerd.toml",
     "etc/kubernetes/kubelet.yaml",
+    "etc/kubernetes/log-collector.credentials",
     "etc/kubernetes/proxy.env",
     "etc/kubernetes/scheduler.yaml",
     f"{MANIFESTS}/*.yaml",

@@ -143,6 +143,8 @@ class Code(Enum):
 
     # The cluster file, and the state on the control host
     FILE_MISSING = "The command finds no cluster file."
+    DECRYPTION_FAILED = "sops is missing, has no key for an encrypted file, or finds that the file was changed."
+    TERRAFORM_FAILED = "Terraform or OpenTofu is missing, or its output does not contain the machines."
     VARIABLE_MISSPELLED = "The name of a variable is almost that of an override, but has no effect."
     OTHER_FILE = "The cluster was last applied from another file."
     NAME_TAKEN = "The name belongs to another cluster, lab or context on the control host."

@@ -2,7 +2,8 @@
 
 ProvisioningError
 ├── SpecError       the configuration is invalid; the message names the field
-│   └── RangeInUse      another network of this host overlaps an address range of the lab
+│   ├── RangeInUse      another network of this host overlaps an address range of the lab
+│   └── InputUnavailable    an extended file, an encrypted file or Terraform's output cannot be used
 ├── MissingTool     this host lacks a program or a privilege; the message states what to install or do
 ├── CommandFailed   a program failed; the message contains its command line and its error output
 ├── NotReady        a machine did not start in time
@@ -16,6 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.codes import Code, find_codes
 
 FULL = (errno.ENOSPC, errno.EDQUOT)
@@ -31,7 +33,7 @@ class ProvisioningError(Exception):
     """
 
     def __init__(self, message: str, *, code: Code | None = None) -> None:
-        message = _CREDENTIALS.sub(r"\1(hidden)", message)
+        message = _CREDENTIALS.sub(r"\1(hidden)", decrypted.hide(message))
         super().__init__(code.mark(message) if code else message)
 
     @property
@@ -48,6 +50,10 @@ class RangeInUse(SpecError):
     def __init__(self, overlap: str, remedy: str) -> None:
         super().__init__(f"{overlap}; {remedy}")
         self.overlap = overlap
+
+
+class InputUnavailable(SpecError):
+    pass
 
 
 class MissingTool(ProvisioningError):

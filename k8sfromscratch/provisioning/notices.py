@@ -6,6 +6,8 @@ recognizes these records by their attribute `notice`, and prints each text once 
 
 import logging
 
+from k8sfromscratch.provisioning import decrypted
+
 FAILED_ELSEWHERE = "the step has failed: see the other hosts"
 """The output of the other hosts if a step for all hosts fails. `kfs cluster` reports only the host with the cause."""
 
@@ -15,6 +17,7 @@ _last_activity: list[str] = []
 
 def notify(text: str) -> None:
     """Shows advice or a result."""
+    text = decrypted.hide(text)
     logger.info("%s", text, extra={"notice": ("notice", text)})
 
 

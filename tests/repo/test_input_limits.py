@@ -28,6 +28,8 @@ FIXED_ARGUMENTS = {
     "provisioning/connections/shell.py: _read_script",
     "provisioning/operations/units.py: hash_file",
     "provisioning/manifests/objects.py: _render",
+    "provisioning/manifests/objects.py: _render_kustomization",
+    "provisioning/model/composition/terraform.py: _read_output",
 }
 """Functions that may use `functools.cache`, because no client chooses their arguments, or unknown ones raise an error."""
 

@@ -40,10 +40,20 @@ class Source(Protocol):
     def commit(self) -> None: ...
 
 
+def _build_url(flags: "LogCollectorFlags") -> str:
+    if not flags.credentials_file:
+        return flags.endpoint
+    try:
+        credentials = Path(flags.credentials_file).read_text().strip()
+    except OSError as error:
+        raise StartError(f"--credentials-file: {error}") from error
+    return flags.endpoint.replace("://", f"://{credentials}@", 1)
+
+
 async def run(flags: "LogCollectorFlags", env: Env) -> None:
     """Runs the process until canceled. Raises StartError."""
     registry = CollectorRegistry()
-    store = Store(flags.endpoint, registry, is_otlp=flags.is_otlp)
+    store = Store(_build_url(flags), registry, is_otlp=flags.is_otlp)
     client, informers = None, None
     if flags.kubeconfig:
         try:

@@ -12,6 +12,7 @@ class LogCollectorFlags(Flags):
         pattern=r"^https?://[^/]+/.+$",
         description="URL that receives the logs, such as http://loki:3100/loki/api/v1/push or http://otel:4318/v1/logs",
     )
+    credentials_file: str = flag("", description="file with USER:PASSWORD for --endpoint, escaped as in a URL")
     format: Literal["auto", "loki", "otlp"] = flag(
         "auto", description="auto: otlp if the path of --endpoint ends with /v1/logs, otherwise loki"
     )

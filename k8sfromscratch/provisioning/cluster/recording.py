@@ -22,6 +22,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.own_connector import UNSUPPORTED, OwnConnector
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.model.cluster_file import OWN_PROVIDER, RECORDED_HEADER, ClusterFile
+from k8sfromscratch.provisioning.model.composition.terraform import SSH_FIELDS, SSH_FILES
 from k8sfromscratch.provisioning.model.load import load_settings
 from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
@@ -33,8 +34,6 @@ MACHINE_FIELDS = {"node_labels": "labels", "node_taints": "taints", "programs": 
     name: name for name in (*COMPONENTS, "containerd_config")
 }
 """The settings that may differ between hosts, and their fields in a machine's entry."""
-SSH_FIELDS = {"host": "ssh_hostname", "port": "ssh_port", "user": "ssh_user"}
-SSH_FILES = {"key": "ssh_key", "known_hosts": "ssh_known_hosts_file", "config": "ssh_config_file"}
 OTHER_LOGINS = (*UNSUPPORTED, "_doas", "_su_user")
 
 

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Mapping
 
-from k8sfromscratch.provisioning import notices
+from k8sfromscratch.provisioning import decrypted, notices
 from k8sfromscratch.provisioning.plan import AFTER_CONFIRMATION, CLUSTER, THIS_HOST, Change, Plan
 
 
@@ -18,7 +18,7 @@ class Report:
 
     def notify(self, text: str) -> None:
         """Shows advice or a result."""
-        self.notes.append(text)
+        self.notes.append(decrypted.hide(text))
         notices.notify(text)
 
     def report_removal(self, subject: str) -> None:

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from k8sfromscratch.client.kubeconfig_files import read_kubeconfig
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.commands import processes, selection, sources
-from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.errors import InputUnavailable, ProvisioningError
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import loader
@@ -79,7 +79,8 @@ def _describe_process(name: str) -> dict[str, Any]:
 
 
 def _describe_damage(name: str, error: Exception) -> dict[str, Any]:
-    return dict.fromkeys(COLUMNS, "") | {"name": name, "status": "damaged", "file": str(error).splitlines()[0]}
+    status = "encrypted" if isinstance(error, InputUnavailable) else "damaged"
+    return dict.fromkeys(COLUMNS, "") | {"name": name, "status": status, "file": str(error).splitlines()[0]}
 
 
 def _probe(kubeconfig: Path) -> str:

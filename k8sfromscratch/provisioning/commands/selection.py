@@ -126,7 +126,7 @@ def select(arguments: argparse.Namespace, *, as_applied: bool = False) -> "Manag
     if arguments.name is None:
         source, state_directory = sources.find_by_path(arguments.file, is_existing=as_applied)
     else:
-        source, state_directory = sources.find_by_name(arguments.name)
+        source, state_directory = sources.find_by_name(arguments.name, is_existing=as_applied)
     if state_directory.is_in_default_place:
         refuse_process(state_directory.path.name)
     require_provisioner()

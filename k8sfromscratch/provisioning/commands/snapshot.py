@@ -86,11 +86,12 @@ def _write_applied_file(
     snapshot: Snapshot, spec: ClusterSpec, source: ClusterFile | None, state_directory: Path
 ) -> None:
     """Writes the copy of the last applied file: the snapshot's file, with the settings that belong to this host."""
-    values = move_counts(ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE, is_copy=True).values)
+    saved = ClusterFile.read(snapshot.directory / STATE / CLUSTER_FILE, is_copy=True)
+    values = move_counts(saved.values)
     values |= {field: getattr(spec, field) for field in (*HOST_FIELDS, "masters", "workers")}
     values |= spec.model_dump(mode="json", include={"pools"}, exclude_defaults=True)
     target = source or ClusterFile(selection.find_default_file())
-    target.save(state_directory / selection.FILE_NAME, values)
+    target.adopt_secrets(saved).save(state_directory / selection.FILE_NAME, values)
 
 
 def export(arguments: argparse.Namespace) -> int:
@@ -154,7 +155,7 @@ def _find_cluster(arguments: argparse.Namespace, default: str) -> tuple[str, Sta
     name = loader.read_name(ClusterFile(Path("--name"), values={"name": arguments.name or default}))
     if name not in sources.list_names():
         return name, StateDirectory.find(name), None
-    source, state_directory = sources.find_by_name(name)
+    source, state_directory = sources.find_by_name(name, is_existing=True)
     return name, state_directory, source
 
 

@@ -82,10 +82,11 @@ def _refuse_redirection(file: ClusterFile, state_directory: StateDirectory) -> N
         )
 
 
-def find_by_name(name: str) -> tuple[ClusterFile, StateDirectory]:
+def find_by_name(name: str, *, is_existing: bool = False) -> tuple[ClusterFile, StateDirectory]:
     """Returns the file from which the cluster of `--name` was applied, and its state directory.
 
     The overrides of the last deployment apply, and then the variables, unless LAB_NAME assigns them to another lab.
+    `is_existing` is for commands that only need existing machines. They work without Terraform and the extended files.
     """
     if name not in list_names():
         raise SpecError(
@@ -94,7 +95,7 @@ def find_by_name(name: str) -> tuple[ClusterFile, StateDirectory]:
             code=Code.UNKNOWN_CLUSTER,
         )
     state_directory = StateDirectory.find(name)
-    file = loader.read_last_applied(ClusterFile.read(state_directory.applied_file))
+    file = loader.read_last_applied(ClusterFile.read(state_directory.applied_file), needs_inputs=not is_existing)
     if os.environ.get("LAB_NAME", name) == name:
         file = loader.apply_variables(file, os.environ)
     return keep_sizes(loader.keep_range(file, state_directory), state_directory), state_directory
@@ -144,7 +145,7 @@ def build_applied(file: ClusterFile, state_directory: StateDirectory) -> Cluster
     `destroy`. It has the machines of both files, because a deployment may have ended after it added some.
     """
     copy = loader.read_copy(state_directory)
-    base = copy or file
+    base = (copy or file).adopt_secrets(file)
     provider = loader.read_provider(base)
     values = move_counts(base.values)
     if copy is not None and loader.read_provider(file) == provider:

@@ -354,6 +354,10 @@ def _add_files(group: Any) -> None:
         help="complete names of images that the machines can pull, such as 'registry.example.org/*'",
     )
 
+    summary = "print the cluster file with the values of extended files and of Terraform, without secrets"
+    show = _add(group, "show", "show:run", summary, add_cluster, _add_json)
+    show.add_argument("--origins", action="store_true", help="name the file and the line of each value")
+
     _add(group, "schema", "schema:run", "print the JSON schema of the cluster file")
 
 

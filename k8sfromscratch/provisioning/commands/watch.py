@@ -9,7 +9,7 @@ from functools import partial
 
 from k8sfromscratch.linux.file_locks import lock_file
 from k8sfromscratch.machine_tool.waiting import Clock
-from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning import paths, sops
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import sources
 from k8sfromscratch.provisioning.commands.own import OwnCluster
@@ -34,7 +34,7 @@ def run(arguments: argparse.Namespace) -> int:
         sources.refuse_namesake(arguments.file)
         _, state_directory = sources.find_by_path(arguments.file, is_existing=True)
     else:
-        _, state_directory = sources.find_by_name(arguments.name)
+        _, state_directory = sources.find_by_name(arguments.name, is_existing=True)
     site = _open_site(state_directory)
     if arguments.print_unit:
         print(_build_unit(site.cluster, arguments.shrink_after), end="")
@@ -96,6 +96,19 @@ def _begin_log() -> None:
     log.propagate = False
 
 
+def _select_key_variables(file: ClusterFile) -> dict[str, str]:
+    """Returns the variables with which sops finds the key of the applied file. All users can read a unit."""
+    if not file.encryption.texts:
+        return {}
+    if os.environ.get("SOPS_AGE_KEY"):
+        raise SpecError(
+            "the unit needs a key of the encrypted cluster file, but must not contain one: replace SOPS_AGE_KEY with"
+            " a file in SOPS_AGE_KEY_FILE",
+            code=Code.INVALID_ARGUMENTS,
+        )
+    return {name: os.path.abspath(os.environ[name]) for name in sops.KEY_VARIABLES if os.environ.get(name)}
+
+
 def _build_unit(cluster: ManagedCluster, shrink_after_s: int) -> str:
     if StateDirectory.find(cluster.name).path.resolve() != cluster.state_directory.path.resolve():
         raise ProvisioningError(
@@ -104,6 +117,7 @@ def _build_unit(cluster: ManagedCluster, shrink_after_s: int) -> str:
     argv = [sys.executable, "-m", "k8sfromscratch.cli", "cluster", "watch", f"--name={cluster.name}"]
     argv.append(f"--shrink-after={shrink_after_s}")
     variables = {"PATH": os.environ["PATH"], "KFS_STATE_DIR": paths.STATE_DIR, "KFS_CACHE_DIR": paths.CACHE_DIR}
+    variables |= _select_key_variables(cluster.source)
     if paths.IS_CHECKOUT:
         variables["PYTHONPATH"] = paths.ROOT
     # Environment= does not expand variables.

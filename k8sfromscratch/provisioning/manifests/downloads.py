@@ -5,107 +5,54 @@ A download is named by a hash of its inputs. So a changed entry never gets the d
 
 import hashlib
 import json
-import os
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
-
-import yaml
 
 from k8sfromscratch import KUBERNETES_VERSION
-from k8sfromscratch.api.encoding import yaml_limits
 from k8sfromscratch.api.objects import spec_of
 from k8sfromscratch.api.registry import RESOURCES
 from k8sfromscratch.components.ingress.decisions.gateways.definitions import build_definitions
 from k8sfromscratch.machine_tool.api import Object
+from k8sfromscratch.provisioning import sops
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed
+from k8sfromscratch.provisioning.manifests.chart_values import build_values_flags, dump_values
+from k8sfromscratch.provisioning.manifests.kustomizations import Parts, list_parts, walk
 from k8sfromscratch.provisioning.manifests.objects import (
     DEFINITION,
+    list_source_files,
     parse_documents,
     read_source,
     run_program,
 )
-from k8sfromscratch.provisioning.manifests.releases import build_origin_flags, build_values_flags, dump_values
-from k8sfromscratch.provisioning.model.sections.manifests import KUSTOMIZATION_FILES, Source, is_url
-
-_PLUGINS = ("generators", "transformers", "validators")
-"""The fields of a kustomization whose files can name further files."""
-_BASES = ("resources", "bases", "components", *_PLUGINS)
-"""The fields that can name a Git repository, also without a scheme."""
-_FILES = ("crds", "configurations", "patchesStrategicMerge", "path", "paths", "files", "envs", "env")
-"""The fields that can name a file or a URL. A label may have such a name too."""
+from k8sfromscratch.provisioning.manifests.releases import build_origin_flags
+from k8sfromscratch.provisioning.model.sections.manifests import Source, is_url
 
 
 def name_download(source: Source) -> str | None:
     """Returns the name of the entry's file in a bundle, or None if it needs only local files. Raises ProvisioningError."""
     inputs = [source.repository, source.location, source.version]
     if not (source.repository or is_url(source.location)):
-        parts = [] if source.chart else list(_list_parts(Path(source.location).resolve(), set()))
-        if all(isinstance(part, Path) for part in parts):
+        parts = Parts() if source.chart else list_parts(Path(source.location))
+        if not parts.remote:
             return None
-        inputs = [hashlib.sha256(part.read_bytes()).hexdigest() for part in parts if isinstance(part, Path)]
+        inputs = [hashlib.sha256(file.read_bytes()).hexdigest() for file in parts.files]
     if not source.chart:
         inputs = [source.namespace, *inputs]
     digest = hashlib.sha256(json.dumps(inputs).encode()).hexdigest()[:16]
     return f"chart-{digest}.tgz" if source.chart else f"manifests-{digest}.json"
 
 
-def _list_parts(directory: Path, seen: set[Path], *, has_plugins: bool = False) -> Iterator[Path | str]:
-    """Yields the local files of a kustomization and its bases as paths, and the other locations as texts."""
-    seen.add(directory)
-    for file in filter(Path.is_file, (directory / name for name in KUSTOMIZATION_FILES)):
-        yield file
-        yield from _follow(file.read_bytes(), directory, seen, has_plugins=has_plugins)
-
-
-def _follow(text: str | bytes, directory: Path, seen: set[Path], *, has_plugins: bool = False) -> Iterator[Path | str]:
-    """Yields the parts that a kustomization or the configuration of one of its plugins names."""
-    try:
-        documents = yaml_limits.load_all(text)
-    except (yaml.YAMLError, ValueError) as error:
-        raise CommandFailed(
-            f"the kustomization in {directory} is not valid YAML: {error}", code=Code.MANIFEST_INVALID
-        ) from error
-    for field, value in _walk(documents):
-        if field not in (*_BASES, *_FILES) or not isinstance(value, str):
-            continue
-        is_plugin = field in (_BASES if has_plugins else _PLUGINS)
-        if "\n" in value or value.startswith("{"):
-            if is_plugin:
-                yield from _follow(value, directory, seen)
-            continue
-        path = (directory / (value.split("=", 1)[-1] if field == "files" else value)).resolve()
-        if path in seen:
-            continue
-        if os.path.isfile(path):
-            seen.add(path)
-            yield path
-            if is_plugin:
-                yield from _follow(path.read_bytes(), directory, seen)
-        elif os.path.isdir(path):
-            if field in _BASES:
-                yield from _list_parts(path, seen, has_plugins=is_plugin)
-        elif field in _BASES or is_url(value):
-            yield value
-
-
-def _walk(value: object, field: str = "") -> Iterator[tuple[str, Any]]:
-    """Yields all values with the names of their fields. Items have the name of their list."""
-    yield field, value
-    if isinstance(value, dict):
-        for name, inner in value.items():
-            yield from _walk(inner, name)
-    elif isinstance(value, list):
-        for item in value:
-            yield from _walk(item, field)
-
-
 def download(source: Source, file: Path) -> None:
     """Writes the archive of a chart, or the objects of another entry. Raises ProvisioningError."""
     if not source.chart:
+        if encrypted := next(filter(sops.is_encrypted, list_source_files(source)), None):
+            raise CommandFailed(
+                f"the bundle would contain the plain text of {encrypted}: move it to an entry that needs no download",
+                code=Code.MANIFEST_INVALID,
+            )
         file.write_text("\n".join(map(json.dumps, read_source(source))))
         return
     with tempfile.TemporaryDirectory(dir=file.parent) as folder:
@@ -124,7 +71,7 @@ def list_images(objects: list[Object]) -> Iterator[tuple[str, str]]:
 
     Includes pod templates in custom resources.
     """
-    for field, value in _walk(objects):
+    for field, value in walk(objects):
         image = value.get("image") if isinstance(value, dict) else None
         if field in ("containers", "initContainers") and image and isinstance(image, str):
             yield image, value.get("imagePullPolicy") or ""

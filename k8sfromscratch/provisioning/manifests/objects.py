@@ -1,11 +1,13 @@
-"""Reads the user's manifests with kubectl, and names their objects."""
+"""Reads the user's manifests with kubectl, also encrypted ones, and names their objects."""
 
 import base64
 import json
 import os
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -13,9 +15,11 @@ from urllib.parse import urlsplit
 from k8sfromscratch.api.encoding import yaml_body, yaml_limits
 from k8sfromscratch.api.errors import BadRequest
 from k8sfromscratch.machine_tool.api import Api, Object
-from k8sfromscratch.provisioning import kubectl
-from k8sfromscratch.provisioning.errors import CommandFailed
-from k8sfromscratch.provisioning.model.sections.manifests import KUSTOMIZATION_FILES, Source
+from k8sfromscratch.provisioning import kubectl, sops
+from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
+from k8sfromscratch.provisioning.manifests.kustomizations import Parts, list_parts, open_decrypted
+from k8sfromscratch.provisioning.model.sections.manifests import KUSTOMIZATION_FILES, Source, is_url
+from k8sfromscratch.provisioning.plan import HIDDEN
 from k8sfromscratch.provisioning.shell import attempt
 
 MANAGER = "k8sfromscratch"
@@ -25,6 +29,8 @@ DEFINITION = "CustomResourceDefinition"
 _FIRST = ("Namespace", DEFINITION)
 """Other objects of the same entry need these kinds, wherever they stand in the files."""
 _TEXT_MAPS = ("labels", "annotations")
+_SUFFIXES = (".json", ".yaml", ".yml")
+"""kubectl reads these files of a directory."""
 _KUSTOMIZE = "kustomize.config.k8s.io/"
 
 
@@ -84,16 +90,90 @@ def read_source(source: Source) -> list[Object]:
         objects = parse_objects(_kustomize(source.location), source.namespace)
     else:
         _refuse_other_formats(Path(source.path))
-        objects = _complete(_convert("--recursive", f"--filename={source.path}"), source.namespace)
+        objects = _complete(_read_manifests(source), source.namespace)
     if not objects:
         raise CommandFailed("it has no objects: add one, or remove the entry from `manifests`")
+    for manifest in objects:
+        _refuse_tokens(manifest)
     objects = [_convert_string_data(manifest) for manifest in objects]
     return sorted(objects, key=lambda manifest: (*_FIRST, manifest["kind"]).index(manifest["kind"]))
 
 
+def list_source_files(source: Source) -> list[Path]:
+    """Returns the local files of an entry that may be encrypted, in the order in which kubectl or helm reads them."""
+    if source.chart or is_url(source.location):
+        return list(map(Path, source.values_files))
+    path = Path(source.location)
+    if source.is_kustomization:
+        return list_parts(path).files
+    if not path.is_dir():
+        return [path]
+    return [file for file in sorted(path.rglob("*")) if file.suffix in _SUFFIXES and not file.is_dir()]
+
+
+def learn_secrets(sources: Iterable[Source]) -> list[str]:
+    """Decrypts the entries' files, so that `decrypted` can hide what pods repeat of them. Returns the problems."""
+    problems = []
+    for source in sources:
+        try:
+            for file in filter(sops.is_encrypted, list_source_files(source)):
+                sops.read_plain(file, ("values",) if source.chart else ())
+        except ProvisioningError as error:
+            problems.append(f"the secrets of {source.location} are unknown: {str(error).splitlines()[0]}")
+    return problems
+
+
+def _read_manifests(source: Source) -> list[Object]:
+    """kubectl reads an encrypted file from its standard input, and must skip the configuration of sops."""
+    files = list_source_files(source)
+    if not any(file.name == sops.CONFIGURATION or sops.is_encrypted(file) for file in files):
+        return _convert("--recursive", f"--filename={source.path}")
+    objects = []
+    for is_encrypted, group in groupby((file for file in files if file.name != sops.CONFIGURATION), sops.is_encrypted):
+        if is_encrypted:
+            objects += [manifest for file in group for manifest in _read_encrypted(file)]
+        else:  # the flag's value is a line of CSV
+            objects += _convert(*('--filename="{}"'.format(str(file).replace('"', '""')) for file in group))
+    return objects
+
+
+def _read_encrypted(file: Path) -> list[Object]:
+    text = sops.read_plain(file).decode(errors="replace")
+    try:
+        return parse_documents(text)
+    except CommandFailed as error:
+        raise CommandFailed(f"{file}: {_cut_quotation(error)}") from None
+
+
+def _cut_quotation(error: CommandFailed) -> str:
+    """kubectl repeats parts of an invalid document, in spellings that `decrypted.hide` does not know."""
+    return re.sub(r"(?s)(\{|\[\]byte|map\[|`).*", HIDDEN, str(error))
+
+
+def _refuse_tokens(manifest: Object) -> None:
+    """The cluster would accept the encrypted text as the password."""
+    if manifest["kind"] != sops.OPERATORS_KIND and (keys := sops.find_token(manifest)):
+        raise CommandFailed(
+            f"{manifest['kind']}/{manifest['metadata']['name']}: {keys} is still encrypted: only local files with their"
+            " section `sops` are decrypted"
+        )
+
+
+@cache
+def _render_kustomization(location: str) -> str:
+    parts = Parts() if is_url(location) else list_parts(Path(location))
+    if not any(map(sops.is_encrypted, parts.files)):
+        return run_program("kubectl", "kustomize", location)
+    with open_decrypted(parts) as root:
+        try:
+            return run_program("kubectl", "kustomize", f"{root}{Path(location).resolve()}")
+        except CommandFailed as error:
+            raise CommandFailed(_cut_quotation(error).replace(str(root), "")) from None
+
+
 def _kustomize(location: str) -> str:
     try:
-        return _render("kustomize", location)
+        return _render_kustomization(location)
     except CommandFailed as error:
         if "--enable-helm" not in str(error):
             raise

@@ -29,6 +29,7 @@ from k8sfromscratch.machine_tool.api import Api, Object
 from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed
+from k8sfromscratch.provisioning.manifests.chart_values import build_values_flags, dump_values
 from k8sfromscratch.provisioning.manifests.objects import (
     RELEASE,
     Reference,
@@ -105,7 +106,7 @@ def describe_inputs(source: Source) -> str:
     chart = Path(source.chart)
     files = []
     if is_local:
-        files = list(_list_files(chart)) if chart.is_dir() else [chart]
+        files = list(list_files(chart)) if chart.is_dir() else [chart]
     inputs = {
         "remote": None if is_local else [source.repository, source.chart, source.version],
         "files": {str(file.relative_to(chart)): _hash(file.read_bytes()) for file in files},
@@ -114,12 +115,12 @@ def describe_inputs(source: Source) -> str:
     return f"k8sfromscratch {_hash(json.dumps(inputs, sort_keys=True).encode())}"
 
 
-def _list_files(directory: Path, above: tuple[Path, ...] = ()) -> Iterator[Path]:
+def list_files(directory: Path, above: tuple[Path, ...] = ()) -> Iterator[Path]:
     """Yields the files of a chart. Like helm, it follows links to directories. It skips links that form a cycle."""
     if (real := directory.resolve()) not in above:
         for path in directory.glob("*"):
             if path.name != ".git" and path.is_dir():
-                yield from _list_files(path, (*above, real))
+                yield from list_files(path, (*above, real))
             elif path.name != ".git" and path.is_file():
                 yield path
 
@@ -215,16 +216,6 @@ def install(api: Api, kubeconfig: Path, source: Source) -> None:
 
 def build_origin_flags(source: Source) -> list[str]:
     return [f"--{name}={value}" for name, value in (("repo", source.repository), ("version", source.version)) if value]
-
-
-def build_values_flags(source: Source) -> list[str]:
-    """helm then reads `source.values` from its standard input, because they can be secrets."""
-    return [*(f"--values={file}" for file in source.values_files), "--values=-"]
-
-
-def dump_values(source: Source) -> str:
-    """Returns `source.values` as YAML. Helm would refuse JSON's escapes for characters such as emoji."""
-    return yaml_text.to_yaml(source.values).decode()
 
 
 def _is_helm_3() -> bool:

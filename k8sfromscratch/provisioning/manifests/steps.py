@@ -26,6 +26,7 @@ from k8sfromscratch.machine_tool.waiting import repeat, wait_until
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
 from k8sfromscratch.provisioning.manifests import releases, updates, waiting
+from k8sfromscratch.provisioning.manifests.chart_values import check_values
 from k8sfromscratch.provisioning.manifests.objects import (
     DEFINITION,
     MANAGER,
@@ -66,6 +67,7 @@ def list_contents(api: Api | None, sources: Sequence[Source]) -> list[Reference]
     for source in sources:
         try:
             if source.chart:
+                check_values(source)
                 references = [releases.refer_to_release(source)]
             else:
                 references = [refer_to(api, manifest) for manifest in read_source(source)]

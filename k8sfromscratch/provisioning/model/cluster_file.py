@@ -1,7 +1,10 @@
 """Reads a cluster file, and finds the line for each error in it.
 
     text ─► values ─► `ClusterSpec` (a lab) or `OwnMachines`, which validate them
-         └► lines     ("workers", "0", "name") → 7
+         └► places    ("workers", "0", "name") → cluster.yaml:7
+
+`composition` adds the values of extended files and of Terraform, and decrypts them. A copy has all these values, with
+the secrets encrypted again, so it needs no other file.
 
 Paths in the file are relative to its directory. A copy from `save` has a link to the original next to it, so that its
 paths keep their meaning. If variables override fields, the copy has their values, and its first line names these fields.
@@ -25,17 +28,23 @@ import yaml
 from pydantic import BaseModel, ValidationError
 from pydantic.fields import FieldInfo
 
-from k8sfromscratch.api.encoding import yaml_limits
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.errors import SpecError, describe_os_error
-from k8sfromscratch.provisioning.migrations import RENAMED_FIELDS, migrate_cluster_file
+from k8sfromscratch.provisioning.migrations import RENAMED_FIELDS
 from k8sfromscratch.provisioning.model import yaml_12
+from k8sfromscratch.provisioning.model.composition.documents import load_copy, read_document
+from k8sfromscratch.provisioning.model.composition.encryption import Encryption, open_file
+from k8sfromscratch.provisioning.model.composition.extending import EXTENDS, merge_bases
+from k8sfromscratch.provisioning.model.composition.secret_fields import hide_values, refuse_exposed_passwords
+from k8sfromscratch.provisioning.model.composition.terraform import TERRAFORM, add_machines
 from k8sfromscratch.provisioning.model.sections.credentials import SECRET_ERROR, hide_password
 from k8sfromscratch.provisioning.model.sections.section import STORED
 from k8sfromscratch.provisioning.model.settings import describe_problem
 from k8sfromscratch.provisioning.model.state_directory import FILE_NAME
 from k8sfromscratch.provisioning.model.yaml_12 import Location
-from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to, read_user_text
+from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to
 from k8sfromscratch.provisioning.permissions import write_private
+from k8sfromscratch.provisioning.plan import HIDDEN
 
 OWN_PROVIDER = "ssh"
 """The value of `provider` for the user's own machines."""
@@ -52,10 +61,11 @@ Model = TypeVar("Model", bound=BaseModel)
 class ClusterFile:
     path: Path
     text: str = ""
-    values: Mapping[str, Any] = field(default_factory=dict)
-    lines: Mapping[Location, int] = field(default_factory=dict)
-    word_lines: Mapping[str, int] = field(default_factory=dict)
-    """The last line of each scalar value, and the line of each field."""
+    values: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    """They contain the plain secrets. `build_copy` and `build_public_values` have none."""
+    places: Mapping[Location, str] = field(default_factory=dict)
+    word_places: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """The last place of each single value, and the place of each field."""
     origins: Mapping[str, str] = field(default_factory=dict)
     """The fields whose values do not come from the text, each with its source, such as `LAB_WORKERS`."""
     is_copy: bool = False
@@ -64,34 +74,40 @@ class ClusterFile:
     """Whether its text has no value. The user may have lost its content."""
     is_resized: bool = False
     """Whether `values` has other sizes of pools than the text. They are no overrides, which later commands would repeat."""
+    is_composed: bool = False
+    """Whether `values` are also from extended files, from sops or from Terraform."""
+    bases: tuple[Path, ...] = ()
+    """The files that it extends, also indirectly."""
+    encryption: Encryption = field(default_factory=Encryption)
 
     @classmethod
     def read(cls, path: Path, *, is_copy: bool = False) -> Self:
-        """Raises SpecError if the file cannot be read, is not a mapping in YAML, or repeats a key.
+        """Raises SpecError if the file cannot be read or decrypted, is not a mapping in YAML, or repeats a key.
 
         `is_copy` is for a copy without its link.
         """
         try:
             is_copy = is_copy or _build_link_path(path).is_symlink()
-            text = read_user_text(path)
         except PermissionError as error:
             raise SpecError(describe_os_error(error, path)) from error
         except OSError as error:
             raise SpecError(f"{path}: {error.strerror}") from error
-        except ValueError as error:
-            raise SpecError(str(error)) from error
-        try:
-            values = _load_copy(text) if is_copy else yaml_12.load(text)
-        except (yaml.YAMLError, ValueError) as error:
-            line, cause = yaml_12.explain(error, text)
-            raise SpecError(f"{path}:{line}: {cause}") from error
-        if values is None:
-            return cls(path, text, is_copy=is_copy, is_empty=True)
-        if not isinstance(values, dict):
-            raise SpecError(f"{path}:1: must contain a mapping of fields to values")
-        lines, word_lines = _index(yaml_limits.compose(text) if is_copy else yaml_12.compose(text))
-        word_lines |= {str(key): lines[key,] for key in values if key != "name" and (key,) in lines}
-        return cls(path, text, values, lines, word_lines, is_copy=is_copy)
+        document = read_document(path, is_copy=is_copy)
+        if not is_copy:
+            document = add_machines(merge_bases(document))
+            refuse_exposed_passwords(document)
+        return cls(
+            path,
+            document.text,
+            document.values,
+            document.places,
+            document.word_places,
+            is_copy=is_copy,
+            is_empty=document.is_empty,
+            is_composed=document.is_composed,
+            bases=document.bases,
+            encryption=document.encryption,
+        )
 
     def validate(self, model: type[Model], directories: Iterable[Path]) -> Model:
         """Returns the values as a model. `directories` are those for relative paths. Raises ValidationError."""
@@ -165,20 +181,32 @@ class ClusterFile:
 
     def build_copy(self, values: Mapping[str, Any] | None = None) -> str:
         """Returns the text of a copy. It is the user's own text if that has the same meaning in a copy."""
-        if values is None and not self.origins and not self.is_resized and (self.is_copy or _is_unambiguous(self.text)):
+        is_unchanged = values is None and not self.origins and not self.is_resized
+        if is_unchanged and (self.is_copy or (not self.is_composed and _is_unambiguous(self.text))):
             return self.text
         header = f"{OVERRIDES_HEADER}{', '.join(sorted(self.origins))}\n" if self.origins else ""
-        return header + yaml.safe_dump(dict(self.values if values is None else values), sort_keys=False)
+        return header + yaml.safe_dump(self.encryption.seal(self.values if values is None else values), sort_keys=False)
+
+    def build_public_values(self) -> dict[str, Any]:
+        """Returns the values without secrets, for people to read."""
+        return hide_values(self.values, self.encryption)
+
+    def adopt_secrets(self, other: "ClusterFile") -> Self:
+        """Returns a file whose copies can also have values of `other`, and keep them encrypted."""
+        return replace(self, encryption=other.encryption | self.encryption)
 
     def build_original(self) -> str:
         """Returns the text of a user's file with the meaning of this copy."""
         if self.is_empty:
             return "{}\n"
+        for text in set(self.encryption.texts.values()):
+            if open_file(text, self.path)[0] == self.values:
+                return text  # sops can edit it
         before, _, after = self.text.partition(RECORDED_HEADER)
         text = before + after.partition("\n")[2]  # without "Do not edit" and its checksum
         if _is_unambiguous(text):
             return text
-        return yaml.dump(dict(self.values), Dumper=_QuotingDumper, sort_keys=False, allow_unicode=True)
+        return dump_for_user(self.encryption.seal(self.values))
 
     def save_temporarily(self, values: Mapping[str, Any] | None = None) -> Path:
         """Returns a copy that is deleted when this process ends."""
@@ -201,13 +229,13 @@ class ClusterFile:
         An error about several fields has no location. It gets the line of the first field or value that it mentions.
         """
         location = tuple(map(str, problem["loc"]))
-        found = [self.lines.get(location[:length]) for length in range(len(location), 0, -1)]
+        found = [self.places.get(location[:length]) for length in range(len(location), 0, -1)]
         if location in (("masters",), ("workers",)):  # the short form of a pool's count
-            found.append(self.lines.get(("pools", location[0].removesuffix("s"), "count")))
+            found.append(self.places.get(("pools", location[0].removesuffix("s"), "count")))
         if not location:
             words = (word.rstrip(".:") for word in re.findall(r"[\w./:-]{3,}", describe_problem(problem)))
-            found = [self.word_lines.get(word) for word in words]
-        return f"{self.path}:{next(filter(None, found), 1)}"
+            found = [self.word_places.get(word) for word in words]
+        return next(filter(None, found), f"{self.path}:1")
 
     def explain(self, problem: Any, fields: Mapping[str, Any]) -> str:
         """Returns a message such as `cluster.yaml:3: workers: Input should be a valid integer (got 'two')`.
@@ -215,6 +243,9 @@ class ClusterFile:
         `fields` are pydantic's fields of the file.
         """
         hint = describe_input(problem)
+        if self.encryption.has_value(problem["input"]):
+            hint = " (it is encrypted)"
+            problem = problem | {"msg": str(problem["msg"]).replace(repr(problem["input"]), HIDDEN)}
         if problem["loc"] and problem["loc"][0] in self.origins:
             source = f"from {self.origins[problem['loc'][0]]}"
             return describe_problem(problem) + (f"{hint[:-1]}, {source})" if hint else f" ({source})")
@@ -228,7 +259,9 @@ class ClusterFile:
         if problem["type"] == "extra_forbidden":
             *section, name = map(str, problem["loc"])
             parent = _find_field(fields, section)
-            if close := suggest_field(name, _find_model_fields(parent.annotation) if parent else fields):
+            if close := suggest_field(
+                name, _find_model_fields(parent.annotation) if parent else [*fields, EXTENDS, TERRAFORM]
+            ):
                 hint = f": do you mean {close}?"
             elif not section:
                 hint = ": this provider has no such field"
@@ -249,7 +282,7 @@ def describe_input(problem: Any) -> str:
         return ""  # a whole section as YAML text, which can contain secrets
     if value is None:
         return " (it has no value)"
-    return (
+    return decrypted.hide(
         f" (got {hide_password(value) if isinstance(value, str) else value!r})"
         if isinstance(value, str | int | float)
         else ""
@@ -276,15 +309,10 @@ def _build_link_path(path: Path) -> Path:
     return path.with_name(f"{path.name}.original")
 
 
-def _load_copy(text: str) -> Any:
-    values = yaml_limits.load(text)
-    return migrate_cluster_file(values) if isinstance(values, dict) else values
-
-
 def _is_unambiguous(text: str) -> bool:
     """Returns whether a copy and a user's file with this text have the same values. `repr` distinguishes 1 from true."""
     with suppress(yaml.YAMLError, ValueError):
-        return repr(_load_copy(text)) == repr(yaml_12.load(text))
+        return repr(load_copy(text)) == repr(yaml_12.load(text))
     return False
 
 
@@ -295,8 +323,6 @@ class _QuotingDumper(yaml.SafeDumper):
 _QuotingDumper.add_implicit_resolver("!other", re.compile(r"[-+.0-9]|[yYnN]$"), None)
 
 
-def _index(root: yaml.Node | None) -> tuple[dict[Location, int], dict[str, int]]:
-    """Returns `lines` and `word_lines` of a `ClusterFile`."""
-    nodes = list(yaml_12.walk(root)) if root else []
-    scalars = [node for at, _, node in nodes if isinstance(node, yaml.ScalarNode) and at != ("provider",)]
-    return {at: line for at, line, _ in nodes}, {node.value: node.start_mark.line + 1 for node in scalars}
+def dump_for_user(values: Mapping[str, Any]) -> str:
+    """Returns the text of a user's file with these values."""
+    return yaml.dump(dict(values), Dumper=_QuotingDumper, sort_keys=False, allow_unicode=True)

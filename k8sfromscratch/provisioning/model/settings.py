@@ -22,6 +22,7 @@ from pydantic import AfterValidator, Field, field_validator, model_validator
 
 from k8sfromscratch.core.network.families import is_ip
 from k8sfromscratch.core.network.load_balancers.address_pools import parse_range
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.model import yaml_12
 from k8sfromscratch.provisioning.model.decisions.collisions import Kind, Use, check_collisions
 from k8sfromscratch.provisioning.model.ip_families import (
@@ -60,6 +61,7 @@ def describe_problem(problem: Any) -> str:
     message = str(problem["msg"]).removeprefix("Value error, ")
     if isinstance(value := problem["input"], str):
         message = message.replace(value, hide_password(value))
+    message = decrypted.hide(message)
     return f"{field}: {message}" if field else message
 
 

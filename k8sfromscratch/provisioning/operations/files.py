@@ -10,6 +10,7 @@ from pathlib import Path
 from pyinfra.api import FunctionCommand, StringCommand
 from pyinfra.context import host, state
 
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.cluster.deployment import Machine
 from k8sfromscratch.provisioning.files import CertificateFile, File, archive, build_write_commands
 from k8sfromscratch.provisioning.notices import logger
@@ -94,10 +95,11 @@ def _keep_renewed(machine: Machine, wanted: list[File], present: Mapping[str, Fi
 
 def _build_diffs(edited: Sequence[File], present: Mapping[str, FileState]) -> dict[str, str]:
     readable = [file for file in edited if int(file.mode, 8) & stat.S_IROTH or not file.has_secrets]
+    readable = [file for file in readable if decrypted.hide(file.content) == file.content]
     existing = [file.path for file in readable if file.path in present]
     texts = host.get_fact(Texts, items=existing) if existing else {}
     hidden = {file.path: "(not shown, because the file may contain secrets)" for file in edited}
-    return hidden | {file.path: build_diff(texts.get(file.path, ""), file.content) for file in readable}
+    return hidden | {file.path: build_diff(decrypted.hide(texts.get(file.path, "")), file.content) for file in readable}
 
 
 def _describe_difference(file: File, before: FileState) -> str:

@@ -22,7 +22,7 @@ from typing import Any
 from k8sfromscratch.provisioning import paths
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.errors import InputUnavailable, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE, OWN_PROVIDER, ClusterFile, suggest_field
 from k8sfromscratch.provisioning.model.sections.section import parse_yaml
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
@@ -256,16 +256,20 @@ def read_copy(state_directory: StateDirectory) -> ClusterFile | None:
     return keep_range(ClusterFile.read(state_directory.applied_file), state_directory)
 
 
-def read_last_applied(copy: ClusterFile) -> ClusterFile:
+def read_last_applied(copy: ClusterFile, *, needs_inputs: bool = False) -> ClusterFile:
     """Returns the file from which a cluster was applied, as it is now, and with the overrides of that deployment.
 
-    Returns the values of the copy if that file is gone, or no longer describes this cluster.
+    Returns the values of the copy if that file is gone, or no longer describes this cluster. With `needs_inputs`, it
+    raises InputUnavailable if only a part of the file is missing: a deployment of the copy would ignore all changes.
     """
     origin = "the last deployment"
-    with suppress(SpecError):
+    try:
         original = override(ClusterFile.read(copy.original), copy.saved_overrides, origin)
         if read_name(original) == read_name(copy):
             return original
+    except SpecError as error:
+        if needs_inputs and isinstance(error, InputUnavailable):
+            raise
     return override(copy, copy.saved_overrides, origin)
 
 
@@ -277,9 +281,12 @@ def find_other_file(
     Two projects can have the same name by accident. A command for the second would then change the first cluster.
     """
     copy = read_copy(state_directory)
-    if copy is None:
+    if copy is None or copy.original.resolve() == file.original.resolve():
         return None
-    last = read_last_applied(copy)
+    try:
+        last = read_last_applied(copy, needs_inputs=True)
+    except InputUnavailable:
+        return copy.original.resolve()
     last_path = last.path.resolve()
     if last_path != last.original.resolve() or last_path == file.original.resolve():
         return None

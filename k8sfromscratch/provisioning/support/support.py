@@ -19,14 +19,16 @@ from typing import Any
 import yaml
 
 from k8sfromscratch import __version__
+from k8sfromscratch.common.spellings import list_spellings
 from k8sfromscratch.components.backup import archive
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.backups.opening import converting_errors
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import SpecError, StepFailed
+from k8sfromscratch.provisioning.manifests.objects import learn_secrets
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.support.decisions.redaction import (
-    list_spellings,
     redact,
     redact_fields,
     redact_objects,
@@ -45,7 +47,8 @@ def _collect(deployment: Deployment, file: Path, logs: Path | None, passwords: S
     if file.exists():
         raise StepFailed(f"{file} exists already: choose another name", code=Code.OUTPUT_PATH_UNUSABLE)
     problems = [f"{machine.name} was not reached" for machine in deployment.machines if not machine.is_active]
-    secrets = [*(password.encode() for password in passwords), *_list_keys(deployment)]
+    problems += learn_secrets(deployment.settings.manifests)
+    secrets = [*(password.encode() for password in passwords), *_list_keys(deployment), *decrypted.list_secrets()]
     texts = {f"deployments/{log.name}": log.read_text(errors="replace") for log in (logs.glob("*.log") if logs else ())}
     objects: dict[str, list[Any]] = {}
     for machine, parts in run_on_all(_read_machine, deployment.active).items():
@@ -94,7 +97,7 @@ def _list_keys(deployment: Deployment) -> list[bytes]:
 def _read_cluster_file(file: Path | None, spellings: list[str]) -> str:
     """Leaves out the values of Helm charts, and the URLs for alerts. An inventory in Python is left out completely."""
     try:
-        values = ClusterFile.read(file).values if file else None
+        values = ClusterFile.read(file).build_public_values() if file else None
     except SpecError:
         return ""
     cleaned = redact_strings(redact_fields(values, also=("values", "webhook", "heartbeat")), spellings)

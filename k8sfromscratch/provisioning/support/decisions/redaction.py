@@ -8,20 +8,15 @@ by pod     the words of these fields in the messages about a pod, such as the ou
 Objects are cleaned string by string before they are serialized, so JSON and YAML stay valid.
 """
 
-import base64
-import json
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache, partial
 from typing import Any
-from urllib.parse import quote
+
+from k8sfromscratch.common.spellings import VALUE_MIN
 
 REMOVED = "[removed]"
-VALUE_MIN = 4
-"""Shorter values occur in all text by chance."""
-PART_MIN = 12
-"""The same for the lines of a value, and for the strings of a value in JSON."""
 
 _SHAPES = re.compile(
     r"-----BEGIN [A-Z ]*PRIVATE KEY-----(?:[A-Za-z0-9+/=\s]|\\n)*(?:-----END [A-Z ]*-----)?"
@@ -43,32 +38,6 @@ _USERS_KEYS = frozenset(("labels", "matchLabels", "annotations", "selector", "no
 """Users choose the keys of these mappings. Other keys are names of fields."""
 _USERS_FIELDS = frozenset(("command", "args", "httpHeaders", "volumeAttributes", "parameters", "options"))
 _OWN_ANNOTATIONS = re.compile(r"([\w.-]+\.)?(kubernetes\.io|k8s\.io|k8sfromscratch\.io|coreos\.com)/(?!last-applied)")
-
-
-def list_spellings(secrets: Iterable[bytes]) -> list[str]:
-    """Returns the texts by which the secrets could appear, the longest first."""
-    found: set[str] = set()
-    for secret in secrets:
-        for value in {secret, secret.strip(), *(part for part in _split(secret) if len(part) >= PART_MIN)}:
-            if len(value) >= VALUE_MIN:
-                text = value.decode(errors="replace")
-                found |= {text, json.dumps(text)[1:-1], quote(value, safe=""), *_encode(value)}
-    return sorted((text for text in found if text.strip()), key=len, reverse=True)
-
-
-def _split(secret: bytes) -> Iterator[bytes]:
-    yield from (line.strip() for line in secret.splitlines() if not line.startswith(b"-----"))
-    yield from re.findall(rb'[:=]\s*"?([^\s",]+)', secret)
-
-
-def _encode(value: bytes) -> Iterator[str]:
-    """Yields the value's base64, and the characters that it has inside a longer text at each of three positions."""
-    yield base64.b64encode(value).decode()
-    for shift in range(3):
-        inner = value[shift:]
-        if len(inner) >= 6:
-            for encode in (base64.b64encode, base64.urlsafe_b64encode):
-                yield encode(inner[: len(inner) - len(inner) % 3]).decode()
 
 
 def redact(text: str, spellings: Iterable[str]) -> str:

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from k8sfromscratch.common.spellings import list_spellings
 from k8sfromscratch.provisioning.support.decisions.redaction import (
     REMOVED,
-    list_spellings,
     redact,
     redact_fields,
     redact_objects,
