@@ -53,6 +53,11 @@ def find_token(document: Any) -> str | None:
     return next((".".join(keys) for keys, value in decrypted.list_leaves(document) if is_token(value)), None)
 
 
+def has_inner_document(values: Any) -> bool:
+    """Returns whether the values of a chart contain a whole encrypted document, which an operator will decrypt."""
+    return any(METADATA in keys[1:] for keys, _ in decrypted.list_leaves(values))
+
+
 def find_format(text: str, name: str = "") -> Format | None:
     """Returns None if sops has not encrypted the text. `name` is the name of its file."""
     if not _TOKEN.search(text) or re.search(rf"""^\s*"?kind"?: *["']?{OPERATORS_KIND}\b""", text, re.MULTILINE):

@@ -17,6 +17,7 @@ import yaml
 from pyinfra.api import Host
 from pyinfra.connectors.ssh import SSHConnector
 
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.own_connector import UNSUPPORTED, OwnConnector
@@ -74,6 +75,8 @@ def _record_machines(hosts: Sequence[Host], first: Host) -> None:
     values = _describe_cluster(hosts, first) | (
         {} if directory == state_directory.path else {"directory": str(directory)}
     )
+    if any(decrypted.hide(str(value)) != str(value) for _, value in decrypted.list_leaves(values)):
+        raise ProvisioningError("its record would contain encrypted values as plain text: name your file with -f")
     file = ClusterFile(state_directory.applied_file, values=values)
     _compare(parse_machines(file), hosts)
     _save(state_directory.applied_file, values)

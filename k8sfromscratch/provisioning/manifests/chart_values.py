@@ -47,9 +47,10 @@ def check_values(source: Source) -> None:
 
 def _has_token(file: Path) -> bool:
     try:
-        return sops.find_token(yaml_body.parse(file.read_bytes())[0]) is not None
+        values = yaml_body.parse(file.read_bytes())[0]
     except (BadRequest, OSError):
         return False  # helm reports it
+    return sops.find_token(values) is not None and not sops.has_inner_document(values)
 
 
 def _has_encrypted_files(source: Source) -> bool:

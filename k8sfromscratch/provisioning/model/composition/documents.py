@@ -86,9 +86,10 @@ def _index(document: Document, root: yaml.Node) -> Document:
     nodes = [entry for entry in yaml_12.walk(root) if not entry[0] or entry[0][0] in document.values]
     places = {location: f"{document.path}:{line}" for location, line, _ in nodes}
     scalars = {location: node for location, _, node in nodes if isinstance(node, yaml.ScalarNode)}
+    may_have_tokens = sops.has_inner_document(document.values)
     words = {}
     for location, node in scalars.items():
-        if sops.is_token(node.value) and node.value not in document.encryption.values:
+        if sops.is_token(node.value) and node.value not in document.encryption.values and not may_have_tokens:
             raise SpecError(
                 f"{places[location]}: {'.'.join(location)}: this value is encrypted, but the file lacks the section `sops`"
                 " that belongs to it: restore the file, and change it only with sops"

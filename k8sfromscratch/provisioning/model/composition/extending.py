@@ -90,6 +90,9 @@ def _shorten(path: Path, *, is_relative: bool) -> Path:
 def _add_layer(merged: Document, layer: Document) -> Document:
     directory = os.path.relpath(layer.path.parent.resolve(), merged.path.parent.resolve())
     own = move_paths({name: value for name, value in layer.values.items() if name != EXTENDS}, directory)
+    for name, text in layer.values.items():
+        if layer.encryption.find_token((name,), text) and isinstance(own.get(name), dict | list):
+            raise SpecError(f"{layer.locate(name)}: {name}: write this encrypted section as YAML, and not as one text")
     values = _merge(_drop_other_counts(merged.values, own), own, layer, ())
     kept = {location: place for location, place in merged.places.items() if _is_inherited(own, location)}
     return replace(

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from pyinfra.api import Config, Inventory, State
 
-from k8sfromscratch.provisioning import paths
+from k8sfromscratch.provisioning import decrypted, paths
 from k8sfromscratch.provisioning.cluster import recording
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.commands import selection
@@ -70,6 +70,15 @@ def test_a_plain_inventory_is_recorded_without_its_password(tmp_path: Path, noti
         {"gpu": "yes"},
     )
     assert "hunter2" not in cluster.source.text
+
+
+def test_decrypted_values_are_not_recorded(tmp_path: Path, notices: list[str]) -> None:
+    decrypted.remember(b"hunter2")
+    try:
+        record_plain(node_labels={"token": "hunter2"})
+    finally:
+        decrypted.forget()
+    assert "encrypted values" in notices[0] and not list(tmp_path.rglob("cluster.yaml"))
 
 
 def test_a_file_of_machines_is_recorded_with_the_same_data(notices: list[str]) -> None:

@@ -99,7 +99,7 @@ def watch_briefly(cluster: Cluster, log: Path) -> None:
         subprocess.Popen(command, env=cluster.environment, stdout=output, stderr=output) as process,
     ):
         try:
-            wait_until(lambda: process.poll() is not None or "Watching" in log.read_text())
+            wait_until(lambda: process.poll() is not None or "watching 1 machines" in log.read_text())
         finally:
             process.send_signal(signal.SIGINT)
     assert process.returncode == 0, log.read_text()
@@ -171,6 +171,6 @@ def test_no_command_leaves_a_plain_secret(
     kfs("list")
 
     state = cluster.directory.parents[1]
-    disks = [cluster.directory / "machines", *state.glob("snapshots/*/*/machines")]
+    disks = [cluster.directory / "machines", *state.glob("snapshots/**/machines")]
     assert find_plain_secrets(SECRETS.values(), [folder, state, tmp_path], outputs, skipped=disks) == []
     kfs("snapshot", "delete", "--yes", "first")

@@ -16,6 +16,8 @@ def test_the_guide_works(needs: Callable[..., None], tmp_path: Path) -> None:
     needs("age-keygen")
     folders = (Path(sys.executable).parent, os.environ["PATH"], find_folder("sops"), find_folder("tofu"))
     variables = {"PATH": os.pathsep.join(map(str, folders)), "HOME": str(tmp_path), "PYTHONPATH": str(ROOT)}
-    (tmp_path / "infra").mkdir()
-    follow(PAGE, Reader(tmp_path, variables), str(Path(__file__).relative_to(ROOT)))
-    assert "T0KEN" not in (tmp_path / "secrets.yaml").read_text()
+    (tmp_path / "work" / "infra").mkdir(parents=True)
+    reader = Reader(tmp_path, variables)
+    reader.run("cd work")
+    follow(PAGE, reader, str(Path(__file__).relative_to(ROOT)))
+    assert "T0KEN" not in (tmp_path / "work" / "secrets.yaml").read_text()

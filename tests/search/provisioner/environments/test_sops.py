@@ -25,7 +25,7 @@ __all__ = ["sops"]
 
 SECRET = "hunter2-51c9e7"
 ONLY_DATA = "--encrypted-regex=^(data|stringData)$"
-MAP = "{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}}"
+MAP = "---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}}"
 MANIFEST = f"apiVersion: v1\nkind: Secret\nmetadata: {{name: db}}\nstringData: {{password: {SECRET}}}\n"
 CLUSTER = f"""\
 # a comment
