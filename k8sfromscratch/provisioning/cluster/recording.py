@@ -17,11 +17,13 @@ import yaml
 from pyinfra.api import Host
 from pyinfra.connectors.ssh import SSHConnector
 
+from k8sfromscratch.provisioning import decrypted
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines, parse_machines
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.own_connector import UNSUPPORTED, OwnConnector
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.model.cluster_file import OWN_PROVIDER, RECORDED_HEADER, ClusterFile
+from k8sfromscratch.provisioning.model.composition.terraform import SSH_FIELDS, SSH_FILES
 from k8sfromscratch.provisioning.model.load import load_settings
 from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
@@ -33,8 +35,6 @@ MACHINE_FIELDS = {"node_labels": "labels", "node_taints": "taints", "programs": 
     name: name for name in (*COMPONENTS, "containerd_config")
 }
 """The settings that may differ between hosts, and their fields in a machine's entry."""
-SSH_FIELDS = {"host": "ssh_hostname", "port": "ssh_port", "user": "ssh_user"}
-SSH_FILES = {"key": "ssh_key", "known_hosts": "ssh_known_hosts_file", "config": "ssh_config_file"}
 OTHER_LOGINS = (*UNSUPPORTED, "_doas", "_su_user")
 
 
@@ -75,6 +75,8 @@ def _record_machines(hosts: Sequence[Host], first: Host) -> None:
     values = _describe_cluster(hosts, first) | (
         {} if directory == state_directory.path else {"directory": str(directory)}
     )
+    if any(decrypted.hide(str(value)) != str(value) for _, value in decrypted.list_leaves(values)):
+        raise ProvisioningError("its record would contain encrypted values as plain text: name your file with -f")
     file = ClusterFile(state_directory.applied_file, values=values)
     _compare(parse_machines(file), hosts)
     _save(state_directory.applied_file, values)
