@@ -10,6 +10,7 @@ import re
 import socket
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
+from typing import Any
 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -26,8 +27,8 @@ _NUMBER_LENGTH = 5
 @dataclass(frozen=True)
 class HostRecord:
     user: str = ""
-    base: str = ""
-    """The digest of the inputs that this host has last deployed, or has found deployed."""
+    bases: tuple[str, ...] = ()
+    """The digest of the inputs that this host has last deployed, or has found deployed. There are two while it records one."""
 
 
 def _locate(data: HostData) -> Path:
@@ -38,14 +39,14 @@ def read_host_record(data: HostData) -> HostRecord:
     """Raises StepFailed."""
     try:
         found = json.loads(_locate(data).read_text())
-        return HostRecord(str(found["user"]), str(found["base"]))
+        return HostRecord(str(found["user"]), tuple(found["bases"]))
     except (FileNotFoundError, NotADirectoryError):
         return HostRecord()
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise StepFailed(f"{_locate(data)} cannot be read ({error}): delete it", code=Code.STATE_DAMAGED) from error
 
 
-def update_host_record(data: HostData, **fields: str) -> None:
+def update_host_record(data: HostData, **fields: Any) -> None:
     """Raises StepFailed and OSError."""
     record = read_host_record(data)
     if (changed := replace(record, **fields)) != record:

@@ -44,8 +44,8 @@ def _name_holder(deployment: Deployment) -> str:
     since = f"{deployment.clock.now():%Y-%m-%d %H:%M:%S} UTC"
     login = f"{find_login()}@{socket.gethostname()}"
     name = find_own_name(deployment.data)
-    person = "" if login.startswith(name) else f"{name} as "
-    return f"{person}{login} (process {os.getpid()}, since {since})"
+    person = "" if login.startswith(name) else f" as {name}"
+    return f"{login}{person} (process {os.getpid()}, since {since})"
 
 
 def _lock(machine: Machine, holder: str) -> str:

@@ -33,12 +33,11 @@ class Checkout:
         words = ("merge-base", "--is-ancestor", "--end-of-options", commit, self.commit)
         return attempt([*_GIT, *words], cwd=self.root).returncode == 0
 
-    def list_uncommitted(self, inputs: Collection[Path], *, with_all_tracked: bool) -> list[str]:
+    def list_uncommitted(self, inputs: Collection[Path]) -> list[str]:
         """Returns the versions of the files at or below `inputs` that differ from the commit. Ignored files do not count."""
-        own = [str(path.relative_to(self.root)) for path in map(Path.resolve, inputs) if path.is_relative_to(self.root)]
-        status = ("status", "--porcelain", "-z", "--no-renames", "--ignore-submodules")
-        lines = self._ask(*status, "--untracked-files=all", "--", *own)
-        lines += self._ask(*status, "--untracked-files=no") if with_all_tracked else ""
+        paths = [path for path in map(Path.resolve, inputs) if path.is_relative_to(self.root)]
+        options = ("--porcelain", "-z", "--no-renames", "--ignore-submodules", "--untracked-files=all")
+        lines = self._ask("status", *options, "--", *(str(path.relative_to(self.root)) for path in paths))
         names = sorted({line[3:] for line in lines.split("\0") if line})
         present = [name for name in names if (self.root / name).is_file()]
         blobs = dict(zip(present, self._ask("hash-object", "--", *present).split(), strict=True))

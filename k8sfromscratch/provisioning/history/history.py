@@ -15,7 +15,7 @@ from pathlib import Path
 from k8sfromscratch.api.times import format_time
 from k8sfromscratch.core.lifecycle.keys import HISTORY, KeySet
 from k8sfromscratch.machine_tool.api import Api
-from k8sfromscratch.provisioning.cluster.control_host import update_host_record
+from k8sfromscratch.provisioning.cluster.control_host import read_host_record, update_host_record
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Procedure, once, run_on_all
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
@@ -114,12 +114,14 @@ def _begin(deployment: Deployment) -> None:
     files = add_holder(deployment)
     if origin.inputs and (deployed is None or deployed.origin != origin):
         files[HISTORY] = format_entries([*entries, entry])
+        # If this run is killed around the next write, the history has either inputs.
+        update_host_record(deployment.data, bases=(*read_host_record(deployment.data).bases, origin.inputs))
     if files:
         share_with_masters(deployment, files)
     progress.entry = entry
     progress.is_stored = HISTORY in files
     if origin.inputs:
-        update_host_record(deployment.data, base=origin.inputs)
+        update_host_record(deployment.data, bases=(origin.inputs,))
 
 
 def _close(deployment: Deployment, result: Result) -> None:

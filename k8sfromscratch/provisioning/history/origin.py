@@ -26,6 +26,7 @@ from k8sfromscratch.provisioning.history.decisions.entries import (
 )
 from k8sfromscratch.provisioning.history.decisions.review import Basis
 from k8sfromscratch.provisioning.history.git import Checkout, find_checkout
+from k8sfromscratch.provisioning.history.input_files import list_input_files
 from k8sfromscratch.provisioning.history.inputs import Inputs, derive_key, ensure_local_key, sign
 from k8sfromscratch.provisioning.manifests.synchronize import list_sources
 from k8sfromscratch.provisioning.model.cluster_file import LAB_FILE, RECORDED_HEADER, ClusterFile
@@ -81,8 +82,8 @@ def read_workspace(deployment: Deployment) -> Workspace:
     checkout = find_users_checkout(path) if path else None
     uncommitted = []
     if checkout and path:
-        has_bases = any(source.is_kustomization for source in settings.manifests)
-        uncommitted = checkout.list_uncommitted([path, *inputs.list_paths()], with_all_tracked=has_bases)
+        # Only the directories show the files that the user has deleted.
+        uncommitted = checkout.list_uncommitted([path, *(list_input_files(file) if file else ()), *inputs.list_paths()])
     is_generated = file is None or RECORDED_HEADER in file.text or not file.original.exists()
     return Workspace(inputs, checkout, uncommitted, is_generated)
 
@@ -114,7 +115,7 @@ def explain_refusal(deployment: Deployment, keys: KeySet) -> str | None:
         versions = [*versions, *checkout.list_versions_since(commit)]
     own = Standing(
         find_origin(deployment, keys),
-        is_based=deployment.data.is_lab or read_host_record(deployment.data).base == deployed.origin.inputs,
+        is_based=deployment.data.is_lab or deployed.origin.inputs in read_host_record(deployment.data).bases,
         has_commit=has_commit,
         versions=frozenset(map(partial(sign, derive_key(keys)), versions)),
         may_lack_git=workspace.is_generated,
@@ -134,7 +135,7 @@ def adopt_deployed(deployment: Deployment, keys: KeySet) -> None:
     if deployed := find_deployed(read_history(keys)):
         try:
             if find_origin(deployment, keys).inputs == deployed.origin.inputs:
-                update_host_record(deployment.data, base=deployed.origin.inputs)
+                update_host_record(deployment.data, bases=(deployed.origin.inputs,))
             problem = explain_refusal(deployment, keys)
         except StepFailed as error:
             problem = str(error)

@@ -14,13 +14,13 @@ from pydantic import AfterValidator, BaseModel
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.commands.schema import build_schema
 from k8sfromscratch.provisioning.errors import InputUnavailable, SpecError
+from k8sfromscratch.provisioning.history.input_files import list_input_files
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.composition import path_fields
 from k8sfromscratch.provisioning.model.sections.section import check_path, locate_path
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import loader
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
-from k8sfromscratch.provisioning.runner.inputs import list_input_files
 from tests.support.checks.error_codes import naming
 from tests.support.provisioner.commands.fixtures import User, user
 

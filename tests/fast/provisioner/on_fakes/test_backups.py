@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from k8sfromscratch import tasks
-from k8sfromscratch.core.lifecycle.keys import REVOCATIONS
+from k8sfromscratch.core.lifecycle.keys import REVOCATIONS, has_other_keys
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.backups.decisions.restore import BUMP_MIN
 from k8sfromscratch.provisioning.backups.opening import open_backup
@@ -144,7 +144,7 @@ def test_a_restore_brings_the_objects_back_and_keeps_the_later_data(site: Site, 
     assert int(re.findall(r"at revision (\d+)", site.notes)[0]) > BUMP_MIN
     assert site.notes.startswith("Restored the state of") and len(site.notes.splitlines()) == 1
     site.apply()
-    assert read_key_set(site.pki_directory).files == keys.files
+    assert not has_other_keys(read_key_set(site.pki_directory), keys)
     require_data(site)
 
 

@@ -68,7 +68,7 @@ def test_a_full_etcd_is_defragmented_one_member_at_a_time_without_a_restart(thre
     three.store.history_bytes = QUOTA_BYTES
     three.apply()
     defragmented = [f"{name} defragment_member" for name in THREE[:3]]
-    assert three.list_calls()[:-5] == ["master-1 compact_store", *defragmented, "master-1 clear_space_alarm"]
+    assert three.list_calls()[:-8] == ["master-1 compact_store", *defragmented, "master-1 clear_space_alarm"]
 
 
 def test_a_quota_below_the_data_is_refused(site: Site) -> None:

@@ -11,6 +11,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.manifests.synchronize import apply_manifests
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, KUBELET, Release
+from k8sfromscratch.provisioning.users.users import apply_users
 from tests.support.checks.error_codes import naming
 from tests.support.fake_machines.artifacts import build_release, parse_release
 from tests.support.fake_machines.site import NEXT_RELEASE, RELEASE, Site
@@ -47,8 +48,15 @@ def test_a_new_cluster_works_and_a_second_run_changes_nothing(empty: Site, names
 
 
 def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
-    start = ["Base | Remember the original state", "base", "pki", "etcd", "etcd | Members", "etcd | Room for writes"]
-    start += ["control_plane", "api_address", "Members | Replaced nodes"]
+    start = ["Base | Remember the original state", "base", "pki", "History | Record the deployment"]
+    start += [
+        "etcd",
+        "etcd | Members",
+        "etcd | Room for writes",
+        "control_plane",
+        "api_address",
+        "Members | Replaced nodes",
+    ]
     nodes = ["registry", "runtime", "node", "log_collector", "Rollout | Restart one machine at a time"]
     end = ["renewal", "backup", "Restore | The files of volumes", "Checks | The add-ons' pods are available", "checks"]
     end += ["Rollout | The cluster is healthy", "Resize | One machine at a time"]
@@ -57,14 +65,15 @@ def test_the_order_of_a_new_cluster_and_of_an_upgrade(empty: Site) -> None:
         "Members | Machines that leave",
         "Checks | The workloads are as ready as before",
         "Checks | Earlier failures",
+        "History | Record the changes",
     ]
     empty.list_machines(*ONE)
     empty.apply()
-    assert empty.executor.done == [*start, "addons", *nodes, "node_ready", "dns_pods", *end]
+    assert empty.executor.done == [*start, "addons", *nodes, apply_users.title, "node_ready", "dns_pods", *end]
     assert "master-1 has_object" in empty.list_calls("has_object"), "it looks for the user's manifests"
     empty.release = NEXT_RELEASE
     empty.apply()
-    assert empty.executor.done == [*start, *nodes, "addons", "node_ready", *end]
+    assert empty.executor.done == [*start, *nodes, "addons", apply_users.title, "node_ready", *end]
 
 
 def test_a_run_without_changes_knows_the_manifests_from_its_first_look(site: Site) -> None:

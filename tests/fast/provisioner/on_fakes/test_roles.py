@@ -89,4 +89,4 @@ def test_the_end_of_scheduled_backups_deletes_their_inputs_and_no_backup(site: S
     site.apply()
     del site.settings["backups"]
     site.apply()
-    assert master.files == before
+    assert master.files | {layout.KEYS: ""} == before | {layout.KEYS: ""}, "only the history has grown"

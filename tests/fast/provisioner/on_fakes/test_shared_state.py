@@ -36,7 +36,7 @@ def test_a_worker_of_another_administrator_is_pruned(site: Site, without: tuple[
         site.list_machines(*ONE, "worker-2")
         site.apply(without=without)
     site.list_machines(*ONE)
-    site.apply()
+    site.apply(allow_outdated=True)
     assert site.deployment.report.removals == ["machine worker-2"]
     site.apply(prune=True)
     require_data(site)

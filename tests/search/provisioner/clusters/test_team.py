@@ -155,7 +155,7 @@ def test_a_team_shares_a_cluster(clusters: Clusters, tmp_path: Path) -> None:
     outputs = {name: process.communicate(timeout=600)[0] for name, process in running.items()}
     winner, loser = sorted(running, key=lambda name: running[name].returncode)
     assert running[winner].returncode == 0 and "[LOCKED]" in outputs[loser], outputs
-    assert f"{winner} as " in outputs[loser] and read_price(alice) == 4
+    assert f" as {winner} " in outputs[loser] and read_price(alice) == 4
 
     # Colleagues leave.
     alice.write(users=[user for user in USERS if user["name"] not in ("bob", "carol")])
