@@ -390,7 +390,8 @@ def record_late_addons() -> None:
 
 @_changing()
 def commit() -> None:
-    """Records that the machine is healthy as it is."""
+    """Records that the machine is healthy as it is, and makes what the roles have written survive a power failure."""
+    run("sync", "--file-system", *(str(folder) for folder in (ROOT / "etc", VENV, STATE) if folder.exists()))
     replaced = read_code(UNDO_CODE)
     # A power failure during `reopen` can leave the code without a journal.
     if replaced and replaced != read_code(VENV) and GOOD.exists() and (UNDO / "journal.json").exists():

@@ -83,4 +83,5 @@ def _unpack(archive: Path, wanted: Environment, site: str, part: str, *, before:
     yield FileUploadCommand(str(archive), upload_path)
     compiling = [] if wanted.compiled else [f"{wanted.interpreter} -m compileall -q -j 0 {part}"]
     # With the control host's times, the files could be newer than the stamp, and count as changed.
-    yield Steps(*before, f"tar -xzmf {upload_path} -C {site} && rm {upload_path}", *compiling, after)
+    unpacking = f"tar -xzmf {upload_path} -C {site} && rm {upload_path}"
+    yield Steps(*before, unpacking, *compiling, f"sync --file-system {site}", after)

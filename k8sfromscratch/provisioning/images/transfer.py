@@ -23,6 +23,8 @@ from k8sfromscratch.provisioning.shell import run
 
 MARK = "the output begins"
 
+_SYNC = "xargs sync --file-system"
+
 Command = Callable[[str], list[str]]
 """Returns the command line that runs a shell command on a machine."""
 
@@ -47,7 +49,9 @@ class Transfer:
 class ContainerdImages:
     """The images of one container runtime. `DockerImages` has the same methods."""
 
-    load = f"{CTR} images import -"
+    sync = f"{CTR} plugins list --detailed id==content | sed -n 's/^[[:space:]]*root[[:space:]]*//p' | {_SYNC}"
+    """A runtime does not sync what it unpacks. After a power failure, it would list an image whose files are empty."""
+    load = f"{CTR} images import - && {sync}"
     """The command that imports an archive from its standard input."""
 
     def list_images(self, command: Command) -> list[PresentImage]:
@@ -71,7 +75,8 @@ class ContainerdImages:
 class DockerImages:
     """Docker identifies a layer by its uncompressed content and by the layers below it."""
 
-    load = "docker load --quiet"
+    sync = "docker info --format '{{.DockerRootDir}}' | " + _SYNC
+    load = f"docker load --quiet && {sync}"
 
     def list_images(self, command: Command) -> list[PresentImage]:
         lines = _read(command, "docker images --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}} {{.Size}}'")

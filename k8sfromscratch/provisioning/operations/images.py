@@ -9,6 +9,7 @@ from pyinfra.context import host
 from k8sfromscratch.machine_tool.layout import CTR, UPLOADS
 from k8sfromscratch.provisioning.artifacts.images import Image
 from k8sfromscratch.provisioning.cluster.deployment import Machine
+from k8sfromscratch.provisioning.images import transfer
 from k8sfromscratch.provisioning.operations.decorators import Commands, machine_operation
 from k8sfromscratch.provisioning.operations.facts import CommandSucceeds, ContainerdImages, DockerImages, read_fact
 from k8sfromscratch.provisioning.operations.files import Steps
@@ -26,16 +27,14 @@ def containerd_images(machine: Machine, wanted: Sequence[Image]) -> Commands:
         )
         return
     present = read_fact(machine, ContainerdImages, ())
-    # Images are unpacked when the first container uses them, because most machines never run most images. On slow
-    # machines they are unpacked here: otherwise creating the first container would exceed its time limit again and again.
-    unpacking = "" if machine.data.timeout_factor > 1 else "--no-unpack "
 
     def load(image: Image, path: str) -> str:
         # The label keeps the kubelet from deleting the image if the disk is full.
         label = f"{CTR} images label {shlex.quote(image.reference)} io.cri-containerd.pinned=pinned"
-        return f"{CTR} images import {unpacking}{path} && {label}"
+        return f"{CTR} images import {path} && {label}"
 
-    yield from _load(machine, [image for image in wanted if present.get(image.reference) != image.digest], load)
+    missing = [image for image in wanted if present.get(image.reference) != image.digest]
+    yield from _load(machine, missing, load, transfer.ContainerdImages.sync)
 
 
 @machine_operation(lambda wanted: {DockerImages: [image.reference for image in wanted]})
@@ -43,10 +42,14 @@ def docker_images(machine: Machine, wanted: Sequence[Image]) -> Commands:
     """Loads the images that Docker does not have or has with other content."""
     present = read_fact(machine, DockerImages, [image.reference for image in wanted])
     missing = [image for image in wanted if present.get(image.reference) != image.config_digest]
-    yield from _load(machine, missing, lambda _, path: f"docker load --quiet --input {path}")
+    yield from _load(
+        machine, missing, lambda _, path: f"docker load --quiet --input {path}", transfer.DockerImages.sync
+    )
 
 
-def _load(machine: Machine, missing: Sequence[Image], build_command: Callable[[Image, str], str]) -> Commands:
+def _load(
+    machine: Machine, missing: Sequence[Image], build_command: Callable[[Image, str], str], sync: str
+) -> Commands:
     paths = {UPLOADS + image.archive.name: image for image in missing}
     for image in missing:
         machine.announce("install", image.reference, "image")
@@ -54,5 +57,6 @@ def _load(machine: Machine, missing: Sequence[Image], build_command: Callable[[I
         yield FileUploadCommand(str(image.archive), path)
     if missing:
         yield Steps(
-            *(f"{build_command(image, shlex.quote(path))} && rm {shlex.quote(path)}" for path, image in paths.items())
+            *(f"{build_command(image, shlex.quote(path))} && rm {shlex.quote(path)}" for path, image in paths.items()),
+            sync,
         )

@@ -48,5 +48,6 @@ def build_unpack_commands(layer: Layer, archive: str) -> list[str]:
         f"rm -rf {layer.root}",
         f"mv {fresh} {layer.root}",
         *([compiling] if layer.uncompiled else []),
+        f"sync --file-system {layer.root}",  # a power failure could otherwise leave the stamp with empty files
         f"touch {layer.root}/{LAYER_STAMP}",
     ]

@@ -126,11 +126,12 @@ _COMMANDS: dict[str, Effect] = {
     r"\{ tar -xzmf (\S+) .+": _delete,
     r"mv (\S+[.]new) \S+": _delete,
     r"touch (\S+/stamp)": lambda system, path: system.files.update({path: ""}),
-    r"\S+ ctr --namespace k8s.io images import (?:--no-unpack )?(\S+) && .* label .* && rm \S+": _import_image,
+    r"\S+ ctr --namespace k8s.io images import (\S+) && .* label .* && rm \S+": _import_image,
     r"docker load --quiet --input (\S+) && rm \S+": _import_image,
     # The Python environment
     r"mkdir -p \S+/bin \S+|ln -s \S+ \S+|echo 'home = \S+' >\S+|\S+/python -I -c 'import ssl'": _ignore,
     r"rm -rf (\S+) && mkdir -p \S+ && cp (\S+) \S+": _prepare_folder,
     r"tar -xzmf (\S+) -C \S+ && rm \S+": _delete,
+    r"(?:.+ \| xargs )?sync --file-system.*": _ignore,
     r"\S+/usr/bin/python3\S+ -m compileall .+": _ignore,
 }

@@ -195,6 +195,12 @@ def test_each_moment_of_an_upgrade_and_a_rollback_leaves_a_way_back(tree: Folder
     assert tree.steps.count("signal SIGHUP SIG_IGN") == 6, "a change continues if the connection breaks"
 
 
+def test_a_commit_syncs_what_the_roles_have_written(tree: FolderMachine) -> None:
+    assert not tree.has_synced_content(KEY)
+    tree.remote.commit()
+    assert tree.has_synced_content(KEY) and tree.has_synced_content(CONFIG)
+
+
 def test_a_killed_switch_of_units_can_be_taken_back(tree: FolderMachine) -> None:
     change = partial(switch, tree, a="new", b="", c="added")
     for _ in tree.interrupt(change, Killed, ("replace", "unlink", "systemctl restart")):

@@ -204,9 +204,9 @@ def test_a_damaged_layer_is_installed_again_without_a_restart(master: SimulatedH
 
 def test_code_has_no_stamp_while_it_is_incomplete(fresh: SimulatedHost) -> None:
     run_role(base, fresh)
-    _, deletion, unpacking, stamp = run_role(base, fresh, artifacts=build_artifacts("p2"))
+    _, deletion, unpacking, sync, stamp = run_role(base, fresh, artifacts=build_artifacts("p2"))
     assert deletion.startswith(f"rm -rf {VENV}/project.stamp ") and unpacking.startswith("tar ")
-    assert stamp == f"echo p2 > {VENV}/project.stamp"
+    assert sync.startswith(f"sync --file-system {VENV}/") and stamp == f"echo p2 > {VENV}/project.stamp"
 
 
 def test_new_code_restarts_every_component(master: SimulatedHost) -> None:
