@@ -121,7 +121,9 @@ def test_a_load_of_50(cluster: Cluster, alarms: Alarms) -> None:
     pods = list_pods(cluster)
     with ExitStack() as cleanup:
         for _ in range(LOAD):
-            process = cleanup.enter_context(subprocess.Popen(["sh", "-c", "while :; do :; done"]))
+            # The kernel's autogroups would give all processes of one session the share of a single one.
+            loop = ["sh", "-c", "while :; do :; done"]
+            process = cleanup.enter_context(subprocess.Popen(loop, start_new_session=True))
             cleanup.callback(process.kill)
         wait_until(lambda: os.getloadavg()[0] >= 0.9 * LOAD, 300)
         endure(1800)
