@@ -28,7 +28,8 @@ class Repairs:
         self._lab = cast(Lab, context.site)
         self._deferred_s: dict[str, float] = {}
         """A machine that etcd cannot spare is considered again at this time, so that other commands get the lock."""
-        self._searched_s: dict[str, float] = {}
+        self._search_s: dict[str, float] = {}
+        """The time of each machine's next search for data."""
 
     def advance(self, machines: Sequence[Machine]) -> Pause:
         journal = self._journal
@@ -215,11 +216,12 @@ class Repairs:
         now_s = context.now_s
         for machine in machines:
             name = machine.name
-            if machine.is_up and name not in holders and now_s > self._searched_s.get(name, 0) + repairs.INVENTORY_S:
-                self._searched_s[name] = now_s
+            if machine.is_up and name not in holders and now_s > self._search_s.get(name, 0):
+                self._search_s[name] = now_s + repairs.RETRY_S
                 with suppress(*FAILURES):
                     if self._lab.has_data(name):
                         empty_s.pop(name, None)
                     else:
                         empty_s[name] = now_s
+                    self._search_s[name] = now_s + repairs.INVENTORY_S
                 return

@@ -1,5 +1,6 @@
 """`watch` repairs the machines of a simulated cluster with the real controllers, and leaves alone what it must."""
 
+import asyncio
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -67,6 +68,18 @@ def test_a_machine_with_data_is_not_replaced(simulation: Simulation) -> None:
     simulation.watch(200)
     assert simulation.effects == ["off worker-1", "on worker-1"] * 2
     assert simulation.list_actions()[-1] == "give-up worker-1"
+
+
+def test_a_failed_search_for_data_is_repeated_soon(simulation: Simulation) -> None:
+    async def connect_later() -> None:
+        await asyncio.sleep(40)
+        assert "worker-1" not in simulation.journal.empty_s
+        simulation.world.blocked.clear()
+
+    simulation.world.blocked.append((WATCH, "worker-1"))
+    simulation.later(connect_later())
+    simulation.watch(100)
+    assert "worker-1" in simulation.journal.empty_s and not simulation.world.blocked
 
 
 def test_machines_that_the_user_has_stopped_suspended_or_cordoned_stay(tmp_path: Path) -> None:
