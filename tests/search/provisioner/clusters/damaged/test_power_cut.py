@@ -97,3 +97,12 @@ def test_a_paused_machine_neither_works_nor_answers_and_can_be_cut(cluster: Clus
         cluster.kfs("start", "worker-2")
         assert not is_silent(cluster, "worker-2")
     wait_until(lambda: is_whole(cluster))
+
+
+def test_a_cut_right_after_a_deployment_loses_nothing(clusters: Clusters) -> None:
+    """The kernel would write the new files only 30 s later."""
+    cluster = clusters.lab(workers=1)
+    cluster.apply()
+    cluster.kfs("stop", "--power-off")
+    cluster.kfs("start")
+    assert cluster.apply()["changes"] == []
