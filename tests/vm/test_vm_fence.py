@@ -32,10 +32,9 @@ def test_a_frozen_machine_is_fenced_and_returns(clusters: Clusters, needs: Calla
     run(["ip", "address", "add", f"{network[1]}/24", "dev", SWITCH])
     host = clusters.cleanup.enter_context(run_host("a"))
     host.plug_into(SWITCH)
-    host.serve_ssh(str(network[3]))
     lab = {
         "PROVIDER": "libvirt",
-        "LIBVIRT_URI": host.uri,
+        "LIBVIRT_URI": host.serve_ssh(str(network[3])),
         "LIBVIRT_BRIDGE": BRIDGE,
         "DRIVER": libvirtd.driver(),
         "CPUS": "1",
