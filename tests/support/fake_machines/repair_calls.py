@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import IO, Any, cast
 
-from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, parse_key_set
+from k8sfromscratch.core.lifecycle.keys import DUE, MACHINES, TAKEN, parse_key_set
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.connections.remote import Check
@@ -46,7 +46,7 @@ class RepairCalls(MachineCalls):
             return None
         units = {*host.units, *(unit for unit, _ in checks.values())}
         keys = parse_key_set(host.files[layout.KEYS]) if layout.KEYS in host.files else None
-        records = {name: text for name, text in keys.files.items() if name in (MACHINES, DUE)} if keys else {}
+        records = {name: text for name, text in keys.files.items() if name in (MACHINES, DUE, TAKEN)} if keys else {}
         end_s = now_s - 1 if host.expired else now_s + YEAR_S
         return Examination(
             [now_s + host.clock_offset_s] * 2,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from k8sfromscratch import tasks
+from k8sfromscratch import deploy, tasks
 from k8sfromscratch.core.lifecycle.keys import HISTORY, PEOPLE, format_key_set, parse_key_set
 from k8sfromscratch.core.lifecycle.renewal import find_certificate
 from k8sfromscratch.machine_tool import layout
@@ -53,7 +53,7 @@ def test_a_file_that_is_not_based_on_the_last_deployment_is_refused(site: Site, 
 
     site.settings["history_minutes"] = 7
     site.apply()
-    assert site.list_calls() == [] and len(read_history(site)) == 2
+    assert site.list_calls("write_keys") == [] and len(read_history(site)) == 2
     site.settings["history_minutes"] = 8
     site.apply()
     bob.apply(allow_outdated=True)
@@ -93,7 +93,7 @@ def test_a_cluster_of_an_earlier_release_has_no_history_and_is_not_refused(site:
 
 def test_watch_deploys_under_its_own_name_and_outdates_no_file(site: Site) -> None:
     site.list_machines(*site.listed, "worker-2")
-    site.run(tasks.add_machines, without=["master-1", "worker-1"], is_watch=True)
+    site.run(partial(deploy.cluster, with_manifests=False), without=["master-1", "worker-1"], is_watch=True)
     site.list_machines("master-1", "worker-1")
     site.run(tasks.remove_machines, prune=True, is_watch=True)
     assert [(entry.user, entry.command) for entry in read_history(site)[1:]] == [("kfs-watch", "watch")] * 2

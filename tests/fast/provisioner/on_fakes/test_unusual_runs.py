@@ -25,7 +25,7 @@ from tests.support.provisioner.on_fakes.unusual_runs import list_planned
 
 def advance_masters_keys(site: Site) -> None:
     keys = parse_key_set(site["master-1"].files[KEYS])
-    site["master-1"].files[KEYS] = format_key_set(replace(keys, revision=1000))
+    site["master-1"].files[KEYS] = format_key_set(replace(keys, revision=1000, files={**keys.files, "new.key": "new"}))
 
 
 def test_a_plan_names_newer_keys_without_storing_them(site: Site) -> None:
