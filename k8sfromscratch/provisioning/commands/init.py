@@ -14,11 +14,10 @@ from k8sfromscratch.provisioning.cluster import backup_keys
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
 from k8sfromscratch.provisioning.commands.schema import build_schema
-from k8sfromscratch.provisioning.errors import InputUnavailable, MissingTool, ProvisioningError, SpecError
+from k8sfromscratch.provisioning.errors import MissingTool, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.model.cluster_file import OWN_PROVIDER, ClusterFile
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import detection, loader
-from k8sfromscratch.provisioning.providers.record import LabRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 
 SCHEMA_FILE = "cluster.schema.json"
@@ -111,17 +110,8 @@ def _count_machines(arguments: argparse.Namespace) -> dict[str, Any]:
     for group in ("masters", "workers"):
         count = getattr(arguments, group) or str(fields[group].default)
         values[group] = int(count) if count.isdecimal() else count
+    copies = [ClusterFile.read_applied(StateDirectory.find(name).applied_file) for name in sources.list_names()]
     default = fields["machine_cidr"].default
-    taken = {_read_range(StateDirectory.find(name)) for name in sources.list_names()}
+    taken = {str(copy.values.get("machine_cidr", default)) for copy in copies if not copy.lists_own_machines}
     ranges = (f"{default.network_address + 256 * number}/24" for number in itertools.count())
     return values | {"machine_cidr": next(cidr for cidr in ranges if cidr not in taken)}
-
-
-def _read_range(state_directory: StateDirectory) -> str | None:
-    """Returns the `machine_cidr` of a lab. Another cluster's encrypted file must not prevent a new one."""
-    try:
-        copy = ClusterFile.read(state_directory.applied_file)
-    except InputUnavailable:
-        return LabRecord.load(state_directory).made_with.get("machine_cidr")
-    default = ClusterSpec.model_fields["machine_cidr"].default
-    return None if copy.lists_own_machines else str(copy.values.get("machine_cidr", default))

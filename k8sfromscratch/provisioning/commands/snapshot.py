@@ -7,7 +7,7 @@ from pathlib import Path
 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import selection, sources
-from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.errors import InputUnavailable, ProvisioningError
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import SNAPSHOTS_DIR
@@ -29,6 +29,8 @@ def save(arguments: argparse.Namespace) -> int:
             " its objects",
             code=Code.WRONG_KIND_OF_CLUSTER,
         )
+    if cluster.source.locked:
+        raise InputUnavailable(cluster.source.locked)
     check_name(name := arguments.snapshot)
     cluster.provider.get_store()
     provider, _ = find_machines(cluster, ())

@@ -95,7 +95,9 @@ def find_by_name(name: str, *, is_existing: bool = False) -> tuple[ClusterFile, 
             code=Code.UNKNOWN_CLUSTER,
         )
     state_directory = StateDirectory.find(name)
-    file = loader.read_last_applied(ClusterFile.read(state_directory.applied_file), needs_inputs=not is_existing)
+    file = loader.read_last_applied(
+        ClusterFile.read_applied(state_directory.applied_file), needs_inputs=not is_existing
+    )
     if os.environ.get("LAB_NAME", name) == name:
         file = loader.apply_variables(file, os.environ)
     return keep_sizes(loader.keep_range(file, state_directory), state_directory), state_directory
@@ -145,6 +147,8 @@ def build_applied(file: ClusterFile, state_directory: StateDirectory) -> Cluster
     `destroy`. It has the machines of both files, because a deployment may have ended after it added some.
     """
     copy = loader.read_copy(state_directory)
+    if copy and copy.locked:
+        return copy  # a lab's record is enough to remove it
     base = (copy or file).adopt_secrets(file)
     provider = loader.read_provider(base)
     values = move_counts(base.values)

@@ -13,7 +13,7 @@ from k8sfromscratch.provisioning import paths, sops
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import sources
 from k8sfromscratch.provisioning.commands.own import OwnCluster
-from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
+from k8sfromscratch.provisioning.errors import InputUnavailable, ProvisioningError, SpecError
 from k8sfromscratch.provisioning.files import quote_for_systemd, render
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
@@ -63,6 +63,8 @@ def _open_site(state_directory: StateDirectory) -> LabSite | OwnSite:
     copy = loader.read_copy(state_directory)
     if copy is None:
         raise ProvisioningError("the cluster is not deployed: run `kfs cluster apply`", code=Code.NOT_DEPLOYED)
+    if copy.locked:
+        raise InputUnavailable(copy.locked)
     site = (OwnSite if copy.lists_own_machines else LabSite)(state_directory, partial(_open_cluster, state_directory))
     cluster = site.cluster
     cluster.check_host()

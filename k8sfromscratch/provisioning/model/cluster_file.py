@@ -29,11 +29,11 @@ from pydantic import BaseModel, ValidationError
 from pydantic.fields import FieldInfo
 
 from k8sfromscratch.provisioning import decrypted
-from k8sfromscratch.provisioning.errors import SpecError, describe_os_error
+from k8sfromscratch.provisioning.errors import InputUnavailable, SpecError, describe_os_error
 from k8sfromscratch.provisioning.migrations import RENAMED_FIELDS
 from k8sfromscratch.provisioning.model import yaml_12
 from k8sfromscratch.provisioning.model.composition.documents import load_copy, read_document
-from k8sfromscratch.provisioning.model.composition.encryption import Encryption, open_file
+from k8sfromscratch.provisioning.model.composition.encryption import Encryption, drop_tokens, open_file
 from k8sfromscratch.provisioning.model.composition.extending import EXTENDS, merge_bases
 from k8sfromscratch.provisioning.model.composition.secret_fields import hide_values, refuse_exposed_passwords
 from k8sfromscratch.provisioning.model.composition.terraform import TERRAFORM, add_machines
@@ -42,7 +42,7 @@ from k8sfromscratch.provisioning.model.sections.section import STORED
 from k8sfromscratch.provisioning.model.settings import describe_problem
 from k8sfromscratch.provisioning.model.state_directory import FILE_NAME
 from k8sfromscratch.provisioning.model.yaml_12 import Location
-from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to
+from k8sfromscratch.provisioning.paths import ROOT, paths_relative_to, read_user_text
 from k8sfromscratch.provisioning.permissions import write_private
 from k8sfromscratch.provisioning.plan import HIDDEN
 
@@ -79,6 +79,8 @@ class ClusterFile:
     bases: tuple[Path, ...] = ()
     """The files that it extends, also indirectly."""
     encryption: Encryption = field(default_factory=Encryption)
+    locked: str = ""
+    """Why sops cannot decrypt this copy. `values` then lacks the encrypted ones, and `parse` fails."""
 
     @classmethod
     def read(cls, path: Path, *, is_copy: bool = False) -> Self:
@@ -109,6 +111,16 @@ class ClusterFile:
             encryption=document.encryption,
         )
 
+    @classmethod
+    def read_applied(cls, path: Path) -> Self:
+        """Reads the copy of the last deployment. It is `locked` if the user has replaced or lost its keys."""
+        try:
+            return cls.read(path)
+        except InputUnavailable as error:
+            text = read_user_text(path)
+            advice = "After a change of the keys, `kfs cluster apply` replaces this copy of the cluster file."
+            return cls(path, text, drop_tokens(load_copy(text)), is_copy=True, locked=f"{error}\n{advice}")
+
     def validate(self, model: type[Model], directories: Iterable[Path]) -> Model:
         """Returns the values as a model. `directories` are those for relative paths. Raises ValidationError."""
         with paths_relative_to(*directories):
@@ -116,6 +128,8 @@ class ClusterFile:
 
     def parse(self, model: type[Model], directories: Iterable[Path]) -> Model:
         """Works like `validate`, but raises SpecError with the line or the variable of each error."""
+        if self.locked:
+            raise InputUnavailable(self.locked)
         if self.is_empty and not self.is_copy:
             raise SpecError(
                 f"{self.path} is empty or has only comments: write the cluster's fields into it, or run"
@@ -182,6 +196,8 @@ class ClusterFile:
     def build_copy(self, values: Mapping[str, Any] | None = None) -> str:
         """Returns the text of a copy. It is the user's own text if that has the same meaning in a copy."""
         is_unchanged = values is None and not self.origins and not self.is_resized
+        if self.locked:
+            return self.text
         if is_unchanged and (self.is_copy or (not self.is_composed and _is_unambiguous(self.text))):
             return self.text
         header = f"{OVERRIDES_HEADER}{', '.join(sorted(self.origins))}\n" if self.origins else ""

@@ -253,7 +253,7 @@ def parse_existing_spec(file: ClusterFile, state_directory: StateDirectory) -> C
 def read_copy(state_directory: StateDirectory) -> ClusterFile | None:
     if not state_directory.applied_file.exists():
         return None
-    return keep_range(ClusterFile.read(state_directory.applied_file), state_directory)
+    return keep_range(ClusterFile.read_applied(state_directory.applied_file), state_directory)
 
 
 def read_last_applied(copy: ClusterFile, *, needs_inputs: bool = False) -> ClusterFile:

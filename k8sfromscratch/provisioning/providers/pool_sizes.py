@@ -31,7 +31,7 @@ def keep_sizes(file: ClusterFile, state_directory: StateDirectory) -> ClusterFil
     if not elastic:
         return file
     wanted = _read_sizes(file)
-    present = _read_sizes(ClusterFile.read(state_directory.applied_file))
+    present = _read_sizes(ClusterFile.read_applied(state_directory.applied_file))
     for name in elastic:
         if name in wanted and present.get(name, wanted[name]) != wanted[name]:
             file = replace(file, values=set_size(file.values, name, present[name]), is_resized=True)

@@ -27,6 +27,8 @@ from k8sfromscratch.provisioning.model import yaml_12
 
 EMBEDDED = "encrypted_files"
 VERSION = 1
+OPEN_FIELDS = ("name", "provider", "machine_cidr")
+"""They and the numbers of `pools` stay plain, so that `apply` can replace a copy whose keys the user no longer has."""
 
 Keys = tuple[str, ...]
 
@@ -52,9 +54,20 @@ class Encryption:
 
     def seal(self, values: Mapping[str, Any]) -> dict[str, Any]:
         """Returns the values for a copy."""
-        sealed: dict[str, Any] = map_leaves(dict(values), lambda keys, value: self.find_token(keys, value) or value)
+        sealed: dict[str, Any] = map_leaves(dict(values), self._seal_value)
         texts = {self.texts[value] for _, value in decrypted.list_leaves(sealed) if sops.is_token(value)}
         return sealed | ({EMBEDDED: {"version": VERSION, "texts": sorted(texts)}} if texts else {})
+
+    def _seal_value(self, keys: Keys, value: Any) -> Any:
+        is_size = keys[0] in ("pools", "masters", "workers") and isinstance(value, int) and "options" not in keys
+        return value if is_size or keys[0] in OPEN_FIELDS else self.find_token(keys, value) or value
+
+
+def drop_tokens(value: Any) -> Any:
+    """Returns the values of a copy without the encrypted ones."""
+    if isinstance(value, dict):
+        return {key: drop_tokens(item) for key, item in value.items() if key != EMBEDDED and not sops.is_token(item)}
+    return [drop_tokens(item) for item in value if not sops.is_token(item)] if isinstance(value, list) else value
 
 
 def map_leaves(value: Any, convert: Callable[[Keys, Any], Any], keys: Keys = ()) -> Any:

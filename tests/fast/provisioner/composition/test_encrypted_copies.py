@@ -15,6 +15,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError, SpecError
 from k8sfromscratch.provisioning.model.cluster_file import ClusterFile
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers import loader
+from k8sfromscratch.provisioning.providers.pool_sizes import keep_sizes, set_size
 from k8sfromscratch.roles.addons import addons
 from k8sfromscratch.roles.log_collector import CREDENTIALS, log_collector
 from tests.support.deploys.run import build_hosts, cluster_data, run_role
@@ -67,6 +68,22 @@ def test_copies_keep_the_secrets_encrypted(tmp_path: Path) -> None:
     texts = {"temporary": applied.text, "shown": str(file.build_public_values()), "repr": repr(file)}
     assert find_plain_secrets([SECRET], [tmp_path], texts) == []
     assert copy.saved_overrides == {"workers": 3}
+
+
+def test_apply_can_replace_a_copy_whose_key_is_lost(tmp_path: Path, table: Table, monkeypatch) -> None:
+    state_directory = StateDirectory(tmp_path / "state")
+    table.plain = "nspawn"
+    file = read(tmp_path, f"provider: {TOKEN}\nnode_labels:\n  a: {TOKEN}\npools: {{big: {{count: 1, max: 5}}}}\n")
+    file.save(state_directory.applied_file, set_size(file.values, "big", 4))
+
+    def refuse(text: str, kind: str) -> bytes:
+        raise ValueError("sops has no key")
+
+    monkeypatch.setattr(sops, "_run", refuse)
+    sources.check_provider(file, state_directory)
+    assert keep_sizes(file, state_directory).values["pools"]["big"]["count"] == 4
+    with pytest.raises(SpecError, match=r"(?s)sops has no key.*`kfs cluster apply` replaces"):
+        loader.parse_file(sources.build_applied(file, state_directory))
 
 
 def test_a_copy_of_the_first_format_opens(tmp_path: Path) -> None:

@@ -132,11 +132,13 @@ def test_no_command_leaves_a_plain_secret(
     kfs("check", "--test-alert", f"--junit={tmp_path / 'check.xml'}")
     wait_until(lambda: {f"/{SECRETS['webhook']}", f"me:{SECRETS['logs']}"} <= received)
 
-    kfs("backup", "create", "backup.age")
-    kfs("backup", "extract", "backup.age", "extracted")
+    backup = str(tmp_path / "backup.age")
+    cluster.environment["KFS_BACKUP_PASSPHRASE"] = token_hex(8)
+    kfs("backup", "create", backup)
+    kfs("backup", "extract", backup, str(tmp_path / "extracted"))
     empty = tmp_path / "empty"
     shutil.copytree(folder / "shared", empty / "shared")
-    run(cluster.build_command("restore", str(folder / "backup.age")), cwd=empty, env=cluster.environment, status=3)
+    run(cluster.build_command("restore", backup), cwd=empty, env=cluster.environment, status=3)
     restored = run(cluster.build_command("show", "--json"), cwd=empty, env=cluster.environment).stdout
     assert json.loads(restored) == json.loads(kfs("show", "--json"))
 
@@ -167,10 +169,14 @@ def test_no_command_leaves_a_plain_secret(
         lambda: "CrashLoopBackOff" in (pod := cluster.kubectl("get", "pod/a", "-oyaml")) and SECRETS["printed"] in pod
     )
     assert "login with (hidden) has failed" in kfs("check", status=None)
-    kfs("support", "support.tar.gz")
+    kfs("support", str(tmp_path / "support.tar.gz"))
     kfs("list")
 
     state = cluster.directory.parents[1]
     disks = [cluster.directory / "machines", *state.glob("snapshots/**/machines")]
     assert find_plain_secrets(SECRETS.values(), [folder, state, tmp_path], outputs, skipped=disks) == []
     kfs("snapshot", "delete", "--yes", "first")
+
+    del cluster.environment["SOPS_AGE_KEY_FILE"]
+    assert "encrypted" in kfs("list")
+    kfs("stop", f"--name={cluster.name}")  # it and `destroy` need no key
