@@ -29,7 +29,7 @@ def _three_masters(folder: Path) -> list[SimulatedHost]:
         api_names=["api.example.org", "198.51.100.1"],
         monitoring=True,
         monitoring_disk_gb=8,
-        log_endpoint="http://192.0.2.1:3100/loki/api/v1/push",
+        log_endpoint="http://user:password@192.0.2.1:3100/loki/api/v1/push",
         registry=True,
         backups={"recipients": [RECIPIENT], "schedule": "hourly", "keep": 3},
         balancer_flags="--check-interval=5s",

@@ -84,7 +84,8 @@ def build_printing_pod(image: str) -> str:
         "envFrom": [{"secretRef": {"name": "printed"}}],
         "terminationMessagePolicy": "FallbackToLogsOnError",
     }
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": {"containers": [container]}}
+    spec = {"initContainers": [container], "containers": [{"name": "b", "image": image}]}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec}
     return f"{SECRET % ('printed', SECRETS['printed'])}---\n{yaml.safe_dump(pod)}"
 
 
@@ -165,10 +166,7 @@ def test_no_command_leaves_a_plain_secret(
     write_files(cluster, sops, server, "pod.yaml", "invalid.yaml")
     kfs("plan", "--diff", "--json")
     assert 'Invalid value: "(hidden)"' in kfs("apply", status=1)
-    wait_until(
-        lambda: "CrashLoopBackOff" in (pod := cluster.kubectl("get", "pod/a", "-oyaml")) and SECRETS["printed"] in pod
-    )
-    assert "login with (hidden) has failed" in kfs("check", status=None)
+    wait_until(lambda: "login with (hidden) has failed" in kfs("check", status=None))
     kfs("support", str(tmp_path / "support.tar.gz"))
     kfs("list")
 
