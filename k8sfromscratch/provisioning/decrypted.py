@@ -13,7 +13,7 @@ from k8sfromscratch.provisioning.plan import HIDDEN
 
 NAMING_FIELDS = frozenset(
     ("apiVersion", "kind", "name", "namespace", "release", "provider", "address", "extends", "directory", "output")
-) | {"runtime", "path", "kustomization", "chart", "values_files", "resources"}
+) | {"runtime", "manifests", "deploy", "path", "kustomization", "chart", "values_files", "resources"}
 """Fields of objects, kustomizations and the cluster file that contain names or paths."""
 FREE_FIELDS = frozenset(("data", "stringData", "values", "options"))
 """The user chooses the keys below these fields, so a `name` there can be a secret."""

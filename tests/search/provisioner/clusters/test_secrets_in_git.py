@@ -80,11 +80,12 @@ def build_printing_pod(image: str) -> str:
     container = {
         "name": "a",
         "image": image,
+        "imagePullPolicy": "Never",
         "command": ["sh", "-c", "echo login with $password has failed; exit 1"],
         "envFrom": [{"secretRef": {"name": "printed"}}],
         "terminationMessagePolicy": "FallbackToLogsOnError",
     }
-    spec = {"initContainers": [container], "containers": [{"name": "b", "image": image}]}
+    spec = {"initContainers": [container], "containers": [{"name": "b", "image": image, "imagePullPolicy": "Never"}]}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec}
     return f"{SECRET % ('printed', SECRETS['printed'])}---\n{yaml.safe_dump(pod)}"
 
