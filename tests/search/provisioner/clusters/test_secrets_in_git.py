@@ -80,11 +80,13 @@ def build_printing_pod(image: str) -> str:
     container = {
         "name": "a",
         "image": image,
+        "imagePullPolicy": "Never",
         "command": ["sh", "-c", "echo login with $password has failed; exit 1"],
         "envFrom": [{"secretRef": {"name": "printed"}}],
         "terminationMessagePolicy": "FallbackToLogsOnError",
     }
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": {"containers": [container]}}
+    spec = {"initContainers": [container], "containers": [{"name": "b", "image": image, "imagePullPolicy": "Never"}]}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec}
     return f"{SECRET % ('printed', SECRETS['printed'])}---\n{yaml.safe_dump(pod)}"
 
 
@@ -132,11 +134,13 @@ def test_no_command_leaves_a_plain_secret(
     kfs("check", "--test-alert", f"--junit={tmp_path / 'check.xml'}")
     wait_until(lambda: {f"/{SECRETS['webhook']}", f"me:{SECRETS['logs']}"} <= received)
 
-    kfs("backup", "create", "backup.age")
-    kfs("backup", "extract", "backup.age", "extracted")
+    backup = str(tmp_path / "backup.age")
+    cluster.environment["KFS_BACKUP_PASSPHRASE"] = token_hex(8)
+    kfs("backup", "create", backup)
+    kfs("backup", "extract", backup, str(tmp_path / "extracted"))
     empty = tmp_path / "empty"
     shutil.copytree(folder / "shared", empty / "shared")
-    run(cluster.build_command("restore", str(folder / "backup.age")), cwd=empty, env=cluster.environment, status=3)
+    run(cluster.build_command("restore", backup), cwd=empty, env=cluster.environment, status=3)
     restored = run(cluster.build_command("show", "--json"), cwd=empty, env=cluster.environment).stdout
     assert json.loads(restored) == json.loads(kfs("show", "--json"))
 
@@ -163,14 +167,15 @@ def test_no_command_leaves_a_plain_secret(
     write_files(cluster, sops, server, "pod.yaml", "invalid.yaml")
     kfs("plan", "--diff", "--json")
     assert 'Invalid value: "(hidden)"' in kfs("apply", status=1)
-    wait_until(
-        lambda: "CrashLoopBackOff" in (pod := cluster.kubectl("get", "pod/a", "-oyaml")) and SECRETS["printed"] in pod
-    )
-    assert "login with (hidden) has failed" in kfs("check", status=None)
-    kfs("support", "support.tar.gz")
+    wait_until(lambda: "login with (hidden) has failed" in kfs("check", status=None))
+    kfs("support", str(tmp_path / "support.tar.gz"))
     kfs("list")
 
     state = cluster.directory.parents[1]
     disks = [cluster.directory / "machines", *state.glob("snapshots/**/machines")]
     assert find_plain_secrets(SECRETS.values(), [folder, state, tmp_path], outputs, skipped=disks) == []
     kfs("snapshot", "delete", "--yes", "first")
+
+    del cluster.environment["SOPS_AGE_KEY_FILE"]
+    assert "encrypted" in kfs("list")
+    kfs("stop", f"--name={cluster.name}")  # it and `destroy` need no key
