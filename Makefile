@@ -27,7 +27,7 @@ unexport PYTHONDONTWRITEBYTECODE
 # More workers than cores, because many tests wait for other processes.
 PYTEST := $(BIN)/python -m pytest --dist=loadfile --no-loadscope-reorder
 # pytest rewrites the assertions in each package whose plugin it finds by itself. For ours, this takes 9 s.
-PLUGINS := --disable-plugin-autoload -p xdist -p timeout -p hypothesispytest -p k8sfromscratch.embedded.pytest_plugin
+PLUGINS := --disable-plugin-autoload -p xdist -p timeout -p hypothesispytest -p k8sfromscratch.tools.testing.plugin
 # Tests run `make` themselves, which must not get the options of this run.
 WITHOUT_MAKE := env -u MAKEFLAGS -u MFLAGS
 LOCK := $(BIN)/uv pip compile pyproject.toml --extra node --extra docker --universal --python-version 3.11 \

@@ -16,7 +16,7 @@ import yaml
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.machine_tool.layout import CTR, PYTHON
 from k8sfromscratch.machine_tool.waiting import repeat
-from k8sfromscratch.provisioning.providers.nspawn.faults import Faults
+from k8sfromscratch.provisioning.providers.faults import Faults
 from k8sfromscratch.provisioning.providers.nspawn.provider import SHARED_INSIDE
 from tests.support.applications.application import EXAMPLES
 from tests.support.applications.images import find_reference, save_image
@@ -108,13 +108,13 @@ class Site:
         """Yields the time at which the fault began. Afterwards, it waits until the machine works again."""
         self._master = next(master for master in MASTERS if master != machine)
         faults = Faults(self._provider)
+        blocks = {"cut": faults.cut_power, "partition": faults.partition, "pause": faults.pause}
         with ExitStack() as undo:
-            undo.callback(self._boot, machine)
+            undo.callback(self._boot, machine)  # `watch` may have cut its power
             began_s = time.time()
+            undo.enter_context(blocks[fault](machine))
             if fault == "cut":
-                self._provider.stop(self._provider.spec.machine(machine), power_off=True)
-            else:
-                undo.enter_context(faults.pause(machine) if fault == "pause" else faults.partition(machine))
+                undo.callback(self._boot, machine)  # the end of the fault would not prepare it for upstream's kubelet
             yield began_s
         wait_until(lambda: is_whole(self.cluster), 300)
 

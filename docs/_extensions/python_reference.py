@@ -11,6 +11,7 @@ from component_reference import GeneratedDirective
 from sphinx.application import Sphinx
 from sphinx.errors import ExtensionError
 
+import k8sfromscratch
 from k8sfromscratch.embedded import pytest_plugin, python_api
 
 Function: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
@@ -24,6 +25,11 @@ NAMES = (
 )
 """The order on the page. All names of the public API must be here."""
 
+PROVISIONED = {"ProvisionedCluster": "cluster", "Response": "ingress", "Machines": "machines", "Fault": "machines"}
+"""The classes that only fixtures return, and their modules in `TESTING`."""
+TESTING = Path(k8sfromscratch.__file__).parent / "tools" / "testing"
+"""Its modules are only parsed, because they import the provisioner."""
+
 _ALIGNED = re.compile(r"^( |\w+ {2,}\S)")
 """The first line of a table or diagram, whose spaces must remain."""
 
@@ -34,16 +40,17 @@ def build_python_reference() -> str:
         raise ExtensionError(
             f"{__name__}.NAMES differs from python_api.__all__: {set(NAMES) ^ set(python_api.__all__)}"
         )
-    parts = [part for name in NAMES for part in _describe_name(name)]
+    parts = [part for name in NAMES for part in _describe_name(name, _parse(getattr(python_api, name).__module__))]
+    for name, module in PROVISIONED.items():
+        parts += _describe_name(name, ast.parse((TESTING / f"{module}.py").read_text()))
     parts.append("## Fixtures for pytest")
-    for node in _parse(pytest_plugin.__name__).body:
+    for node in (*_parse(pytest_plugin.__name__).body, *ast.parse((TESTING / "plugin.py").read_text()).body):
         if isinstance(node, ast.FunctionDef) and any("fixture" in ast.unparse(each) for each in node.decorator_list):
             parts += [f"### {node.name}", _format_docstring(node)]
     return "\n\n".join(parts) + "\n"
 
 
-def _describe_name(name: str) -> Iterator[str]:
-    module = _parse(getattr(python_api, name).__module__)
+def _describe_name(name: str, module: ast.Module) -> Iterator[str]:
     node = next(node for node in module.body if getattr(node, "name", "") == name)
     assert isinstance(node, ast.ClassDef | ast.FunctionDef)
     yield f"## {name}"

@@ -3,7 +3,7 @@
     def test_my_operator(kfs_namespace):      # starts the cluster at its first use, once for each pytest process
         client = kubernetes.client.CoreV1Api()    ...
 
-pytest loads this module by itself. It imports the cluster only when a test uses a fixture. While the cluster runs,
+pytest loads it with `tools.testing.plugin`. It imports the cluster only when a test uses a fixture. While the cluster runs,
 KUBECONFIG names its kubeconfig, so that clients with default settings reach it and no other cluster.
 """
 
@@ -21,7 +21,10 @@ if TYPE_CHECKING:
 
 @pytest.fixture(scope="session")
 def kfs_cluster() -> Iterator["BlockingCluster"]:
-    """A running cluster with one simulated node. pytest-xdist's workers have one each."""
+    """A running cluster with one simulated node. pytest-xdist's workers have one each.
+
+    With `--kfs-cluster FILE`, it is the ProvisionedCluster of this file instead.
+    """
     from k8sfromscratch.embedded.python_api import Cluster
     from k8sfromscratch.embedded.python_api.default_kubeconfig import default_kubeconfig
 

@@ -4,4 +4,5 @@
 `inspection`, `explain`   `kfs why`, `what-if`, `history`, `logs` and `trace`, and their pure decisions
 `develop`                 `kfs connect` and `intercept`
 `console`                 the web console
+`testing`                 `pytest --kfs-cluster`
 """

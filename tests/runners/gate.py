@@ -46,11 +46,13 @@ def plan(clone: Path) -> tuple[Group, ...]:
     in_parallel = ("--numprocesses=3",)
     console = run_pytest("in a browser", 2, "tests/release/console", options=(*in_parallel, "--dist=loadfile"))
     examples = run_pytest("their own tests", 2, "tests/release/examples", options=in_parallel)
+    shop = run_pytest("its nightly tests, from the wheel", 5, "tests/release/shop")
     return (
         Group("ci", (Step(".ci/run", (".ci/run",), 25), LAB_DOWN)),
         Group("tools", (Step("make long-test-tools", ("make", "long-test-tools"), 1),)),
         Group("console", (console,)),
         Group("examples", (examples,)),
+        Group("shop", (shop,), {"LAB_NAME": "kfsh", "LAB_MACHINE_CIDR": "10.94.0.0/24"}),
         Group("wheel", (wheel,)),
         Group("upgrade", (upgrade,)),
         Group("applications", run_in_lab(applications), three_masters),

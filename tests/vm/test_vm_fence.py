@@ -8,6 +8,7 @@ from ipaddress import IPv4Network
 
 import pytest
 
+from k8sfromscratch.provisioning.providers.faults import Faults
 from k8sfromscratch.provisioning.shell import run
 from tests.support.programs import libvirtd
 from tests.support.programs.libvirt_hosts import BRIDGE, run_host
@@ -56,8 +57,7 @@ def test_a_frozen_machine_is_fenced_and_returns(clusters: Clusters, needs: Calla
     first = find_database(cluster)
     boot = cluster.ssh(first, READ_BOOT)
 
-    with watching(cluster):
-        host.virsh("suspend", domains[first])
+    with watching(cluster), Faults(machines.open_provider()).pause(first):
         wait_until(lambda: find_database(cluster) not in ("", first), TIMEOUT_S)
         wait_until(lambda: len(list_ready(cluster)) == 3, TIMEOUT_S)
     assert describe_actions(cluster) == [f"{action} {first}" for action in ("fence", "release", "start")]

@@ -191,13 +191,18 @@ class AsyncCluster:
         the error is logged and the call of the webhook fails. The objects of a CustomResourceDefinition are deleted
         with it, even if they have finalizers. Raises ApiError and ValueError.
         """
-        async with serve_handlers(read_manifest(manifest), handlers) as objects, AsyncExitStack() as stack:
+        host = await self._find_own_address()
+        async with serve_handlers(read_manifest(manifest), handlers, host) as objects, AsyncExitStack() as stack:
             for obj in objects:
                 (stored,) = await self.apply(obj)
                 target = f"{stored['kind']}/{stored['metadata']['name']}"
                 stack.push_async_callback(self._remove, target)
                 await self.wait_for(target)  # the apiserver's cache has it afterwards
             yield
+
+    async def _find_own_address(self) -> str:
+        """Returns the address at which the apiserver reaches this process."""
+        return "127.0.0.1"
 
     async def _remove(self, target: str) -> None:
         with suppress(NotFound):

@@ -33,15 +33,14 @@ log = logging.getLogger(__name__)
 Handler = Callable[[Object], Object | Awaitable[Object]]
 Handlers = Handler | Mapping[str, Handler]
 
-HOST = "127.0.0.1"
 REVIEW_MAX_BYTES = 32 * 1024**2
 """The review of an update contains two objects. With its `managedFields`, each can be larger than a request."""
 _CONFIGURATIONS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 
 
 @asynccontextmanager
-async def serve_handlers(objects: Sequence[Object], handlers: Handlers) -> AsyncIterator[list[Object]]:
-    """Serves the handlers while the block runs. Yields copies of the objects whose webhooks call this server.
+async def serve_handlers(objects: Sequence[Object], handlers: Handlers, host: str) -> AsyncIterator[list[Object]]:
+    """Serves the handlers at an IP address while the block runs. Yields copies of the objects whose webhooks call this server.
 
     Raises ValueError if an object has no webhook, or if a path has no handler.
     """
@@ -52,12 +51,13 @@ async def serve_handlers(objects: Sequence[Object], handlers: Handlers) -> Async
         raise ValueError(f"the manifest has webhooks whose paths have no handler: {', '.join(missing)}")
     by_path = {_normalize(unquote(path)): by_path[path] for _, path in paths}
     with temporary_folder() as folder:
-        tls = _write_certificate(folder)
+        tls = _write_certificate(folder, host)
         bundle = base64.b64encode(Path(tls.cert_file).read_bytes()).decode()
-        server = await serve(partial(_respond, by_path), host=HOST, port=0, tls=tls, body_max_bytes=REVIEW_MAX_BYTES)
+        server = await serve(partial(_respond, by_path), host=host, port=0, tls=tls, body_max_bytes=REVIEW_MAX_BYTES)
+        origin = f"https://[{host}]:{server.port}" if ":" in host else f"https://{host}:{server.port}"
         try:
             for webhook, path in paths:
-                webhook["clientConfig"] = {"url": f"https://{HOST}:{server.port}{path}", "caBundle": bundle}
+                webhook["clientConfig"] = {"url": origin + path, "caBundle": bundle}
             yield objects
         finally:
             await server.close(0)
@@ -83,10 +83,10 @@ def _normalize(path: str) -> str:
     return posixpath.normpath(f"/{path.lstrip('/')}")
 
 
-def _write_certificate(folder: Path) -> TlsFiles:
+def _write_certificate(folder: Path, host: str) -> TlsFiles:
     """Creates a self-signed certificate. OpenSSL checks it with the system's clock, not with that of the cluster."""
     key = pki.make_key()
-    spec = pki.Spec("webhook", ip_addresses=(HOST,), usages=("server",))
+    spec = pki.Spec("webhook", ip_addresses=(host,), usages=("server",))
     certificate = pki.issue(spec, key, None, datetime.now(UTC))
     files = TlsFiles(str(folder / "tls.crt"), str(folder / "tls.key"))
     pki.write(Path(files.cert_file), pki.certificate_pem(certificate), pki.CERT_MODE, durable=False)

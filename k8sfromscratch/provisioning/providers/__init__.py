@@ -4,5 +4,6 @@
 `spec`                                     the configuration of the lab
 `base`, `traits`, `table`                  the interface of a provider, and the table of all providers
 `nspawn`, `docker`, `libvirt`, `vagrant`   one package for each type of machine
+`faults`, `packet_rules`                   cut the power, pause, drop packets and fill disks, for tests
 `snapshots`                                saves and restores the machines
 """

@@ -137,6 +137,8 @@ class Provider(ABC):
     """The programs that this host needs, and the Debian package of each."""
     default_timeout_factor: ClassVar[int] = 6
     """Virtual machines may run without KVM and are then ten times slower."""
+    shares_kernel: ClassVar[bool] = False
+    """Whether the machines are containers."""
 
     def __init__(
         self, spec: ClusterSpec, state_directory: StateDirectory, variables: Mapping[str, str] = os.environ
@@ -381,6 +383,19 @@ class Provider(ABC):
     def is_suspended(self, name: str) -> bool:
         """Returns whether the machine is paused or saved with the commands of its engine."""
         return False
+
+    @abstractmethod
+    def pause(self, machine: MachineSpec) -> None:
+        """Halts the programs of a running machine until `resume`. It keeps its memory."""
+
+    def resume(self, machine: MachineSpec) -> None:
+        """Lets a paused machine continue with the present time. Leaves any other machine as it is."""
+        if self.is_suspended(machine.name):
+            self.ensure(machine)
+
+    def name_cable(self, name: str) -> str | None:
+        """Returns the machine's port on a bridge whose packets this process can filter, if it has one."""
+        return None
 
     @abstractmethod
     def remove(self, name: str) -> None:

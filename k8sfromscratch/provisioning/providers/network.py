@@ -98,6 +98,13 @@ def name_fault_tables(bridge: str) -> str:
     return f"{bridge}-fault-"
 
 
+def remove_fault_tables(bridge: str) -> None:
+    """Removes those that a killed test has left."""
+    for table in attempt(["nft", "list", "tables", "bridge"]).stdout.splitlines():
+        if table.startswith(f"table bridge {name_fault_tables(bridge)}"):
+            attempt(["nft", f"delete {table}"])
+
+
 def ensure(spec: ClusterSpec, state_directory: StateDirectory) -> None:
     """Creates the bridge, enables forwarding, and adds the firewall rules, if they are missing."""
     chain = f"{spec.name.upper()}-LAB-FORWARD"
@@ -135,9 +142,7 @@ def remove(state_directory: StateDirectory) -> None:
     if network is None:
         return
     attempt(["nft", "delete", "table", "inet", network.nft_table])
-    for table in attempt(["nft", "list", "tables", "bridge"]).stdout.splitlines():
-        if table.startswith(f"table bridge {name_fault_tables(network.bridge)}"):  # left by a killed test
-            attempt(["nft", f"delete {table}"])
+    remove_fault_tables(network.bridge)
     if network.iptables_chain:
         for program in IPTABLES:
             while attempt([program, "-w", "-D", "FORWARD", "-j", network.iptables_chain]).returncode == 0:

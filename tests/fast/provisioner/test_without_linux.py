@@ -61,7 +61,7 @@ def test_a_cluster_runs_in_the_background(python: Python) -> None:
 
 def test_the_fixtures_run_a_pod(python: Python, tmp_path: Path) -> None:
     (tmp_path / "test_pod.py").write_text(USERS_TEST)
-    python("-m", "pytest", "--disable-plugin-autoload", "-p", "k8sfromscratch.embedded.pytest_plugin")
+    python("-m", "pytest", "--disable-plugin-autoload", "-p", "k8sfromscratch.tools.testing.plugin")
 
 
 def test_all_modules_of_the_provisioner_load(python: Python) -> None:

@@ -15,9 +15,9 @@ from k8sfromscratch.provisioning.providers.loader import load_spec
 from tests.runners import applications_page as page
 from tests.support.applications.application import Application, find_chart
 from tests.support.applications.images import load_image
-from tests.support.provisioner.lab.fixtures import Lab, lab
+from tests.support.provisioner.lab.fixtures import Lab, kfs_cluster, kfs_machines, lab
 
-__all__ = ["lab"]
+__all__ = ["kfs_cluster", "kfs_machines", "lab"]
 
 collect_ignore = [] if load_spec().masters > 1 else ["test_lost_master.py"]
 

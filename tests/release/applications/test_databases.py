@@ -4,11 +4,12 @@ import json
 
 import pytest
 
+from k8sfromscratch.tools.testing.machines import Machines
 from tests.support.applications.application import Application
 
 
 @pytest.mark.application("patroni")
-def test_patroni(app: Application) -> None:
+def test_patroni(app: Application, kfs_machines: Machines) -> None:
     """Keeps all rows of PostgreSQL when the leader's machine loses its power (its own client)."""
 
     def query(pod: str, sql: str) -> str:
@@ -23,11 +24,8 @@ def test_patroni(app: Application) -> None:
     app.wait_for("endpoints/patroni-sync", "jsonpath={.metadata.annotations.sync_standby}")
     roles = app.get("endpoints/patroni-sync")["metadata"]["annotations"]
     standby, worker = roles["sync_standby"], app.get("pod", roles["leader"])["spec"]["nodeName"]
-    try:
-        app.lab.provider.stop(app.lab.spec.machine(worker), power_off=True)
+    with kfs_machines.cut_power(worker):
         insert(standby, "failover")
-    finally:
-        app.lab.start_worker(worker)
     app.wait_until(lambda: query(standby, "select name from phases order by 1") == "after\nbefore\nfailover")
 
 

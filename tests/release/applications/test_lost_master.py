@@ -9,6 +9,7 @@ from collections import Counter
 
 import pytest
 
+from k8sfromscratch.tools.testing.machines import Machines
 from tests.support.applications.application import Application, is_ready, try_request
 from tests.support.provisioner.lab.workloads import service, web
 
@@ -23,7 +24,7 @@ def count_connections(app: Application) -> Counter[str]:
 
 
 @pytest.mark.application("traefik")
-def test_traefik_after_a_power_loss(app: Application, request: pytest.FixtureRequest) -> None:
+def test_traefik_after_a_power_loss(app: Application, kfs_machines: Machines, request: pytest.FixtureRequest) -> None:
     """Serves a new Ingress after its master, one of three, has lost its power."""
     lab = app.lab
     app.deploy(web("web", replicas=1), service("web"))
@@ -44,12 +45,9 @@ def test_traefik_after_a_power_loss(app: Application, request: pytest.FixtureReq
     assert len(connections) == 1, f"Traefik's watch of Ingresses may use any of these masters: {connections}"
     (lost,) = connections
     remaining = Application(lab.through(next(master for master in lab.masters if master != lost)), app.name)
-    try:
-        start_s = time.monotonic()
-        lab.provider.stop(lab.spec.machine(lost), power_off=True)
+    start_s = time.monotonic()
+    with kfs_machines.cut_power(lost):
         app.wait_until(is_served, remaining, "after")
         stale_s = time.monotonic() - start_s
-    finally:
-        lab.provider.ensure(lab.spec.machine(lost))
-        app.wait_until(is_ready, lab.through(lost))
+    app.wait_until(is_ready, lab.through(lost))
     request.node.user_properties.append(("after", f"{stale_s:.0f} s"))  # `record_property` warns with --junitxml

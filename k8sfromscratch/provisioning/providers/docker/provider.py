@@ -71,6 +71,7 @@ SYSTEMD_OPTIONS: dict[str, Any] = {
 
 class DockerProvider(Provider):
     default_timeout_factor = 1
+    shares_kernel = True
     container_options: ClassVar[Mapping[str, Any]] = {
         **SYSTEMD_OPTIONS,
         "extra_hosts": {boot.HOST_ALIAS: "host-gateway"},
@@ -293,6 +294,10 @@ class DockerProvider(Provider):
             with self._preparing:
                 if not any(self.names().values()):
                     self._forwarder.remove()  # a stopped lab holds no port
+
+    def pause(self, machine: MachineSpec) -> None:
+        with explained(f"pause the machine {machine.name}"):
+            self.client.api.pause(self.qualify(machine.name))
 
     def remove(self, name: str) -> None:
         with explained(f"remove the machine {name}"):

@@ -226,6 +226,9 @@ class LibvirtProvider(Provider):
                     domain.shut_down()
         domain.power_off()
 
+    def pause(self, machine: MachineSpec) -> None:
+        self._get_domain(machine.name).pause()
+
     def remove(self, name: str) -> None:
         machine = self.find_machine(name)
         site = self._get_site(uri := machine.libvirt_uri)

@@ -11,8 +11,7 @@ before it becomes systemd-nspawn. The root of the machine's cgroup namespace is:
 import os
 import re
 import signal
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 
 from k8sfromscratch.linux.cgroups import list_controllers, list_hierarchies, remove_group
@@ -89,18 +88,19 @@ def processes(name: str) -> set[int]:
     return found
 
 
-@contextmanager
-def frozen(name: str) -> Iterator[None]:
+def freeze(name: str) -> None:
     """Halts all processes of the cgroup. With v2, they can still be killed."""
     files = [file for hierarchy in list_hierarchies() if (file := hierarchy / name / "cgroup.freeze").exists()]
     if not files:
         raise MissingTool(f"this host cannot pause {name}: it needs Linux 5.2 and a mounted cgroup v2")
     files[0].write_text("1")
-    try:
-        yield
-    finally:
-        with suppress(FileNotFoundError):  # the machine was stopped
-            files[0].write_text("0")
+
+
+def unfreeze(name: str) -> None:
+    """Ends `freeze`. The machine may have been stopped."""
+    for hierarchy in list_hierarchies():
+        with suppress(FileNotFoundError), (hierarchy / name / "cgroup.freeze").open("r+") as file:
+            file.write("0")
 
 
 def _thaw(name: str) -> None:

@@ -84,6 +84,7 @@ class NspawnProvider(Provider):
         "nft": "nftables",
     }
     default_timeout_factor = 1
+    shares_kernel = True
     is_prefilled = True
     """Whether new machines get the programs and images at their creation, which saves time and memory."""
 
@@ -163,6 +164,15 @@ class NspawnProvider(Provider):
         if power_off and known and known.pid and _is_alive(known):
             power.cut(self.qualify(machine.name), Path(known.root), known.pid)
         self._stop_machine(machine.name, power_off=power_off)
+
+    def pause(self, machine: MachineSpec) -> None:
+        cgroups.freeze(self.qualify(machine.name))
+
+    def resume(self, machine: MachineSpec) -> None:
+        cgroups.unfreeze(self.qualify(machine.name))
+
+    def name_cable(self, name: str) -> str:
+        return power.name_cable(self.qualify(name))
 
     def remove(self, name: str) -> None:
         self._stop_machine(name, power_off=True)

@@ -142,6 +142,9 @@ class VagrantProvider(Provider):
         else:
             self._run("halt", *(["--force"] if power_off else []), machine.name)
 
+    def pause(self, machine: MachineSpec) -> None:
+        self._run("suspend", machine.name)
+
     def remove(self, name: str) -> None:
         self._run("destroy", "--force", name)
 

@@ -9,6 +9,7 @@ from subprocess import DEVNULL, PIPE, Popen
 import pytest
 
 from k8sfromscratch.provisioning.providers.loader import load_spec
+from k8sfromscratch.tools.testing.machines import Machines
 from tests.support.provisioner.lab.faults import apiserver_is_ready
 from tests.support.provisioner.lab.fixtures import Lab, Namespace, in_url
 from tests.support.provisioner.lab.workloads import PORT, service, web
@@ -80,7 +81,7 @@ def wanted_containers(deployed: Namespace) -> dict[str, str]:
 
 
 @pytest.fixture
-def powered_off(lab: Lab, deployed: Namespace) -> Iterator[str]:
+def powered_off(lab: Lab, deployed: Namespace, kfs_machines: Machines) -> str:
     """A worker with some of the Deployment's pods, powered off during the test.
 
     The first worker has a half-open connection to one of them. Its attempts begin earlier, because it soon avoids them.
@@ -91,15 +92,14 @@ def powered_off(lab: Lab, deployed: Namespace) -> Iterator[str]:
     until_one_hangs = f"echo; for _ in $(seq 5000); do {connect}; [ $? = 124 ] && break; done"
     with Popen(lab.ssh_argv(lab.workers[0], until_one_hangs), stdin=DEVNULL, stdout=PIPE) as attempts:
         assert attempts.stdout is not None and attempts.stdout.readline()
-        lab.provider.stop(lab.spec.machine(worker), power_off=True)
-    yield worker
-    lab.start_worker(worker)
+        kfs_machines.cut_power(worker)
+    return worker
 
 
 @pytest.mark.machine
 @pytest.mark.workers
 def test_pods_of_a_powered_off_worker_are_replaced_and_it_gets_new_ones_later(
-    lab: Lab, deployed: Namespace, powered_off: str
+    lab: Lab, deployed: Namespace, powered_off: str, kfs_machines: Machines
 ) -> None:
     lost = [pod["metadata"]["name"] for pod in deployed.pods("app=web") if pod["spec"]["nodeName"] == powered_off]
     client, service_ip = lab.workers[0], deployed.get("service", "web")["spec"]["clusterIP"]
@@ -116,7 +116,7 @@ def test_pods_of_a_powered_off_worker_are_replaced_and_it_gets_new_ones_later(
     # The kernel keeps the entries for two minutes, and a new connection from the same port would use them.
     lab.ssh(client, f"timeout {20 * lab.timeout_factor} sh -c 'while {waiting} | grep -q SYN_SENT; do sleep 0.2; done'")
 
-    lab.start_worker(powered_off)
+    kfs_machines.undo_all()
     check_that_pods_run_again(lab, deployed, powered_off)
 
 

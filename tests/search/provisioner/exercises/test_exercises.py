@@ -10,9 +10,9 @@ import pytest
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.support.docs_pages import blocks_of
 from tests.support.programs import clients
-from tests.support.provisioner.lab.fixtures import Lab, lab
+from tests.support.provisioner.lab.fixtures import Lab, kfs_cluster, lab
 
-__all__ = ["lab"]
+__all__ = ["kfs_cluster", "lab"]
 
 FOLDER = ROOT / "examples" / "exercises"
 EXERCISES = sorted(FOLDER.glob("[0-9]*"))

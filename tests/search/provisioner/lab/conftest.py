@@ -3,9 +3,9 @@
 import os
 
 from k8sfromscratch.provisioning.providers.loader import load_spec
-from tests.support.provisioner.lab.fixtures import deleted_namespaces, lab, namespace
+from tests.support.provisioner.lab.fixtures import deleted_namespaces, kfs_cluster, kfs_machines, lab, namespace
 
-__all__ = ["deleted_namespaces", "lab", "namespace"]
+__all__ = ["deleted_namespaces", "kfs_cluster", "kfs_machines", "lab", "namespace"]
 
 collect_ignore = [] if load_spec().masters > 1 else ["test_lab_masters.py"]
 if load_spec().ip_families == "ipv4":

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from k8sfromscratch.tools.testing.machines import Machines
 from tests.support.provisioner.lab.fixtures import Lab, Namespace
 from tests.support.provisioner.lab.workloads import idle, service, web
 
@@ -129,7 +130,7 @@ def before(lab: Lab, deployed: Namespace) -> dict[str, str]:
 
 
 @pytest.fixture
-def lost(lab: Lab, etcd: Etcd, before: dict[str, str]) -> Iterator[str]:
+def lost(lab: Lab, etcd: Etcd, before: dict[str, str], kfs_machines: Machines) -> Iterator[str]:
     """Powers off the master that leads etcd and holds all leases. It is powered on after the test."""
     victim = lab.masters[0]
     others = [master for master in lab.masters if master != victim]
@@ -145,10 +146,8 @@ def lost(lab: Lab, etcd: Etcd, before: dict[str, str]) -> Iterator[str]:
     if leader != victim:
         etcd.run("move-leader", f"{etcd.status([victim])[victim]['header']['member_id']:x}", at=[leader], check=False)
     lab.wait_until(lambda: etcd.leader(lab.masters) == victim, f"{victim} leads etcd")
-    machine = lab.spec.machine(victim)
-    lab.provider.stop(machine, power_off=True)
-    yield victim
-    lab.provider.ensure(machine)
+    with kfs_machines.cut_power(victim):
+        yield victim
     lab.wait_until(lambda: lab.kubectl("get", "--raw", "/readyz", check=False) == "ok", f"{victim} is ready", 120)
 
 
@@ -160,13 +159,14 @@ def left(lab: Lab, lost: str) -> Lab:
 
 @pytest.mark.timeout(1200)
 def test_the_cluster_survives_the_loss_of_its_leading_master(
-    lab: Lab, etcd: Etcd, deployed: Namespace, before: dict[str, str], left: Lab, lost: str
+    lab: Lab, etcd: Etcd, deployed: Namespace, before: dict[str, str], left: Lab, lost: str, kfs_machines: Machines
 ) -> None:
     check_that_writes_continue_after_an_election(lab, etcd, deployed, left, lost)
     check_that_another_masters_controllers_and_scheduler_take_over(lab, deployed, left, lost)
     check_that_the_lost_apiserver_is_removed_from_the_endpoints(lab, etcd, left, lost)
     check_that_pods_on_a_worker_can_use_dns_and_services(lab, deployed, left)
     check_that_the_lost_master_is_noticed_and_all_workers_stay_ready(lab, before, left, lost)
+    kfs_machines.undo_all()
     check_that_the_master_returns_and_catches_up(lab, etcd, deployed, left, lost)
     check_that_the_cluster_works_with_three_masters_again(lab, deployed)
 
@@ -228,7 +228,6 @@ def check_that_the_lost_master_is_noticed_and_all_workers_stay_ready(
 def check_that_the_master_returns_and_catches_up(
     lab: Lab, etcd: Etcd, deployed: Namespace, left: Lab, lost: str
 ) -> None:
-    lab.provider.ensure(lab.spec.machine(lost))
     left.kubectl("wait", "node", "--all", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
     lab.wait_until(lambda: apiservers(left) == set(etcd.addresses.values()), "all apiservers are endpoints")
     assert lab.through(lost).get("configmap", "after-the-loss", "--namespace", deployed.name)["data"] == {

@@ -87,6 +87,9 @@ class Machines:
     def power_off(self, name: str) -> None:
         self._run("stop", "--power-off", name)
 
+    def open_provider(self) -> Provider:
+        return provider_for(load_spec(environ=self.environment), StateDirectory(self.directory))
+
     def remove(self) -> None:
         self._run(*DOWN)
 

@@ -28,8 +28,12 @@ from k8sfromscratch.provisioning.connections.master_remote import MasterRemote
 from k8sfromscratch.provisioning.connections.shell import Shell, SshCommand
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.base import Provider
-from k8sfromscratch.provisioning.providers.loader import load_spec
+from k8sfromscratch.provisioning.providers.loader import find_lab_file, load_file, load_spec
 from k8sfromscratch.provisioning.providers.table import provider_for
+from k8sfromscratch.provisioning.runner.lab_cluster import LabCluster
+from k8sfromscratch.tools.testing.cluster import ProvisionedCluster, connect
+from k8sfromscratch.tools.testing.commands import Commands
+from k8sfromscratch.tools.testing.plugin import kfs_machines as kfs_machines
 from tests.support.programs import clients
 from tests.support.requirements import skip_or_fail
 
@@ -212,13 +216,25 @@ class Namespace:
 
 
 @pytest.fixture(scope="session")
-def lab() -> Lab:
+def kfs_cluster() -> Iterator[ProvisionedCluster]:
+    """The lab of `make lab` as it is. `--kfs-cluster` would deploy it again."""
+    with connect(LabCluster(load_file(), _open_provider()), Commands(find_lab_file())) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def lab(kfs_cluster: ProvisionedCluster) -> Lab:
+    """It requests `kfs_cluster`, so that each failure has a diagnosis."""
+    return Lab(_open_provider(), clients.ensure())
+
+
+def _open_provider() -> Provider:
     if os.geteuid() != 0:
         skip_or_fail("root, for the lab's machines")
     provider = provider_for(load_spec(), StateDirectory.of_lab())
     if not provider.kubeconfig.exists() or not provider.names():
         skip_or_fail("a running lab: `make lab` first")
-    return Lab(provider, clients.ensure())
+    return provider
 
 
 @pytest.fixture(scope="session")

@@ -13,6 +13,7 @@ from itertools import pairwise
 import pytest
 
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
+from k8sfromscratch.tools.testing.machines import Machines
 from tests.support.provisioner.lab.fixtures import Lab, Namespace, in_url
 from tests.support.provisioner.lab.load_balancers import fetch
 from tests.support.provisioner.lab.workloads import service, web
@@ -104,11 +105,8 @@ def test_only_the_source_ranges_can_connect(lab: Lab, deployed: Namespace) -> No
 
 
 @pytest.fixture
-def announced(lab: Lab, namespace: Namespace) -> Iterator[tuple[str, MachineSpec]]:
-    """Yields the address of the Service `remote`, and the machine that announces it. Its pods run elsewhere.
-
-    Starts the machine again if the test has powered it off.
-    """
+def announced(lab: Lab, namespace: Namespace, kfs_machines: Machines) -> Iterator[tuple[str, MachineSpec]]:
+    """Yields the address of the Service `remote`, and the machine that announces it. Its pods run elsewhere."""
     keep = lab.workers[0]
     remote = web("remote", replicas=1)
     remote["spec"]["template"]["spec"]["nodeSelector"] = {"kubernetes.io/hostname": keep}
@@ -125,7 +123,7 @@ def announced(lab: Lab, namespace: Namespace) -> Iterator[tuple[str, MachineSpec
         yield address, machine
     finally:
         lab.kubectl("label", "node", keep, *lab.masters, f"{label}-")
-        lab.start_worker(machine.name)
+        kfs_machines.undo_all()
         # The containers of this machine restart, so the next test gets new pods.
         namespace.delete_all("services,deployments,replicasets,pods")
 
@@ -171,11 +169,11 @@ class Traffic:
 
 
 def test_another_node_takes_the_address_of_a_powered_off_one(
-    lab: Lab, announced: tuple[str, MachineSpec], request: pytest.FixtureRequest
+    lab: Lab, announced: tuple[str, MachineSpec], kfs_machines: Machines, request: pytest.FixtureRequest
 ) -> None:
     address, machine = announced
     with Traffic(address) as traffic:
         traffic.wait_for_answers(REQUESTS_PER_S, 30 * lab.timeout_factor)
-        lab.provider.stop(machine, power_off=True)
+        kfs_machines.cut_power(machine.name)
         traffic.wait_for_answers(2 * REQUESTS_PER_S, 60 * lab.timeout_factor)
     request.node.user_properties.append(("failover_s", traffic.find_longest_gap_s()))  # for `make bench`

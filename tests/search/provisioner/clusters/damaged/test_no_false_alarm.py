@@ -15,7 +15,7 @@ import pytest
 
 from k8sfromscratch.api.times import parse_time
 from k8sfromscratch.core.node_failures import AGREED
-from k8sfromscratch.provisioning.providers.nspawn.faults import Faults
+from k8sfromscratch.provisioning.providers.faults import Faults
 from tests.support.provisioner.clusters.failures import is_whole, list_actions, watching
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters
 from tests.support.provisioner.clusters.load import deploy_application

@@ -8,7 +8,7 @@ import pytest
 
 from k8sfromscratch.provisioning.errors import SpecError
 from k8sfromscratch.provisioning.providers.base import answers_ssh
-from k8sfromscratch.provisioning.providers.nspawn.faults import Faults
+from k8sfromscratch.provisioning.providers.faults import Faults
 from tests.support.provisioner.clusters.dead_machines import VOLUME
 from tests.support.provisioner.clusters.failures import is_whole
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from k8sfromscratch.provisioning.artifacts.oci import ImageConfig, make_layer, write_archive
+from k8sfromscratch.tools.testing.machines import Machines
 from tests.support.provisioner.lab.fixtures import Lab, Namespace
 from tests.support.provisioner.lab.workloads import IMAGE, idle
 
@@ -29,7 +30,7 @@ def worker(lab: Lab, namespace: Namespace) -> Iterator[str]:
     worker = lab.workers[-1]
     yield worker
     namespace.delete_all("pods")
-    lab.ssh(worker, f"rm -f /var/tmp/fill {DROP_IN}; systemctl daemon-reload; systemctl restart kubelet")
+    lab.ssh(worker, f"rm -f {DROP_IN}; systemctl daemon-reload; systemctl restart kubelet")
     for condition in ("MemoryPressure", "DiskPressure"):
         wait_for(lab, worker, condition, "False")
     lab.start_worker(worker)
@@ -90,7 +91,7 @@ def use_memory(namespace: Namespace, pod: str, size_mi: int) -> None:
 
 
 def test_a_disk_full_of_images_is_cleaned_before_a_pod_is_evicted(
-    lab: Lab, namespace: Namespace, worker: str, tmp_path: Path
+    lab: Lab, namespace: Namespace, worker: str, kfs_machines: Machines, tmp_path: Path
 ) -> None:
     (tmp_path / "tree").mkdir()
     (tmp_path / "tree" / "data").write_bytes(os.urandom(200 * MI))
@@ -102,9 +103,9 @@ def test_a_disk_full_of_images_is_cleaned_before_a_pod_is_evicted(
         import_image(argv, archive)
     namespace.apply(idle("app", node=worker))
     namespace.kubectl("wait", "pod/app", "--for=condition=Ready", "--timeout=60s", timeout_s=70)
-    capacity, available = map(int, lab.ssh(worker, "df --block-size=1 --output=size,avail / | tail -n 1").split())
+    capacity = int(lab.ssh(worker, "df --block-size=1 --output=size / | tail -n 1"))
     # The kubelet reclaims space if less than 15 % are available. Without the image, more are.
-    lab.ssh(worker, f"fallocate --length={available - capacity * 15 // 100 + 50 * MI} /var/tmp/fill")
+    kfs_machines.fill_disk(worker, free_bytes=capacity * 15 // 100 - 50 * MI)
     lab.ssh(worker, KEEP_NO_NEW_IMAGES)
     wait_for(lab, worker, "DiskPressure")
     wait = ("--namespace", namespace.name, "wait", "pod/app", "--for=jsonpath={.status.phase}=Failed", "--timeout=25s")

@@ -19,6 +19,7 @@ import pytest
 from k8sfromscratch.linux import kernel_tables
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.record import LabRecord
+from k8sfromscratch.tools.testing.machines import Machines
 from tests.support.checks.mount_checker import Mount, MountChecker
 from tests.support.provisioner.lab.csi_example import installed_driver
 from tests.support.provisioner.lab.fixtures import Lab, Namespace
@@ -90,7 +91,9 @@ def wait_until_elsewhere(lab: Lab, namespace: Namespace, lost: str) -> None:
 
 
 @pytest.mark.timeout(300 + 300 * ROUNDS)
-def test_volumes_move_and_are_never_on_two_running_machines(lab: Lab, driver: None, namespace: Namespace) -> None:
+def test_volumes_move_and_are_never_on_two_running_machines(
+    lab: Lab, driver: None, namespace: Namespace, kfs_machines: Machines
+) -> None:
     workload = database("db")
     workload["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"] = "files"
     namespace.apply(workload)
@@ -100,19 +103,14 @@ def test_volumes_move_and_are_never_on_two_running_machines(lab: Lab, driver: No
         for _ in range(ROUNDS):
             places = {pod["metadata"]["name"]: pod["spec"]["nodeName"] for pod in namespace.pods("app=db")}
             lost = chooser.choice(sorted(set(places.values())))
-            machine = lab.spec.machine(lost)
-            lab.provider.stop(machine, power_off=True)
-            try:
+            with kfs_machines.cut_power(lost):
                 lab.kubectl("wait", f"node/{lost}", "--for=condition=Ready=Unknown", "--timeout=90s", timeout_s=100)
                 lab.kubectl("taint", "node", lost, f"{OUT_OF_SERVICE}=nodeshutdown:NoExecute")
                 wait_until_elsewhere(lab, namespace, lost)
-            finally:
-                lab.provider.ensure(machine)
             for name, place in places.items():
                 starts[name] += place == lost
                 lines = namespace.kubectl("exec", name, "--", "cat", "/data/starts").split()
                 assert lines == [name] * starts[name]
-            lab.kubectl("wait", f"node/{lost}", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
             lab.kubectl("taint", "node", lost, f"{OUT_OF_SERVICE}-")
     assert len(checker.volumes) == 3
     assert checker.overlaps == []
