@@ -54,6 +54,7 @@ def plan(driver: str) -> Parts:
         ),
         "failures": (
             _plan_clusters("power-cuts", 4, "damaged/test_power_cut.py"),
+            _plan_clusters("fixtures", 15, "user_tests"),
             _plan_clusters("false-alarms", 85, "damaged/test_no_false_alarm.py"),
         ),
         "hostile": _plan_hostile_clients(),

@@ -26,9 +26,10 @@ from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, status_of
 from k8sfromscratch.api.registry import PODS, SECRETS
 from k8sfromscratch.client import TransportError
+from k8sfromscratch.common.spellings import list_spellings
 from k8sfromscratch.embedded.python_api import ClusterEnded
 from k8sfromscratch.provisioning.errors import ProvisioningError
-from k8sfromscratch.provisioning.support.decisions.redaction import list_spellings, redact
+from k8sfromscratch.provisioning.support.decisions.redaction import redact
 from k8sfromscratch.tools.testing.cluster import ProvisionedCluster
 from k8sfromscratch.tools.testing.remote import RemoteCluster
 

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 pytest_plugins = ["k8sfromscratch.embedded.pytest_plugin"]
 
+SESSION = "kfs-cluster"
 NEEDS_LAB = "{} needs the machines of a lab: run pytest with --kfs-cluster FILE"
 
 
@@ -46,9 +47,12 @@ def pytest_configure(config: pytest.Config) -> None:
 
     try:
         require_provisioner()
-        from k8sfromscratch.tools.testing.session import Session
+        from k8sfromscratch.tools.testing import session
 
-        config.pluginmanager.register(Session(config, config.invocation_params.dir / file.expanduser()), "kfs-cluster")
+        config.pluginmanager.register(
+            session.Session(config, config.invocation_params.dir / file.expanduser()), SESSION
+        )
+        config.pluginmanager.register(session)
     except ModuleNotFoundError as error:
         raise pytest.UsageError(f"--kfs-cluster: {describe_missing_package(str(error.name))}") from error
 

@@ -9,6 +9,7 @@ It remains after the run. A cluster on own machines is never deployed.
 import argparse
 import shlex
 from collections.abc import Iterator
+from contextlib import AbstractContextManager
 from pathlib import Path
 
 import pytest
@@ -21,7 +22,7 @@ from k8sfromscratch.provisioning.runner.lab_cluster import LabCluster
 from k8sfromscratch.tools.testing import diagnosis
 from k8sfromscratch.tools.testing.cluster import ProvisionedCluster, build_refusal, connect
 from k8sfromscratch.tools.testing.commands import Commands
-from k8sfromscratch.tools.testing.plugin import require_one_process
+from k8sfromscratch.tools.testing.plugin import SESSION, require_one_process
 
 SNAPSHOT = "kfs-pytest"
 
@@ -73,16 +74,13 @@ class Session:
         problem = f"`kfs cluster apply` has ended with {status}, so no test has run"
         if status == selection.FAILED and lab.kubeconfig.exists():
             folder = diagnosis.create_folder(self._config, "apply")
-            with connect(lab, self._commands) as cluster:
+            with self.connect() as cluster:
                 diagnosis.save(cluster, folder, None)
             problem += f". The diagnosis is in {folder}"
         raise ProvisioningError(problem)
 
-    @pytest.fixture(scope="session")
-    def kfs_cluster(self) -> Iterator[ProvisionedCluster]:
-        """The cluster of `--kfs-cluster`."""
-        with connect(self._managed, self._commands) as cluster, default_kubeconfig(cluster.kubeconfig):
-            yield cluster
+    def connect(self) -> AbstractContextManager[ProvisionedCluster]:
+        return connect(self._managed, self._commands)
 
     @pytest.fixture(autouse=True)
     def _kfs_restore(self, request: pytest.FixtureRequest) -> Iterator[None]:
@@ -118,3 +116,12 @@ class Session:
     def pytest_unconfigure(self) -> None:
         if self._has_snapshot:  # it contains the cluster's keys
             self._commands.attempt("cluster snapshot delete", "--yes", SNAPSHOT, is_shown=True)
+
+
+@pytest.fixture(scope="session")
+def kfs_cluster(pytestconfig: pytest.Config) -> Iterator[ProvisionedCluster]:
+    """The cluster of `--kfs-cluster`. It replaces the simulated one, because pytest registers this module later."""
+    session = pytestconfig.pluginmanager.get_plugin(SESSION)
+    assert isinstance(session, Session)
+    with session.connect() as cluster, default_kubeconfig(cluster.kubeconfig):
+        yield cluster

@@ -56,7 +56,7 @@ def test_own_machines_are_used_but_neither_deployed_nor_disturbed(tmp_path: Path
     with Cluster() as cluster:
         cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "marker"}})
         shutil.copy(cluster.kubeconfig, directory / "admin.kubeconfig")
-        output = run(tmp_path, OWN_SUITE, "--kfs-cluster", "own.yaml")
+        output = run(tmp_path, OWN_SUITE, "-Werror", "--kfs-cluster", "own.yaml")
     assert "2 passed" in output, output
 
 

@@ -8,6 +8,8 @@ from xml.etree import ElementTree
 
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.support.docs_pages import blocks_of
+from tests.support.plain_secrets import find_plain_secrets
+from tests.support.programs import sops
 from tests.support.provisioner.clusters.fixtures import Clusters, run
 from tests.support.provisioner.clusters.versions import use_wheel
 
@@ -25,7 +27,7 @@ def run_nightly_tests(clusters: Clusters, folder: Path, extras: str, timeout_s: 
     settings |= {"name": cluster.name, "machine_cidr": cluster.values["machine_cidr"]}
     variables = {name: text for name, text in cluster.environment.items() if not name.startswith(("PYTHON", "PYTEST"))}
     variables |= {f"LAB_{field.upper()}": str(value) for field, value in settings.items()}
-    variables["PATH"] = os.pathsep.join((str(folder / "venv/bin"), variables["PATH"]))
+    variables["PATH"] = os.pathsep.join((str(folder / "venv/bin"), variables["PATH"], str(sops.find_folder("sops"))))
     commands = "".join(block.text for block in blocks_of((copy / "README.md").read_text()) if block.language == "sh")
     script = f"set -eo pipefail\n{{\n{commands}}} 2>&1 | tee ../output.log"
     output = run(["bash", "-c", script], cwd=copy, env=variables, timeout_s=timeout_s).stdout
@@ -33,3 +35,6 @@ def run_nightly_tests(clusters: Clusters, folder: Path, extras: str, timeout_s: 
     suite = ElementTree.parse(copy / "reports/junit.xml").find("testsuite")
     assert [suite.get(count) for count in ("tests", "failures", "errors", "skipped")] == ["2", "0", "0", "0"], output
     assert not cluster.directory.exists()
+    decrypt = """sops decrypt --extract '["data"]["password"]' passwords/staging.yaml | base64 --decode"""
+    password = run(["sh", "-c", decrypt], cwd=copy, env=variables | {"SOPS_AGE_KEY_FILE": "../shop.key"}).stdout
+    assert len(password) == 32 and find_plain_secrets([password], [copy], {"the output": output}) == []

@@ -35,13 +35,22 @@ def test_a_suite(clusters: Clusters, needs: Callable[..., None], tmp_path: Path,
     variables = cluster.environment | {"PROVIDER": provider, "IMAGES": str(SHIPPED)}
 
     def run_suite(selection: str, status: int) -> str:
-        words = [*PYTEST, "-Werror", f"--kfs-cluster={cluster.file}", "--junitxml=reports/junit.xml", "-k", selection]
+        words = [
+            *PYTEST,
+            "-Werror",
+            "--tb=short",
+            f"--kfs-cluster={cluster.file}",
+            "--junitxml=reports/junit.xml",
+            "-k",
+            selection,
+        ]
         return run(words, cwd=tmp_path, env=variables, status=status, timeout_s=2400).stdout
 
     output = run_suite(selected, pytest.ExitCode.TESTS_FAILED)
     cases = ElementTree.parse(tmp_path / "reports/junit.xml").findall("testsuite/testcase")
-    (failed,) = (case for case in cases if any(child.tag != "properties" for child in case))
-    assert failed.get("name") == "test_that_fails", output
+    failures = [case for case in cases for child in case if child.tag != "properties"]
+    assert [case.get("name") for case in failures] == ["test_that_fails"], output
+    (failed,) = failures
     folder = Path(failed.find("properties/property[@name='kfs_diagnosis']").get("value"))
     assert folder.parent == tmp_path / "reports/kfs-failures" and str(folder) in output
     assert "master-3" in (folder / "check.txt").read_text()
