@@ -108,13 +108,14 @@ class Site:
         """Yields the time at which the fault began. Afterwards, it waits until the machine works again."""
         self._master = next(master for master in MASTERS if master != machine)
         faults = Faults(self._provider)
-        blocks = {"cut": faults.cut_power, "partition": faults.partition, "pause": faults.pause}
         with ExitStack() as undo:
             undo.callback(self._boot, machine)  # `watch` may have cut its power
             began_s = time.time()
-            undo.enter_context(blocks[fault](machine))
             if fault == "cut":
+                undo.enter_context(faults.cut_power(machine))
                 undo.callback(self._boot, machine)  # the end of the fault would not prepare it for upstream's kubelet
+            else:
+                undo.enter_context(faults.pause(machine) if fault == "pause" else faults.partition(machine))
             yield began_s
         wait_until(lambda: is_whole(self.cluster), 300)
 

@@ -37,7 +37,7 @@ class ProvisionedCluster(BlockingCluster):
         self._managed = managed
         self._provider = managed.provider if isinstance(managed, LabCluster) else None
         self.timeout_factor: float = (self._provider or managed.spec).timeout_factor
-        self.machines = self._provider and Machines(self._provider, self, self._reconnect)
+        self.machines = Machines(self._provider, self, self._reconnect) if self._provider else None
         self._disconnected: dict[str, Fault] = {}
 
     def load_image(self, image: str | Path, *, tag: str = "") -> None:
