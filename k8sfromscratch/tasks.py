@@ -46,7 +46,7 @@ def check(file: str = "", test_alert: bool = False) -> None:
 
 
 def reboot(nodes: str | Sequence[str] = (), update: bool = False) -> None:
-    """Reboots the machines `nodes`, by default all, one at a time. `update` installs the system's updates before."""
+    """Reboots the machines `nodes`, by default all, in batches. `update` installs the system's updates before."""
     procedure(reboot_machines(_split(nodes), has_update=update))
 
 

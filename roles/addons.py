@@ -42,6 +42,7 @@ from k8sfromscratch.provisioning.operations.files import control_host_file, file
 from k8sfromscratch.provisioning.plan import CLUSTER
 
 SCRAPE_INTERVAL_S = 15
+KEPT_VERSION = "the add-ons keep their version until a deployment reaches all machines"
 HOST_NAME = "host.kfs.internal"
 """The name with which the pods of a lab reach the control host."""
 
@@ -53,13 +54,14 @@ def addons(machine: Machine, *, with_dns_pods: bool = True) -> None:
     Without `with_dns_pods`, call the role `dns_pods` later.
     """
     if _is_partial_upgrade(machine):
-        machine.deployment.report.notes.append("the add-ons keep their version until a deployment reaches all machines")
+        machine.deployment.report.notes.append(KEPT_VERSION)
         return
     texts = render_addons(machine)
     manifests = [
         File(f"{MANIFESTS}/{name}.yaml", text, has_secrets=name.endswith("-login")) for name, text in texts.items()
     ]
-    files("Manifests", [machine.kubeconfig("admin"), machine.kubeconfig("super-admin"), *manifests])
+    kubeconfigs = [machine.kubeconfig("admin"), machine.kubeconfig("super-admin")]
+    files("Manifests", [*kubeconfigs, *manifests], unless=lambda: _has_lost_outdated_worker(machine))
     if machine is machine.deployment.leading_master:
         _report_waiting_taints(machine)
         _report_missing_alerts(machine)
@@ -302,10 +304,21 @@ def _is_partial_upgrade(machine: Machine) -> bool:
     return current.identity != machine.wanted_release.identity or not host.get_fact(CommandSucceeds, check=search)
 
 
+def _has_lost_outdated_worker(machine: Machine) -> bool:
+    """Returns whether a worker has failed in its upgrade, so that it may lack the new image."""
+    return not machine.is_new and any(
+        not worker.is_new and worker.installation.release.current != worker.wanted_release
+        for worker in machine.deployment.lost
+    )
+
+
 @machine_operation()
 def _applied(machine: Machine, objects: Sequence[Object]) -> Commands:
     """Creates, updates and deletes the objects that differ (`machine_tool.objects`)."""
     deployment = machine.deployment
+    if _has_lost_outdated_worker(machine):
+        deployment.report.notify(f"A worker has failed, so {KEPT_VERSION}")
+        return
     absent = [
         other.name
         for other in deployment.machines

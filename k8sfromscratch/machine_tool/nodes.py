@@ -145,12 +145,13 @@ def _cordon(api: Api, name: str) -> None:
 
 
 @repeated
-def uncordon(api: Api, name: str) -> None:
+def uncordon(api: Api, names: Sequence[str]) -> None:
     """Reverts the cordon of `drain`, but not that of a user."""
-    node = api.request("GET", f"/api/v1/nodes/{name}")
-    if node and CORDONED in node["metadata"].get("annotations", {}):
-        patch = {"metadata": {"annotations": {CORDONED: None}}, "spec": {"unschedulable": None}}
-        api.request("PATCH", f"/api/v1/nodes/{name}", patch)
+    for name in names:
+        node = api.request("GET", f"/api/v1/nodes/{name}")
+        if node and CORDONED in node["metadata"].get("annotations", {}):
+            patch = {"metadata": {"annotations": {CORDONED: None}}, "spec": {"unschedulable": None}}
+            api.request("PATCH", f"/api/v1/nodes/{name}", patch)
 
 
 def must_leave(pod: Object) -> bool:
@@ -162,10 +163,11 @@ def must_leave(pod: Object) -> bool:
 
 
 @repeated
-def list_unmanaged_pods(api: Api, name: str) -> list[str]:
+def list_unmanaged_pods(api: Api, names: Sequence[str]) -> list[str]:
     """Returns the pods that a drain would evict, and that no controller would replace."""
     return [
         f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
+        for name in names
         for pod in api.list_items(f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}")
         if must_leave(pod) and controller_of(pod) is None and "deletionTimestamp" not in pod["metadata"]
     ]
@@ -256,8 +258,7 @@ def drain(api: Api, names: Sequence[str], timeout_s: float, only: Sequence[str] 
             remaining = [str(error)]
         if not remaining and (attempt.is_last or not work.is_waiting):
             return
-    for name in names:
-        uncordon(name)
+    uncordon(names)
     raise ToolError("; ".join(remaining))
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from k8sfromscratch.api.conditions import condition_of
-from k8sfromscratch.api.objects import annotations_of, controller_of, is_deleting, key_of, spec_of, status_of
+from k8sfromscratch.api.objects import annotations_of, controller_of, is_deleting, key_of, labels_of, spec_of, status_of
 from k8sfromscratch.api.pods.problems import describe_problem, shorten
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.api.times import parse_time
@@ -35,7 +35,7 @@ PROVING_S = 10
 
 
 def read(expected: Sequence[str]) -> dict[str, Any]:
-    """Returns the `workloads`, the `record`, and the nodes that a command has `drained` and that are ready.
+    """Returns the `workloads`, their `budgets`, the `record`, and the ready nodes that a command has `drained`.
 
     A workload of an operator can have no pod for a moment. It is listed anyway if `expected` or the record has its key.
     """
@@ -49,7 +49,13 @@ def read(expected: Sequence[str]) -> dict[str, Any]:
         if _has_owner(api, key):
             workloads[key] = {"pods": []}
     drained = [key_of(node) for node in objects["nodes"] if CORDONED in annotations_of(node) and is_ready(node)]
-    return {"workloads": workloads, "record": record, "drained": drained}
+    budgets = [*map(_describe_budget, api.list_items("/apis/policy/v1/poddisruptionbudgets"))]
+    return {"workloads": workloads, "record": record, "drained": drained, "budgets": budgets}
+
+
+def _describe_budget(budget: Object) -> tuple[str, Object | None, int]:
+    allowed = status_of(budget).get("disruptionsAllowed", 0)
+    return budget["metadata"]["namespace"], spec_of(budget).get("selector"), allowed
 
 
 @repeated
@@ -154,6 +160,8 @@ def _describe_pod(pod: Object, ready_nodes: Iterable[str], now_s: float) -> dict
         "problem": problem,
         "is_stuck": problem.startswith(LASTING_REASONS),
         "is_unproven": bool(unproven),
+        "labels": labels_of(pod),
+        "is_node_down": bool(node) and node not in ready_nodes,
         "containers": " ".join(container.get("containerID", "") for container in containers).strip(),
         "claims": [f"{namespace}/{claim['claimName']}" for claim in claims if claim],
     }

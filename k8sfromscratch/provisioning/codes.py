@@ -106,6 +106,8 @@ class Code(Enum):
     NO_EARLIER_VERSION = "A machine has no earlier version to which a rollback could return."
     CHANGED_SINCE_UPGRADE = "A rollback would lose settings that have changed since the upgrade."
     REBOOT_FAILED = "A machine has not completed its reboot or its change of size."
+    WORKER_LEFT_OUT = "A worker is down, hangs or cannot write to its disk, so the command has continued without it."
+    TOO_MANY_FAILED = "More workers have failed than `max_failed_workers` allows, or the change may be the cause."
 
     # Backups and restores
     BACKUP_KEY_MISSING = "The command needs a key or a passphrase for the backup."
@@ -173,6 +175,7 @@ REMEDIES = {
     Code.EARLIER_FAILURES: _AFTER_DIAGNOSIS,
     Code.SERVICE_UNHEALTHY: "correct the problem that the causes or the log above name, then run the command again",
     Code.WORKLOADS_MISSING: "follow the advice above",
+    Code.WORKER_LEFT_OUT: "check the machine's console and its disk, and start it. Then repeat the command",
     Code.UNREACHABLE: "check the machine's console and its SSH server, then run the command again",
 }
 """What to do after a failed run. The messages of the other codes contain all their advice."""

@@ -69,6 +69,7 @@ class StepFailed(ProvisioningError):
 class Unreachable(StepFailed):
     def __init__(self, machine: str, reason: str) -> None:
         super().__init__(f"{machine}: {reason}", code=Code.UNREACHABLE)
+        self.machine = machine
         self.reason = reason
 
 

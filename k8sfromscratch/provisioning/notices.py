@@ -5,12 +5,20 @@ recognizes these records by their attribute `notice`, and prints each text once 
 """
 
 import logging
+from collections.abc import Sequence
 
 FAILED_ELSEWHERE = "the step has failed: see the other hosts"
 """The output of the other hosts if a step for all hosts fails. `kfs cluster` reports only the host with the cause."""
+NAMES_SHOWN = 5
 
 logger = logging.getLogger("pyinfra")
 _last_activity: list[str] = []
+
+
+def abbreviate(names: Sequence[str]) -> str:
+    """Returns the first names and the number of the others, for a line of the progress."""
+    hidden = len(names) - NAMES_SHOWN
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {hidden} more" if hidden > 0 else "")
 
 
 def notify(text: str) -> None:
@@ -27,6 +35,18 @@ def report_removal(subject: str) -> None:
 def report_fatal(text: str) -> None:
     """Reports the error that is about to end the run. pyinfra prints it, but has no callback for it."""
     logger.info("--> The run stops", extra={"notice": ("fatal", text)})
+
+
+def report_waiting(machine: str, *, is_over: bool) -> None:
+    """Reports that a command on the machine takes long, or that this command has ended."""
+    kind, message = ("answered", "The command on %s has ended") if is_over else ("slow", "Waiting for a command on %s")
+    logger.info(message, machine, extra={"notice": (kind, machine)})
+
+
+def report_progress(verb: str, names: Sequence[str], done: int, total: int) -> None:
+    """Shows the batch at which a rollout works, and how many of its machines are done."""
+    count = f" ({done} of {total} machines are done)" if total > 1 else ""
+    report_activity(f"{verb} {abbreviate(names)}{count}")
 
 
 def report_activity(text: str) -> None:

@@ -124,6 +124,8 @@ update_system() {
 # A container has the boot ID of its host, but its own process 1.
 identify_boot() { echo "$(cat /proc/sys/kernel/random/boot_id) $(cut -d ' ' -f 22 /proc/1/stat)"; }
 
+test_disk() { mkdir -p "$STATE" && echo test >"$STATE/disk-test" && rm "$STATE/disk-test"; }
+
 reboot_soon() { systemd-run --quiet --on-active=1 --timer-property=AccuracySec=100ms systemctl reboot && identify_boot; }
 
 # Restores

@@ -44,7 +44,7 @@ from k8sfromscratch.provisioning.model.decisions.containerd_places import Contai
 from k8sfromscratch.provisioning.model.decisions.reserves import MASTER_MIN_MIB, TINY_THRESHOLD_MIB
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD, KUBELET, Release
 from k8sfromscratch.provisioning.model.decisions.topology import QUOTA_BYTES
-from k8sfromscratch.provisioning.model.decisions.workloads import Record
+from k8sfromscratch.provisioning.model.decisions.workloads import Places, Record
 from k8sfromscratch.provisioning.model.host_data import HostData, Node
 from k8sfromscratch.provisioning.model.sections.flags import COMPONENTS, merge_flags, read_flags
 from k8sfromscratch.provisioning.model.sections.nodes import MASTER_ROLE, NodeSettings, parse_taints
@@ -95,6 +95,8 @@ class Machine(Node):
         self.pending = Pending()
         self.problems: list[str] = []
         """The requirements that it does not meet. Only a dry run and the checks before a restore continue with any."""
+        self.loss = ""
+        """Why a procedure continues without this worker (`losses`)."""
         self.unchecked: list[Check] = []
         """The checks of services that this run has started, and has not waited for yet."""
         self.is_moving = False
@@ -111,7 +113,12 @@ class Machine(Node):
 
     @property
     def is_active(self) -> bool:
-        return self.remote.presence is Presence.ACTIVE
+        return self.remote.presence is Presence.ACTIVE and not self.loss
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether it is a worker that has failed in this run, in a role or in a procedure."""
+        return not self.is_master and (bool(self.loss) or self.remote.presence is Presence.FAILED)
 
     @property
     def is_unreachable(self) -> bool:
@@ -350,6 +357,10 @@ class Deployment:
     """What has failed before the restarts and after them. The last step reports it."""
     disrupted: Record = field(default_factory=dict)
     """How ready the workloads were before this run disturbed them."""
+    places: Places = field(default_factory=dict)
+    """Where the ready pods of these workloads have been."""
+    restarted: list[Machine] = field(default_factory=list)
+    """The machines on which the rollout has begun to restart services."""
     _results: dict[Hashable, tuple[Semaphore, list[Any]]] = field(default_factory=dict)
 
     @property
@@ -362,6 +373,10 @@ class Deployment:
         return sorted(
             (machine for machine in self.machines if machine.is_active), key=lambda machine: not machine.is_master
         )
+
+    @property
+    def lost(self) -> list[Machine]:
+        return [machine for machine in self.machines if machine.is_lost]
 
     @property
     def active_masters(self) -> list[Master]:
@@ -437,7 +452,7 @@ class Procedure:
     """A step for several machines. `operations.procedure` places it in a deploy. All parts raise ProvisioningError or OSError."""
 
     title: str
-    """The phase and the step, as the progress shows them: `Rollout | Restart one machine at a time`."""
+    """The phase and the step, as the progress shows them: `Rollout | Restart the services`."""
     run: Callable[[Deployment], None] | None = None
     """Does the step once, when all machines have finished the earlier operations. A dry run leaves it out."""
     plan: Callable[[Machine], Iterable[Change]] = lambda machine: ()
@@ -448,6 +463,8 @@ class Procedure:
     """True if `run` is left out when `plan` has found no change."""
     hook: str = ""
     """Its name in the setting `hooks`."""
+    describe: Callable[[Deployment], None] | None = None
+    """Adds notes about all machines to the plan of a dry run, when the changes of each are known."""
 
 
 def once(function: Callable[[Deployment], T]) -> Callable[[Deployment], T]:

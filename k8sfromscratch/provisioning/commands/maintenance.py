@@ -29,7 +29,7 @@ def reboot(arguments: argparse.Namespace) -> int:
         return selection.report_plan(arguments, cluster.plan_task(REBOOT, **options))
     names = ", ".join(arguments.nodes or cluster.machine_names)
     verb = "Update and reboot" if arguments.update else "Reboot"
-    question = f"{verb} {names}, one at a time? Their pods restart."
+    question = f"{verb} {names}? Their pods restart."
     return selection.run_confirmed(question, arguments, cluster, lambda: cluster.run_task(REBOOT, **options))
 
 

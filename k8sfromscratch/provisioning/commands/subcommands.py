@@ -74,7 +74,7 @@ def _add_deployment(group: Any) -> None:
     check = _add(group, "check", "check.check:run", summary, add_cluster, add_report_formats, _allow_processes)
     check.add_argument("--test-alert", action="store_true", help="also send an alert to the receivers of `alerts`")
 
-    summary = "drain and reboot one machine at a time"
+    summary = "drain and reboot the machines in safe batches"
     reboot = _add(group, "reboot", "maintenance:reboot", summary, add_cluster, _add_yes, _add_json, _add_nodes)
     reboot.add_argument("--update", action="store_true", help="install the system's updates before each reboot")
     _add_dry_run(reboot)

@@ -5,7 +5,13 @@ from typing import Any
 
 from k8sfromscratch.machine_tool.api import Object
 from k8sfromscratch.provisioning.connections.shell import Shell
-from k8sfromscratch.provisioning.model.decisions.workloads import Record, Workloads, parse_record, parse_workloads
+from k8sfromscratch.provisioning.model.decisions.workloads import (
+    Budget,
+    Record,
+    Workloads,
+    parse_record,
+    parse_workloads,
+)
 
 
 class ApiCalls:
@@ -14,11 +20,11 @@ class ApiCalls:
     def drain(self, names: Sequence[str], timeout_s: float, only: Sequence[str] | None = None) -> None:
         self._shell.call("nodes.drain", timeout_s + 90, names=names, timeout_s=timeout_s, only=only)
 
-    def uncordon(self, name: str) -> None:
-        self._shell.call("nodes.uncordon", name=name)
+    def uncordon(self, *names: str) -> None:
+        self._shell.call("nodes.uncordon", names=names)
 
-    def list_unmanaged_pods(self, name: str) -> list[str]:
-        return list(self._shell.call("nodes.list_unmanaged_pods", name=name))
+    def list_unmanaged_pods(self, *names: str) -> list[str]:
+        return list(self._shell.call("nodes.list_unmanaged_pods", names=names))
 
     def list_workloads(self, namespaces: Sequence[str]) -> dict[str, list[Object]]:
         return dict(self._shell.call("nodes.list_workloads", namespaces=namespaces))
@@ -54,7 +60,9 @@ class ApiCalls:
 
     def read_workloads(self, expected: Sequence[str]) -> Workloads:
         found = self._shell.call("workloads.read", expected=expected)
-        return Workloads(parse_workloads(found["workloads"]), parse_record(found["record"]), tuple(found["drained"]))
+        budgets = tuple(Budget(*budget) for budget in found["budgets"])
+        record = parse_record(found["record"])
+        return Workloads(parse_workloads(found["workloads"]), record, tuple(found["drained"]), budgets)
 
     def read_workload_record(self) -> Record:
         return parse_record(self._shell.call("workloads.read_record"))

@@ -48,6 +48,8 @@ DIAGNOSTIC_PART = r"(?m)^@@@ ((?:\w[\w.-]*/)*\w[\w.-]*)$([^@]*)"
 """Its name becomes a path in an archive, and must not lead out of the machine's folder."""
 RESET_S = 900
 RESPONSE_S = 14
+DISK_S = 30
+"""A machine under heavy load must not count as failed."""
 UPDATE_S = 7200
 
 
@@ -77,6 +79,10 @@ class Remote(ContainerCalls, DiagnosisCalls, VolumeCalls):
     def require_response(self) -> None:
         """Raises Unreachable if the machine is down or hangs. All later calls then fail at once."""
         self._run_briefly("true")
+
+    def require_writable(self) -> None:
+        """Raises StepFailed if the machine is down, or if its disk hangs, is full or is read-only."""
+        self._shell.run_step("test_disk", timeout_s=DISK_S)
 
     def _run_briefly(self, command: str) -> Result:
         try:

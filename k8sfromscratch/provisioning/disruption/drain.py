@@ -10,17 +10,20 @@ from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.local_volumes import LocalVolume, list_returning
 
 DRAIN_TIMEOUT_S = 300
-"""Time limit for all nodes together. It is ten times the default grace period of a pod."""
+"""For each node, because the pods of one controller leave in turn. It is ten times the default grace period of a pod."""
 
 
-def refuse_unmanaged_pods(master: MasterRemote, name: str) -> None:
+def refuse_unmanaged_pods(master: MasterRemote, *names: str) -> None:
     """Fails if a drain would lose pods permanently, as `kubectl drain` does without `--force`."""
-    if pods := master.list_unmanaged_pods(name):
-        raise StepFailed(
-            f"{name} must be drained, and no controller would replace its pods {', '.join(pods)}: delete them when"
-            " they may end, and run the command again",
-            code=Code.UNMANAGED_PODS,
-        )
+    if len(names) > 1 and not master.list_unmanaged_pods(*names):
+        return
+    for name in names:
+        if pods := master.list_unmanaged_pods(name):
+            raise StepFailed(
+                f"{name} must be drained, and no controller would replace its pods {', '.join(pods)}: delete them when"
+                " they may end, and run the command again",
+                code=Code.UNMANAGED_PODS,
+            )
 
 
 def refuse_returning_pods(users: Sequence[Object]) -> None:
@@ -39,7 +42,7 @@ def drain(master: MasterRemote, *names: str, only: Sequence[str] | None = None) 
     `only` limits the eviction to the pods with these keys.
     """
     try:
-        master.drain(names, DRAIN_TIMEOUT_S, only)
+        master.drain(names, DRAIN_TIMEOUT_S * len(names), only)
     except StepFailed as error:
         raise StepFailed(
             f"{', '.join(names)} cannot be drained: {error}\nMake room for these pods on other nodes, change their"

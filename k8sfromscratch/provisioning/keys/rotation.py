@@ -12,11 +12,12 @@ from functools import partial
 from k8sfromscratch.components.pki.config import Expectation
 from k8sfromscratch.core.lifecycle import rotation
 from k8sfromscratch.core.lifecycle.keys import NEXT, KeySet, Part, list_encryption_keys
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
 from k8sfromscratch.provisioning.cluster.key_directory import create_successors
 from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.disruption.batches import iterate_batches
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.notices import logger
+from k8sfromscratch.provisioning.notices import logger, report_progress
 
 WAIT_S = 180
 """Time for each condition. A kubelet updates the volumes of its pods within two minutes."""
@@ -95,14 +96,26 @@ def _wait_for_conditions(deployment: Deployment, keys: KeySet) -> None:
     )
     _require(_check(deployment.masters[0], expected, WAIT_S if conditions else 0))
     if set(conditions) - {"secrets"}:
-        for machine in deployment.machines:
-            of_node = expected.model_copy(update={"node_name": machine.name})
-            if _check(machine, of_node, 0):
-                # A kubelet keeps tokens for most of their lifetime, but only in its memory. Its pods keep running.
-                machine.remote.restart_service("kubelet")
-                _require(_check(machine, of_node, WAIT_S))
+        _renew_tokens(deployment, expected)
     if "tokens" in conditions:
         deployment.clock.sleep(REREAD_S)
+
+
+def _renew_tokens(deployment: Deployment, expected: Expectation) -> None:
+    """A kubelet keeps tokens for most of their lifetime, but only in its memory. Its pods keep running in a restart."""
+
+    def check(machine: Machine, within_s: float = 0) -> list[str]:
+        return _check(machine, expected.model_copy(update={"node_name": machine.name}), within_s)
+
+    def restart(machine: Machine) -> None:
+        machine.remote.restart_service("kubelet")
+        _require(check(machine, WAIT_S))
+
+    stale = [machine for machine, obstacles in run_on_all(check, deployment.active).items() if obstacles]
+    done = 0
+    for batch in iterate_batches(deployment, stale, is_drained=False):
+        report_progress("Renewing the tokens on", [machine.name for machine in batch.machines], done, len(stale))
+        done += len(run_on_all(restart, batch.machines))
 
 
 def _check(machine: Machine, expected: Expectation, within_s: float) -> list[str]:

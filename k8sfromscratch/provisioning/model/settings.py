@@ -45,6 +45,7 @@ from k8sfromscratch.provisioning.model.sections.manifests import Sources
 from k8sfromscratch.provisioning.model.sections.nodes import Labels, NodeSettings, Taints
 from k8sfromscratch.provisioning.model.sections.programs import Programs
 from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, FROM_YAML
+from k8sfromscratch.provisioning.model.sections.shares import Share
 from k8sfromscratch.provisioning.model.sections.storage import FROM_SWITCH, Backups, ExternalEtcd
 from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
 
@@ -208,6 +209,15 @@ class ClusterSettings(ComponentFlags):
         True,
         description="nodes ping each other, so that traffic and Deployments leave a dead machine within seconds; if"
         " false, upstream's times apply",
+    )
+    max_batch_size: Share = Field(
+        "50%",
+        description="number or percentage of the workers that may restart or reboot together, if their workloads allow"
+        " it; a batch has at least one",
+    )
+    max_failed_workers: Share = Field(
+        "10%",
+        description="number or percentage of the workers (rounded up) that may die or hang before a rollout stops",
     )
     shutdown_grace_s: float = Field(
         0.0,

@@ -11,7 +11,6 @@ Roles and procedures run the user's `hooks` before and after themselves. In a dr
 run yet or has failed the preflight.
 """
 
-import shlex
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -19,14 +18,15 @@ from functools import wraps
 from typing import Any, Concatenate, ParamSpec
 
 from pyinfra import local
-from pyinfra.api import FunctionCommand, deploy, operation
+from pyinfra.api import FunctionCommand, StringCommand, deploy, operation
 from pyinfra.api.command import PyinfraCommand
+from pyinfra.connectors.util import CommandOutput, OutputLine
 from pyinfra.context import ctx_host, state
 
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
 from k8sfromscratch.provisioning.errors import ProvisioningError
 from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
-from k8sfromscratch.provisioning.operations.read_ahead import Reads
+from k8sfromscratch.provisioning.operations.read_ahead import HostFailed, Reads
 from k8sfromscratch.provisioning.operations.session import get_machine, get_session
 
 P = ParamSpec("P")
@@ -143,15 +143,19 @@ def _operation(commands: Callable[[], Commands]) -> Any:
         for command in commands():
             deployment.has_changed |= deployment.is_executing
             yield command
+    except HostFailed:
+        return
     except (ProvisioningError, OSError) as error:
         if not deployment.is_executing:
             raise
-        yield _build_failure(f"this host: {error}" if isinstance(error, OSError) else str(error))
+        yield _Failure(f"this host: {error}" if isinstance(error, OSError) else str(error))
 
 
-def _build_failure(problem: str) -> str:
-    """Returns a command that fails with this message. pyinfra has no other way to fail an operation with a text."""
-    return f"printf '%s\\n' {shlex.quote(problem)} >&2; exit 1"
+class _Failure(StringCommand):
+    """Fails an operation with a message. It does not use the machine, which may be down."""
+
+    def execute(self, *_: Any, **__: Any) -> tuple[bool, CommandOutput]:
+        return False, CommandOutput([OutputLine("stderr", line) for line in self.bits[0].splitlines()])
 
 
 @dataclass(frozen=True)
@@ -168,24 +172,37 @@ def _take_part(step: Procedure, machine: Machine) -> Commands:
     op_hash = ctx_host.get().current_op_hash
     if not deployment.is_executing:
         changed = _announce(step, machine)
+        _describe_after_last(step, machine)
         error = None
     else:
         outcome = deployment.remember(op_hash, lambda: _execute(step, deployment, machine, op_hash))
         changed = machine in outcome.changed
         error = outcome.error
         if error and machine is not outcome.leader:
-            error = ProvisioningError(FAILED_ELSEWHERE)
+            error = ProvisioningError(machine.loss or FAILED_ELSEWHERE)
     if changed:
         yield FunctionCommand(lambda state, host: None, (), {})
     if error:
         state.config.FAIL_PERCENT = 0  # also ends the hosts that do not have this operation
         raise error
+    if machine.loss:
+        raise ProvisioningError(machine.loss)  # pyinfra continues without this host, and ends with 1
 
 
 def _announce(step: Procedure, machine: Machine) -> bool:
     changes = list(step.plan(machine))
     machine.deployment.report.changes[machine.name] += changes
     return bool(changes)
+
+
+def _describe_after_last(step: Procedure, machine: Machine) -> None:
+    """pyinfra prepares the hosts independently, and has no event before it closes their connections."""
+    deployment = machine.deployment
+    if step.describe and deployment.is_dry:
+        reached = deployment.remember((_describe_after_last, step.title), set[Machine])
+        reached.add(machine)
+        if all(other in reached or other.problems for other in deployment.active):
+            step.describe(deployment)
 
 
 def _execute(step: Procedure, deployment: Deployment, leader: Machine, op_hash: str) -> _Outcome:

@@ -3,7 +3,7 @@
 import hashlib
 import shlex
 import stat
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -32,9 +32,16 @@ class Steps(StringCommand):
             super().__init__(words)
 
 
-@machine_operation(lambda wanted, unwanted=(): {Files: [*(file.path for file in wanted), *unwanted]})
-def files(machine: Machine, wanted: Sequence[File], unwanted: Sequence[str] = ()) -> Commands:
-    """Writes the files that differ and creates their directories. Removes the files at the paths in `unwanted`."""
+@machine_operation(lambda wanted, unwanted=(), **_: {Files: [*(file.path for file in wanted), *unwanted]})
+def files(
+    machine: Machine, wanted: Sequence[File], unwanted: Sequence[str] = (), *, unless: Callable[[], bool] = bool
+) -> Commands:
+    """Writes the files that differ and creates their directories. Removes the files at the paths in `unwanted`.
+
+    `unless` is called when the earlier operations have ended.
+    """
+    if unless():
+        return
     present = read_fact(machine, Files, [*(file.path for file in wanted), *unwanted])
     changed = select_changed(machine, wanted, present)
     removed = [path for path in unwanted if path in present]

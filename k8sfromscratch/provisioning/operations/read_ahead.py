@@ -20,6 +20,7 @@ from pyinfra.context import host
 
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.connections.remote import Check
+from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import StepFailed
 
 T = TypeVar("T")
@@ -51,6 +52,10 @@ class Several(FactBase[dict[type[Any], Any]]):
         return answers
 
 
+class HostFailed(Exception):
+    """A fact could not be read. pyinfra has reported the cause and failed the host, but returns an empty fact."""
+
+
 class ReadAhead:
     def __init__(self, deployment: Deployment) -> None:
         self._deployment = deployment
@@ -72,13 +77,17 @@ class ReadAhead:
         )
 
     def read(self, machine: Machine, fact: type[FactBase[T]], items: Sequence[Hashable]) -> T:
-        """Returns a fact of the current host. The answer may contain further items."""
+        """Returns a fact of the current host. The answer may contain further items. Raises HostFailed."""
         if self._covers(machine, fact, items):
             facts = {fact: list(listed) for fact, listed in self._declared[machine].items() if fact is not Check}
             answers = self._deployment.remember((machine, Several), lambda: host.get_fact(Several, facts=facts))
             if fact in answers:
                 return cast(T, answers[fact])
-        return host.get_fact(fact, items=items)
+        if machine.remote.presence is not Presence.FAILED:
+            answer = host.get_fact(fact, items=items)
+        if machine.remote.presence is Presence.FAILED:
+            raise HostFailed
+        return answer
 
     def is_healthy(self, machine: Machine, checks: Sequence[Check]) -> bool:
         """Returns True if the checks have succeeded in the one test of all declared ones, on all machines at once."""

@@ -1,7 +1,7 @@
 """Operations for systemd's services and timers.
 
-`services` starts what does not run. It leaves the restart of a running service to `provisioning.rollout`, which handles
-one machine at a time. A drop-in, an edited unit and a process with other flags than its unit are drift, and cause a
+`services` starts what does not run. It leaves the restart of a running service to `provisioning.rollout`, which keeps
+the workloads available. A drop-in, an edited unit and a process with other flags than its unit are drift, and cause a
 restart too.
 """
 

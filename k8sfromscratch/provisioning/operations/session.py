@@ -7,6 +7,7 @@ callback handlers of pyinfra's state.
 import inspect
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from pyinfra import logger
 from pyinfra.api import BaseStateCallback, Host, State
@@ -25,6 +26,7 @@ from k8sfromscratch.provisioning.notices import report_fatal
 from k8sfromscratch.provisioning.operations.connection import HostConnection, build_former_host, describe_login
 from k8sfromscratch.provisioning.operations.inventory import load_inventory
 from k8sfromscratch.provisioning.operations.read_ahead import ReadAhead
+from k8sfromscratch.provisioning.operations.time_limits import TimeLimits
 from k8sfromscratch.provisioning.plan import Change, Plan, describe_absent, describe_readiness
 
 
@@ -48,6 +50,8 @@ class Session(BaseStateCallback):
         self._reported: set[str] = set()
         self.names_kubeconfig = False
         self._disconnected: set[Host] = set()
+        for host in self._hosts:
+            TimeLimits(host, partial(self._runs_users_operation, host)).attach()
         if self.deployment.is_dry:
             state.check_for_changes = True  # `--yes` turns it off
         # pyinfra inspects the stack for each operation. Python would search all modules for a deploy's file each time.
@@ -59,6 +63,9 @@ class Session(BaseStateCallback):
         self.deployment.remember("inventory", self._load)
         return self.machines[ctx_host.get()]
 
+    def _runs_users_operation(self, host: Host) -> bool:
+        return host.executing_op_hash is not None and (host, host.executing_op_hash) not in self.described
+
     def _load(self) -> None:
         for host, (data, settings) in load_inventory(self._state).items():
             remote = Remote(Shell(data.node_name, HostConnection(host), data.timeout_factor))
@@ -69,6 +76,7 @@ class Session(BaseStateCallback):
 
     def _connect_former(self, machine: KnownMachine) -> Remote:
         host = build_former_host(machine, next(candidate for candidate in self._hosts if "masters" in candidate.groups))
+        TimeLimits(host, lambda: False).attach()
         return Remote(Shell(machine.name, HostConnection(host), machine.access.get("timeout_factor") or 1))
 
     @contextmanager

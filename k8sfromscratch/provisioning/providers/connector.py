@@ -116,7 +116,8 @@ class LabConnector(SSHConnector):
 
     def put_file(self, filename_or_io: Any, remote_filename: str, *more: Any, **arguments: Any) -> bool:
         """Uploads a file by SFTP. If the machine can already read the file, creates a symbolic link to it instead."""
-        visible_path = self._provider.path_on_machine(Path(filename_or_io)) if isinstance(filename_or_io, str) else None
+        path = getattr(filename_or_io, "name", filename_or_io)  # `time_limits` has opened the file
+        visible_path = self._provider.path_on_machine(Path(path)) if isinstance(path, str) else None
         if visible_path is not None:
             # A machine that another installation of this package has started sees the cache of that one.
             source = shlex.quote(visible_path)

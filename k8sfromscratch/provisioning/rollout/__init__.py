@@ -1,1 +1,1 @@
-"""Changes a running cluster one machine at a time: restarts, upgrades, rollbacks and reboots."""
+"""Changes a running cluster in safe steps: restarts, upgrades, rollbacks and reboots."""

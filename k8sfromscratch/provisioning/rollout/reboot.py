@@ -1,27 +1,32 @@
-"""Reboots one machine at a time, masters first. Virtual machines get a new size in the same way.
+"""Reboots the masters one at a time, and then the workers in batches. Virtual machines get a new size in the same way.
 
     the package manager is free ─► etcd can spare it ─► drain ─► install updates ─► reboot ─► healthy ─► uncordon
     ─► its workloads are as ready as before
 
-It stops at the first failure, so at most one machine is down because of it. A cluster of one machine is not drained.
+It continues without a few workers that do not return (`cluster.losses`), and stops at any other failure. A cluster of one
+machine is not drained.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
+
+from gevent.lock import Semaphore
 
 from k8sfromscratch.provisioning import shell
 from k8sfromscratch.provisioning.check.diagnosis import diagnose, fail_with, wait_or_explain
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure
-from k8sfromscratch.provisioning.cluster.health_checks import list_checks
+from k8sfromscratch.provisioning.cluster.health_checks import list_checks, select_checks
 from k8sfromscratch.provisioning.cluster.lock import hold_lock, lock_again
+from k8sfromscratch.provisioning.cluster.losses import find_excess, run_on_working, select_working
 from k8sfromscratch.provisioning.codes import Code
+from k8sfromscratch.provisioning.disruption.batches import forecast_batches, iterate_batches, note_batches
 from k8sfromscratch.provisioning.disruption.disruption import Disruption, confirm, find_master, note_interruptions
 from k8sfromscratch.provisioning.disruption.drain import refuse_unmanaged_pods
 from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed
 from k8sfromscratch.provisioning.model.decisions.findings import list_broken
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
-from k8sfromscratch.provisioning.notices import report_activity
+from k8sfromscratch.provisioning.notices import abbreviate, logger, report_activity, report_progress
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.rollout.restarts import require_quorum
 
@@ -41,12 +46,25 @@ def reboot_machines(names: Sequence[str], *, has_update: bool) -> Procedure:
             note_interruptions(machine.deployment, machine.name, "the reboot", is_drained=_is_drained(machine))
             yield Change(machine.name, "reboot", "machine", "with the system's updates" if has_update else "")
 
+    def describe(deployment: Deployment) -> None:
+        _note_batches(deployment, [machine for machine in deployment.active if machine.name in names or not names])
+
     run = partial(_reboot_all, names=names, has_update=has_update)
-    return Procedure("Reboot | One machine at a time", run, plan, lambda machine: hold_lock(machine.deployment))
+    return Procedure(
+        "Reboot | The machines", run, plan, lambda machine: hold_lock(machine.deployment), describe=describe
+    )
 
 
 def _is_drained(machine: Machine) -> bool:
     return len(machine.deployment.machines) > 1
+
+
+def _note_batches(deployment: Deployment, machines: Sequence[Machine]) -> None:
+    note_batches(deployment, list(forecast_batches(deployment, machines, is_drained=True)))
+
+
+def _list_resized(deployment: Deployment) -> list[Machine]:
+    return [machine for machine in deployment.active if machine.data.machine_resize]
 
 
 def _plan_resize(machine: Machine) -> Iterator[Change]:
@@ -56,26 +74,38 @@ def _plan_resize(machine: Machine) -> Iterator[Change]:
 
 
 def _resize_all(deployment: Deployment) -> None:
-    chosen = [machine for machine in deployment.machines if machine.is_active and machine.data.machine_resize]
-    master, chosen = _check(deployment, chosen)
-    for machine in chosen:
-        try:
-            _reboot(machine, master, has_update=False, restart=_resize).wait_after_reboot()
-        except StepFailed as error:
-            raise StepFailed(
-                f"{error}\nRepair the cause, or restore the size of {machine.name} in the cluster file, and deploy again"
-            ) from error
-
-
-def _resize(machine: Machine) -> str:
+    master, chosen = _check(deployment, _list_resized(deployment))
+    reboot = _Reboot(master, chosen, partial(_resize, turn=Semaphore()), has_update=False)
     try:
-        shell.run(machine.data.machine_resize_command, timeout_s=BOOT_S * machine.data.timeout_factor)
+        reboot.run()
+    except StepFailed as error:
+        names = _join(reboot.batch)
+        raise StepFailed(
+            f"{error}\nRepair the cause, or restore the size of {names} in the cluster file, and deploy again"
+        ) from error
+
+
+def _resize(machine: Machine, turn: Semaphore) -> str:
+    """The commands take turns, because they write the same record of the lab."""
+    try:
+        with turn:
+            shell.run(machine.data.machine_resize_command, timeout_s=BOOT_S * machine.data.timeout_factor)
     except CommandFailed as error:
         raise StepFailed(f"{machine.name} cannot be resized: {error}", code=Code.REBOOT_FAILED) from error
     return ""  # the earlier boot has ended already
 
 
-resize_machines = Procedure("Resize | One machine at a time", _resize_all, _plan_resize, needs_changes=True)
+resize_machines = Procedure(
+    "Resize | The machines",
+    _resize_all,
+    _plan_resize,
+    needs_changes=True,
+    describe=lambda deployment: _note_batches(deployment, _list_resized(deployment)),
+)
+
+
+def _join(machines: Iterable[Machine], separator: str = ", ") -> str:
+    return separator.join(machine.name for machine in machines)
 
 
 def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) -> None:
@@ -83,24 +113,24 @@ def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) 
         raise StepFailed(f"{REFUSED}: the cluster has no machine {min(unknown)}", code=Code.UNKNOWN_MACHINE)
     chosen = [machine for machine in deployment.machines if machine.name in names or not names]
     master, chosen = _check(deployment, chosen)
-    order = [machine.name for machine in chosen]
-    command = ("kfs cluster reboot", *(["--update"] if has_update else []))
-    for number, machine in enumerate(chosen):
-        try:
-            disruption = _reboot(machine, master, has_update, lambda machine: machine.remote.reboot())
-        except StepFailed as error:
-            raise StepFailed(
-                f"{error}\nComplete: {', '.join(order[:number]) or 'no machine'}. {machine.name} may stay cordoned."
-                f" Repair the cause that `kfs cluster check` names, and continue with"
-                f" `{' '.join((*command, *order[number:]))}`"
-            ) from error
-        try:
-            disruption.wait_after_reboot()
-        except StepFailed as error:
-            rest = order[number + 1 :]
-            advice = f" Afterwards, continue with `{' '.join((*command, *rest))}`" if rest else ""
-            raise StepFailed(f"{error}\nRebooted: {', '.join(order[: number + 1])}.{advice}") from error
-    deployment.report.notify(f"Rebooted: {', '.join(order)}")
+    reboot = _Reboot(master, chosen, lambda machine: machine.remote.reboot(), has_update=has_update)
+
+    def build_command() -> str:
+        rest = _join((machine for machine in chosen if machine not in reboot.done), " ")
+        return rest and f"`kfs cluster reboot{' --update' * has_update} {rest}`"
+
+    try:
+        reboot.run()
+    except StepFailed as error:
+        if unfinished := _join(machine for machine in reboot.batch if machine not in reboot.done):
+            state = f"Complete: {_join(reboot.done) or 'no machine'}. {unfinished} may stay cordoned."
+            advice = f" Repair the cause that `kfs cluster check` names, and continue with {build_command()}"
+        else:
+            state = f"Rebooted: {_join(reboot.done)}."
+            advice = build_command() and f" Afterwards, continue with {build_command()}"
+        raise StepFailed(f"{error}\n{state}{advice}") from error
+    rest = build_command() and f". When the others work again, continue with {build_command()}"
+    deployment.report.notify(f"Rebooted: {_join(reboot.done)}{rest}")
     confirm(deployment)
 
 
@@ -132,8 +162,7 @@ def _check(deployment: Deployment, chosen: Sequence[Machine]) -> tuple[Master, l
     try:
         _require_spare_member(next((machine for machine in ordered if machine.is_master), ordered[0]))
         if len(deployment.machines) > 1:
-            for machine in ordered:
-                refuse_unmanaged_pods(master.remote, machine.name)
+            refuse_unmanaged_pods(master.remote, *(machine.name for machine in ordered))
     except StepFailed as error:
         fail_with(f"{REFUSED}: {error}", found.failures)
     return master, ordered
@@ -143,30 +172,71 @@ def _require_spare_member(machine: Machine) -> None:
     require_quorum(machine, [ETCD] if "etcd" in list_checks(machine) else [])
 
 
-def _reboot(machine: Machine, master: Master, has_update: bool, restart: Callable[[Machine], str]) -> Disruption:
-    """`restart` returns a text that identifies the boot which it ends. The caller waits for the workloads."""
-    if has_update:
-        report_activity(f"{machine.name}: waiting for the package manager")
-        machine.remote.prepare_update()
-    _require_spare_member(machine)
-    disruption = Disruption(machine.deployment, master.remote, machine.name)
-    if _is_drained(machine):
-        disruption.evict()
-    else:
-        disruption.record()
-    if has_update:
-        machine.remote.update_system()
-    _require_spare_member(machine)  # minutes may have passed
-    report_activity(f"{machine.name}: restarting the machine")
-    _wait_for_boot(machine, restart(machine))
-    lock_again(machine)
-    checks = list_checks(machine)
-    dns = checks.pop("dns", None)
-    wait_or_explain(machine, list(checks.values()))
-    master.remote.uncordon(machine.name)
-    if dns:
-        wait_or_explain(machine, [dns])
-    return disruption
+class _Reboot:
+    """`restart` returns a text that identifies the boot which it ends."""
+
+    def __init__(
+        self, master: Master, machines: Sequence[Machine], restart: Callable[[Machine], str], *, has_update: bool
+    ) -> None:
+        self._deployment = master.deployment
+        self._api = master.remote
+        self._machines = machines
+        self._restart = restart
+        self._has_update = has_update
+        self._lost_before = master.deployment.lost
+        self._restarted: list[Machine] = []
+        self.batch: Sequence[Machine] = ()
+        """The machines in work."""
+        self.done: list[Machine] = []
+        """The machines that are healthy after their reboot."""
+
+    def run(self) -> None:
+        for batch in iterate_batches(self._deployment, self._machines, is_drained=True):
+            self.batch = batch.machines
+            machines = select_working(batch.machines)
+            if self._has_update:
+                report_activity(
+                    f"{abbreviate([machine.name for machine in machines])}: waiting for the package manager"
+                )
+                machines = list(run_on_working(lambda machine: machine.remote.prepare_update(), machines))
+            self._require_tolerable()
+            if machines:
+                self._reboot(machines).wait_after_reboot()
+                self._require_tolerable()
+
+    def _require_tolerable(self) -> None:
+        if excess := find_excess(self._deployment, self._lost_before, self._restarted):
+            raise StepFailed("\n".join((*(machine.loss for machine in self._deployment.lost if machine.loss), excess)))
+
+    def _reboot(self, machines: Sequence[Machine]) -> Disruption:
+        names = [machine.name for machine in machines]
+        _require_spare_member(machines[0])
+        disruption = Disruption(self._deployment, self._api, *names)
+        if _is_drained(machines[0]):
+            disruption.evict()
+        else:
+            disruption.record()
+        report_progress("Rebooting", names, len(self.done), len(self._machines))
+        self._restarted += machines
+        if healthy := list(run_on_working(self._reboot_one, machines)):
+            self._api.uncordon(*(machine.name for machine in healthy))
+            self.done += run_on_working(_wait_for_dns, healthy)
+        return disruption
+
+    def _reboot_one(self, machine: Machine) -> None:
+        if self._has_update:
+            machine.remote.update_system()
+        _require_spare_member(machine)  # minutes may have passed
+        logger.info(f"{machine.name}: restarting the machine")
+        _wait_for_boot(machine, self._restart(machine))
+        lock_again(machine)
+        wait_or_explain(machine, [check for name, check in list_checks(machine).items() if name != "dns"])
+
+
+def _wait_for_dns(machine: Machine) -> None:
+    """The pods of the DNS may need this node, so it must accept pods."""
+    if checks := select_checks(machine, "dns"):
+        wait_or_explain(machine, checks)
 
 
 def _wait_for_boot(machine: Machine, before: str) -> None:

@@ -8,12 +8,14 @@ from collections.abc import Iterator, Sequence
 
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.diagnosis import fail_with, observe_machines
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once, run_on_all
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure, once
 from k8sfromscratch.provisioning.cluster.lock import hold_lock
+from k8sfromscratch.provisioning.cluster.losses import run_on_working
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.disruption.disruption import confirm
 from k8sfromscratch.provisioning.errors import StepFailed
-from k8sfromscratch.provisioning.model.decisions.rollout import History, plan_rollback
+from k8sfromscratch.provisioning.model.decisions.rollout import History, Release, count_tolerated, plan_rollback
+from k8sfromscratch.provisioning.notices import abbreviate
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.rollout.restarts import RollbackStopped, read_histories, roll_back
 
@@ -24,10 +26,12 @@ def _select_machines(deployment: Deployment) -> tuple[list[str], dict[str, Histo
     failures = [
         finding for finding in judge_machines(list(observe_machines(deployment).values())) if not finding.is_warning
     ]
-    if missing := [machine.name for machine in deployment.machines if not machine.is_active]:
+    missing = [machine.name for machine in deployment.machines if not machine.is_active]
+    if missing != _list_down(deployment) or len(missing) > _count_tolerated(deployment):
         fail_with(
             Code.MACHINES_MISSING.mark(
-                "a rollback needs all machines, so that no node stays newer than the masters: start"
+                "a rollback needs all masters, and all workers but `max_failed_workers`, so that few nodes stay newer"
+                " than the masters: start"
                 f" {', '.join(missing)}, and use no --limit. Without a lost machine, deploy the earlier version with"
                 " --allow-downgrade and --prune"
             ),
@@ -37,7 +41,7 @@ def _select_machines(deployment: Deployment) -> tuple[list[str], dict[str, Histo
     names = plan_rollback(histories)
     if isinstance(names, str):
         raise StepFailed(f"the rollback stops before any change: {names}")
-    if lasting := [finding for finding in failures if finding.outlasts_restarts]:
+    if lasting := [finding for finding in failures if finding.outlasts_restarts and finding.machine not in missing]:
         fail_with(
             Code.CLUSTER_UNHEALTHY.mark(
                 "the rollback stops before any change, because the services would not become healthy"
@@ -48,8 +52,17 @@ def _select_machines(deployment: Deployment) -> tuple[list[str], dict[str, Histo
     return names, histories
 
 
+def _list_down(deployment: Deployment) -> list[str]:
+    """Returns the workers to which the run has had no connection."""
+    return [machine.name for machine in deployment.machines if machine.is_unreachable and not machine.is_master]
+
+
+def _count_tolerated(deployment: Deployment) -> int:
+    return count_tolerated(deployment.settings.max_failed_workers, len(deployment.machines) - len(deployment.masters))
+
+
 def _refuse_stranded_volumes(machines: Sequence[Machine]) -> None:
-    found = run_on_all(lambda machine: machine.remote.list_stranded_volumes(), machines)
+    found = run_on_working(lambda machine: machine.remote.list_stranded_volumes(), machines)
     if stranded := [f"{name} on {machine.name}" for machine, names in found.items() for name in names]:
         raise StepFailed(
             f"the rollback stops before any change: the earlier release cannot mount the volumes {', '.join(stranded)}."
@@ -73,15 +86,27 @@ def _run(deployment: Deployment) -> None:
         roll_back(deployment, names, histories)
     except RollbackStopped as error:
         result = Code.ROLLBACK_FAILED.mark(
-            f"The rollback has stopped at {error.machine}. Repair it and repeat the command, or run `kfs cluster"
+            f"The rollback has stopped at {error.machines}. Repair it and repeat the command, or run `kfs cluster"
             " apply`, which installs this host's version and settings"
         )
         raise StepFailed(f"{error}\n{result}") from error
     release = histories[names[-1]].earlier or histories[names[-1]].current
-    deployment.report.notify(f"The cluster runs {release} again. The next `apply` installs your computer's version.")
+    if newer := [name for name, history in histories.items() if name not in names and _is_newer(history, release)]:
+        result = f"{', '.join(names)} went back to {release}. Repeat the command for {abbreviate(newer)}."
+    else:
+        result = f"The cluster runs {release} again."
+    deployment.report.notify(f"{result} The next `apply` installs your computer's version.")
     confirm(deployment)
+    if left := ", ".join(dict.fromkeys((*_list_down(deployment), *(machine.name for machine in deployment.lost)))):
+        raise StepFailed(
+            f"the rollback is complete except on {left}: start {left}, and repeat `kfs cluster rollback`",
+            code=Code.WORKER_LEFT_OUT,
+        )
 
 
-go_back = Procedure(
-    "Rollback | Go back one machine at a time", _run, _plan, lambda machine: _select_machines(machine.deployment)
-)
+def _is_newer(history: History, release: Release | None) -> bool:
+    """Returns whether the machine has completed an upgrade from this release, which a lost worker had only begun."""
+    return release is not None and release.is_same_code(history.earlier) and not release.is_same_code(history.current)
+
+
+go_back = Procedure("Rollback | Go back", _run, _plan, lambda machine: _select_machines(machine.deployment))

@@ -16,7 +16,9 @@ from typing import IO, Literal
 from k8sfromscratch.provisioning.codes import REMEDIES, find_codes
 from k8sfromscratch.provisioning.long_steps import LongStep
 
-EventKind = Literal["begin", "start", "step", "wait", "done", "failed", "notice", "removal", "activity", "long step"]
+EventKind = Literal[
+    "begin", "start", "step", "wait", "done", "failed", "notice", "removal", "activity", "slow", "answered", "long step"
+]
 THIS_HOST = "this host"
 EVENTS_VARIABLE = "KFS_EVENTS_FD"
 """Contains the file descriptor to which pyinfra writes the events."""
@@ -35,6 +37,8 @@ class Event:
     notice    a role has a message for the user, in `cause`
     removal   a role has kept what `cause` names, because `prune` is not set
     activity  a long step reports in `cause` what it does at the moment
+    slow      a command on the machine that `cause` names takes long
+    answered  this command has ended
     long step `cause` has the JSON of a `long_steps.LongStep`
     """
 

@@ -64,6 +64,8 @@ class Progress:
         """The texts of each kind in their order, without repetitions."""
         self._rows: dict[str, Row] = {}
         self._activity = ""
+        self._awaited: list[str] = []
+        """The machine of each command that takes long."""
         self._spinner = Spinner("dots")
         self._live: Live | None = None
         self._stream: IO[str] | None = None
@@ -109,6 +111,9 @@ class Progress:
             self._rows.setdefault(event.host, Row()).operation = event.operation
             return
         self._write(event)
+        if event.what in ("slow", "answered"):
+            (self._awaited.append if event.what == "slow" else self._awaited.remove)(event.cause)
+            return
         if event.what in self.messages:
             self.messages[event.what][event.cause] = None
             return
@@ -170,10 +175,16 @@ class Progress:
     def _describe_work(self) -> str:
         busy = [(name, row) for name, row in list(self._rows.items()) if row.state == "running" and row.phase]
         if self._activity or not busy:
-            return self._activity or "pyinfra starts"
+            return self._describe_activity() or "pyinfra starts"
+        busy = [(name, row) for name, row in busy if name in self._awaited] or busy
         name, row = min(busy, key=lambda entry: entry[1].place)
         others = f" (and {len(busy) - 1} more)" if len(busy) > 1 else ""
         return f"{name}{others}: {_FIRST_PHASES.get(row.describe(), row.describe())}"
+
+    def _describe_activity(self) -> str:
+        names = list(dict.fromkeys(self._awaited))
+        others = f" and {len(names) - 1} more" if len(names) > 1 else ""
+        return " ".join(filter(None, (self._activity, f"(waiting for {names[0]}{others})" if names else "")))
 
     @property
     def is_complete(self) -> bool:
@@ -243,5 +254,5 @@ class Progress:
         for step in list(self._long_steps.values()):
             bar = ProgressBar(total=step.total_bytes or None, completed=step.done_bytes, width=24)
             table.add_row("", "", bar, step.describe_bytes(), escape(step.text))
-        table.add_row("", f"{time.monotonic() - self.began_s:.0f} s", "", "", escape(self._activity))
+        table.add_row("", f"{time.monotonic() - self.began_s:.0f} s", "", "", escape(self._describe_activity()))
         return table

@@ -28,7 +28,7 @@ from pyinfra.api.operations import run_ops
 from pyinfra.api.state import StateStage
 from pyinfra.connectors.base import BaseConnector
 from pyinfra.connectors.ssh import SSHConnector
-from pyinfra.connectors.util import CommandOutput, OutputLine
+from pyinfra.connectors.util import CommandOutput
 from pyinfra.context import ctx_config, ctx_host, ctx_inventory, ctx_state
 
 from k8sfromscratch import deploy
@@ -77,14 +77,11 @@ class _Connector(BaseConnector):
             raise ConnectError("no route to it")
 
     def run_shell_command(self, command: Any, *_: Any, **__: Any) -> tuple[bool, CommandOutput]:
-        if str(command).endswith(">&2; exit 1"):
-            self.simulated.ran.append(f"fail: {command}")
-            return False, CommandOutput([OutputLine("stderr", str(command))])
         self.simulated.execute(command)
         return True, CommandOutput([])
 
     def put_file(self, filename_or_io: Any, remote_filename: str, *_: Any, **__: Any) -> bool:
-        self.simulated.upload(filename_or_io, remote_filename)
+        self.simulated.upload(getattr(filename_or_io, "name", filename_or_io), remote_filename)
         return True
 
     def get_file(self, *_: Any, **__: Any) -> bool:

@@ -6,6 +6,7 @@ A replica that serves and has a volume writes a numbered row after each change b
 and a call that stops the last of two replicas. `machine_tool.workloads` reads the objects as it reads those of an API.
 """
 
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING
 from k8sfromscratch.api.objects import Object
 from k8sfromscratch.machine_tool.workloads import CONTROLLERS
 from k8sfromscratch.provisioning.model.decisions.rollout import KUBELET
+from k8sfromscratch.provisioning.model.decisions.workloads import Budget
 from tests.support.fake_machines.host import Host
 from tests.support.fake_machines.store import Store
 
@@ -22,6 +24,10 @@ if TYPE_CHECKING:
 START_S = 30
 DRAIN_WAIT_S = 60
 """`machine_tool.nodes.Drain` waits this long for the replacement of a pod."""
+
+
+class EvictionRefused(Exception):
+    pass
 
 
 @dataclass
@@ -46,6 +52,8 @@ class Replica:
 class Applications:
     replicas: list[Replica] = field(default_factory=list)
     lost_rows: list[str] = field(default_factory=list)
+    budgets: dict[str, int] = field(default_factory=dict)
+    """The `maxUnavailable` of the applications that have a disruption budget."""
 
     def create(self, name: str, count: int, *, has_volume: bool) -> None:
         self.replicas += [Replica(name, f"{name}-{number}", has_volume) for number in range(count)]
@@ -96,6 +104,8 @@ class Applications:
         """Prefers a worker without another replica."""
         taken = {other.node for other in self.replicas if other.application == replica.application}
         names = [name for name, node in store.nodes.items() if not node.cordoned_by and world.is_ready(store, name)]
+        counts = Counter(other.node for other in self.replicas)
+        names = [name for name in names if counts[name] < store.nodes[name].pods_max]
         if replica.acknowledged:
             names = [name for name in names if store.volumes.get(replica.name) == name]
         return min(names, key=lambda name: (name in taken, store.nodes[name].is_master), default="")
@@ -112,9 +122,11 @@ class Applications:
     # What commands and the user do
 
     def evict(self, world: "World", nodes: Collection[str], only: Collection[str] | None) -> Iterator[float]:
-        """Yields the time that passes after each eviction."""
+        """Yields the time that passes after each eviction. Raises EvictionRefused."""
         for replica in self.replicas:
             if replica.node in nodes and (only is None or f"default/{replica.name}" in only):
+                if replica in self.list_serving(world) and self._count_allowed(world).get(replica.application) == 0:
+                    raise EvictionRefused(f"default/{replica.name}: its disruption budget allows no eviction")
                 replica.node = ""
                 replica.container = None
                 self.advance(world, 0)
@@ -130,6 +142,26 @@ class Applications:
                 replica.acknowledged = b""
 
     # What tests and the procedures see
+
+    def _count_allowed(self, world: "World") -> dict[str, int]:
+        down = Counter(replica.application for replica in self.replicas)
+        down.subtract(replica.application for replica in self.list_serving(world))
+        return {name: max(unavailable - down[name], 0) for name, unavailable in self.budgets.items()}
+
+    def list_budgets(self, world: "World") -> tuple[Budget, ...]:
+        allowed = self._count_allowed(world)
+        return tuple(Budget("default", {"matchLabels": {"app": name}}, count) for name, count in allowed.items())
+
+    def check_batch(self, world: "World", nodes: Collection[str]) -> Iterator[str]:
+        """Yields the violations if the pods of these nodes ended together. One node alone is always allowed."""
+        places = defaultdict(list)
+        for replica in self.list_serving(world):
+            places[replica.application].append(replica.node)
+        allowed = self._count_allowed(world)
+        for name, serving in places.items():
+            taken = [node for node in serving if node in nodes]
+            if len({*taken}) > 1 and len(taken) > min(len(serving) - 1, allowed.get(name, len(serving))):
+                yield f"{', '.join(sorted({*taken}))} have the last replica of {name}, or more than its budget allows"
 
     def observe(self, world: "World") -> set[str]:
         """Returns the applications that serve, and whose replicas are not all on one node."""
@@ -148,16 +180,16 @@ class Applications:
 
     def build_objects(self, world: "World", store: Store) -> dict[str, list[Object]]:
         objects: dict[str, list[Object]] = {plural: [] for plural in CONTROLLERS}
-        for name in dict.fromkeys(replica.application for replica in self.replicas):
-            count = sum(replica.application == name for replica in self.replicas)
+        for name, count in Counter(replica.application for replica in self.replicas).items():
             metadata = {"name": name, "namespace": "default"}
             objects["statefulsets"].append({"metadata": metadata, "spec": {"replicas": count}})
         objects["nodes"] = [
-            node.build_object(name) | {"status": _build_status(world.is_ready(store, name))}
+            node.build_object(name)
+            | {"status": _build_status(world.is_ready(store, name)) | {"allocatable": {"pods": str(node.pods_max)}}}
             for name, node in store.nodes.items()
         ]
-        serving = self.list_serving(world)
-        objects["pods"] = [_build_pod(replica, replica in serving) for replica in self.replicas]
+        serving = {replica.name for replica in self.list_serving(world)}
+        objects["pods"] = [_build_pod(replica, replica.name in serving) for replica in self.replicas]
         return objects
 
 
@@ -174,7 +206,12 @@ def _build_pod(replica: Replica, is_ready: bool) -> Object:
     if replica.container:
         status["containerStatuses"] = [{"containerID": f"{replica.name} {replica.container}"}]
     return {
-        "metadata": {"name": replica.name, "namespace": "default", "ownerReferences": [owner]},
+        "metadata": {
+            "name": replica.name,
+            "namespace": "default",
+            "ownerReferences": [owner],
+            "labels": {"app": replica.application},
+        },
         "spec": {"nodeName": replica.node, "volumes": volumes, "containers": []},
         "status": status,
     }

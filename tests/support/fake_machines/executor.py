@@ -12,10 +12,12 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
+from functools import partial
 from types import FrameType, SimpleNamespace
 from typing import Any, cast
 
 import gevent
+import gevent.lock
 import pytest
 from pyinfra.api import FileUploadCommand, FunctionCommand
 from pyinfra.context import ctx_host, ctx_inventory, ctx_state
@@ -23,7 +25,7 @@ from pyinfra.context import ctx_host, ctx_inventory, ctx_state
 from k8sfromscratch import tasks
 from k8sfromscratch.provisioning.check.decisions.machines import judge_machines
 from k8sfromscratch.provisioning.check.diagnosis import fail_with
-from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine
+from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, run_on_all
 from k8sfromscratch.provisioning.connections.shell import Presence
 from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.model.decisions.observations import Observed
@@ -32,9 +34,13 @@ from k8sfromscratch.provisioning.operations.read_ahead import ReadAhead
 from k8sfromscratch.provisioning.runner.callbacks import OWN_REMEDY
 from tests.support.fake_machines import commands
 from tests.support.fake_machines.network import Network
+from tests.support.fake_machines.world import ParallelClock
 
 Place = tuple[int, ...]
 """The lines that have led to an operation, from the outermost one. It serves as pyinfra's hash of the operation."""
+
+PARALLEL_HOSTS = 40
+"""pyinfra works on 20 hosts at a time for each processor of the control host."""
 
 gevent.config.track_greenlet_tree = False  # each greenlet would copy the stack of its creator
 
@@ -66,6 +72,8 @@ class _Host:
         if self._fake is None or not self._fake.responds:
             with self._network.call(self.machine.name, self._fake, "get_fact", changes=False):
                 raise AssertionError("the network has reached a machine that is down")
+        if self._network.delay_s:
+            self._network.clock.sleep(self._network.delay_s)
         return self._fake.get_fact(fact, **arguments)
 
     def execute(self, role: str, command: object) -> None:
@@ -120,11 +128,23 @@ class Executor:
             ]
             fail_with(OWN_REMEDY, judge_machines(down) if task is tasks.check else [])
         with self._replacing_pyinfra():
-            for host in self._hosts:
-                ctx_host.set(host)
-                task()
+            self._run_on_hosts(lambda host: task())
             if not deployment.is_dry:
                 self._execute_all()
+
+    def _run_on_hosts(self, work: Callable[[_Host], None]) -> None:
+        slots = gevent.lock.Semaphore(PARALLEL_HOSTS)
+
+        def run(host: _Host) -> None:
+            with slots:
+                ctx_host.set(host)
+                work(host)
+
+        if isinstance(self._deployment.clock, ParallelClock):
+            run_on_all(run, self._hosts)
+        else:
+            for host in self._hosts:
+                run(host)
 
     @contextmanager
     def _replacing_pyinfra(self) -> Iterator[None]:
@@ -151,17 +171,22 @@ class Executor:
         deployment = self._deployment
         deployment.is_executing = True
         failures: list[ProvisioningError] = []
+
+        def take_part(host: _Host, place: Place) -> None:
+            remote = host.machine.remote
+            has_failed = remote.presence is Presence.FAILED or not (host.machine.is_active or host.machine.loss)
+            if place not in self._operations[host] or has_failed:
+                return
+            try:
+                self._execute(host, place)
+            except ProvisioningError as error:
+                if self._state.config.FAIL_PERCENT == 0:
+                    raise
+                failures.append(error)
+                vars(remote)["_presence"] = Presence.FAILED
+
         for place in sorted({place for host in self._hosts for place in self._operations[host]}):
-            for host in self._hosts:
-                if place not in self._operations[host] or not host.machine.is_active:
-                    continue
-                try:
-                    self._execute(host, place)
-                except ProvisioningError as error:
-                    if self._state.config.FAIL_PERCENT == 0:
-                        raise
-                    failures.append(error)
-                    vars(host.machine.remote)["_presence"] = Presence.FAILED
+            self._run_on_hosts(partial(take_part, place=place))
         if failures:
             raise failures[0] if len(failures) == 1 else StepFailed("\n".join(map(str, failures)))
         waiting = [machine.name for machine in deployment.active if machine.pending.has_work]
@@ -171,7 +196,6 @@ class Executor:
         operation = self._operations[host][place]
         if self.done[-1:] != [step := operation.role or operation.name]:
             self.done.append(step)
-        ctx_host.set(host)
         host.current_op_hash = place
         for command in operation.list_commands():
             self._deployment.has_changed = True
@@ -182,7 +206,7 @@ def _locate(frame: FrameType | None) -> tuple[Place, str]:
     """Returns the place of the operation that the frame declares, and the name of its role."""
     lines = []
     role = ""
-    while frame is not None and frame.f_code is not Executor.run.__code__:
+    while frame is not None and frame.f_globals["__name__"] != __name__:
         lines.append(frame.f_lineno)
         if ".roles." in frame.f_globals["__name__"]:
             role = frame.f_code.co_name

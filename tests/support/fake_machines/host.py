@@ -21,6 +21,8 @@ class Host(Releases):
     # What a test can damage
     is_on: bool = True
     hangs: bool = False
+    has_hung_disk: bool = False
+    """True if only the calls hang that write."""
     is_root: bool = True
     facts: dict[str, Any] = field(default_factory=dict)
     """Fields of `MachineFacts` that differ from those of a suitable machine."""

@@ -153,10 +153,11 @@ def _check_keys(world: World, pki_directory: Path) -> Iterator[str]:
 
 
 def _check_versions(world: World, changed: Host) -> Iterator[str]:
-    """Compares the machines of this run. After a failed deployment, the broken one goes back first, also a master."""
+    """Compares the working machines of this run. After a failed deployment, the broken one goes back first, also a master."""
 
     def list_minors(unit: str) -> dict[str, int]:
-        codes = {each.name: each.running[unit].code for each in _all(world) if unit in each.running and each.lock}
+        working = [each for each in _all(world) if each.lock and each.responds and not each.has_hung_disk]
+        codes = {each.name: each.running[unit].code for each in working if unit in each.running}
         return {name: code.minor for name, code in codes.items() if code}
 
     masters, nodes, journal = list_minors(APISERVER), list_minors(KUBELET), changed.journal

@@ -35,7 +35,18 @@ MASTERS_FILES = (
     *(f"{layout.PKI}/{name}" for name in ("etcd/", "apiserver", "front-proxy-", "sa.", "signer-ca.", "trusted-ca.")),
 )
 """The beginnings of their paths."""
-DAMAGE = ("is_on", "hangs", "is_root", "facts", "free_bytes", "blocked_ports", "crashes", "lock", "container_problem")
+DAMAGE = (
+    "is_on",
+    "hangs",
+    "has_hung_disk",
+    "is_root",
+    "facts",
+    "free_bytes",
+    "blocked_ports",
+    "crashes",
+    "lock",
+    "container_problem",
+)
 """The fields of a machine that a reset keeps."""
 
 
@@ -102,6 +113,11 @@ class MachineCalls(MasterRemote):
     @reading
     def require_response(self) -> None:
         """The network raises the error."""
+
+    @reading
+    def require_writable(self) -> None:
+        if not self._host.free_bytes:
+            raise self._fail("No space left on device")
 
     def is_root(self) -> bool:
         with suppress(StepFailed), self._call("is_root", changes=False):

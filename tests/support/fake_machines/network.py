@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from k8sfromscratch.provisioning.connections.remote import RESPONSE_S
+from k8sfromscratch.provisioning.connections.remote import DISK_S, RESPONSE_S
 from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from tests.support.fake_machines import invariants
 from tests.support.fake_machines.host import Host
@@ -14,6 +14,7 @@ from tests.support.fake_machines.world import VirtualClock, World
 
 HANG_S = 300
 """The usual time limit of a command."""
+LIMITS_S = {"lock": RESPONSE_S, "require_response": RESPONSE_S, "require_writable": DISK_S}
 
 
 class Call(NamedTuple):
@@ -38,6 +39,10 @@ class Network:
     """Calls that always fail, such as `worker-1 switch`."""
     after: Mapping[str, Callable[[], object]] = field(default_factory=dict)
     """What happens after a call, such as `worker-1 switch`. The key `*` stands for each call that changes something."""
+    delay_s: float = 0
+    """The time of each call. It needs a `ParallelClock`."""
+    is_checked: bool = True
+    """The invariants compare all machines after each call, which takes too long in a large fleet."""
     calls: list[Call] = field(default_factory=list)
     given_up: set[str] = field(default_factory=set)
     violations: list[str] = field(default_factory=list)
@@ -50,8 +55,10 @@ class Network:
         self.calls.append(call := Call(name, method, arguments, changes))
         if host is None or not host.is_on:
             raise Unreachable(name, "it could not be reached")
-        if host.hangs:
-            limit_s = 0 if name in self.given_up else RESPONSE_S if method in ("lock", "require_response") else HANG_S
+        if self.delay_s:
+            self.clock.sleep(self.delay_s)
+        if host.hangs or (host.has_hung_disk and (changes or method == "require_writable")):
+            limit_s = 0 if name in self.given_up else LIMITS_S.get(method, HANG_S)
             self.clock.sleep(limit_s)
             self.given_up |= {name} if limit_s == RESPONSE_S else set()
             raise Unreachable(name, "the machine does not respond")
@@ -59,9 +66,9 @@ class Network:
             raise StepFailed(f"{name}: {method} has failed")
         if not host.is_root:
             raise StepFailed(f"{name}: sudo: a password is required")
-        before = invariants.observe(self.world, host) if changes else None
+        before = invariants.observe(self.world, host) if changes and self.is_checked else None
         applications = self.world.applications
-        spread = applications.observe(self.world)
+        spread = applications.observe(self.world) if before else set()
         try:
             yield
         finally:

@@ -19,12 +19,16 @@ from k8sfromscratch.provisioning.files import File
 from k8sfromscratch.provisioning.model.decisions.rollout import APISERVER, ETCD
 from k8sfromscratch.provisioning.model.decisions.topology import Etcd, EtcdData
 from k8sfromscratch.provisioning.model.decisions.workloads import Record, Workloads, parse_workloads
+from tests.support.fake_machines.applications import EvictionRefused
 from tests.support.fake_machines.artifacts import ADDONS_IMAGE
 from tests.support.fake_machines.machine_calls import changing, reading
 from tests.support.fake_machines.processes import Process, parse_unit
 from tests.support.fake_machines.restore_calls import RestoreCalls
 from tests.support.fake_machines.store import FakeMember, FakeNode, Store, read_database
 from tests.support.fake_machines.system import SYSTEMD
+
+POD_READ_S = 0.0002
+"""With a delay, the time in which a master lists and summarizes one pod."""
 
 
 class FakeRemote(RestoreCalls):
@@ -202,18 +206,29 @@ class FakeRemote(RestoreCalls):
                 other.pods += node.pods
             node.pods = node.unmanaged_pods = ()
         working = [name for name in nodes if self._world.is_ready(store, name)]
-        for duration_s in self._world.applications.evict(self._world, working, only):
-            self._network.clock.sleep(duration_s)
+        applications = self._world.applications
+        self._network.violations += applications.check_batch(self._world, working) if only is None else ()
+        try:
+            for duration_s in applications.evict(self._world, working, only):
+                self._network.clock.sleep(duration_s)
+        except EvictionRefused as error:
+            self._network.clock.sleep(timeout_s)
+            self._uncordon(names)
+            raise self._fail(str(error)) from None
 
     @reading
     def read_workloads(self, expected: Sequence[str]) -> Workloads:
         store = self._get_api()
+        if self._network.delay_s:
+            self._network.clock.sleep(POD_READ_S * len(self._world.applications.replicas))
         found = summarize(
             self._world.applications.build_objects(self._world, store), self._network.clock.now().timestamp()
         )
         cordoned = [name for name, node in store.nodes.items() if node.cordoned_by == "deployment"]
         drained = tuple(name for name in cordoned if self._world.is_ready(store, name))
-        return Workloads(parse_workloads(found), store.record, drained)
+        return Workloads(
+            parse_workloads(found), store.record, drained, self._world.applications.list_budgets(self._world)
+        )
 
     @reading
     def read_workload_record(self) -> Record:
@@ -224,13 +239,19 @@ class FakeRemote(RestoreCalls):
         self._get_api(writes=True).record = dict(record)
 
     @changing
-    def uncordon(self, name: str) -> None:
-        if (node := self._get_api().nodes.get(name)) and node.cordoned_by == "deployment":
-            node.cordoned_by = ""
+    def uncordon(self, *names: str) -> None:
+        self._uncordon(names)
+
+    def _uncordon(self, names: Sequence[str]) -> None:
+        nodes = self._get_api().nodes
+        for name in names:
+            if name in nodes and nodes[name].cordoned_by == "deployment":
+                nodes[name].cordoned_by = ""
 
     @reading
-    def list_unmanaged_pods(self, name: str) -> list[str]:
-        return list(self._get_api().nodes.get(name, FakeNode()).unmanaged_pods)
+    def list_unmanaged_pods(self, *names: str) -> list[str]:
+        nodes = self._get_api().nodes
+        return [pod for name in names for pod in nodes.get(name, FakeNode()).unmanaged_pods]
 
     @reading
     def list_workloads(self, namespaces: Sequence[str]) -> dict[str, list[Object]]:

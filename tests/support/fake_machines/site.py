@@ -39,7 +39,7 @@ from tests.support.fake_machines.machine_calls import MASTERS_FILES
 from tests.support.fake_machines.network import Network
 from tests.support.fake_machines.remote import FakeRemote
 from tests.support.fake_machines.store import Store
-from tests.support.fake_machines.world import VirtualClock, World
+from tests.support.fake_machines.world import ParallelClock, VirtualClock, World
 
 PAUSE_S = 60
 """The time between two commands."""
@@ -90,16 +90,24 @@ class Site:
         self.settings: dict[str, Any] = {}
         self.flags: dict[str, tuple[str, ...]] = {}
         """The user's flags of each unit."""
+        self.delay_s = 0.0
+        """The time of each call. With a delay, the machines work at the same time."""
+        self.is_checked = True
         self.network = Network(self.world, VirtualClock(self.world), self.pki_directory)
         """Of the last run, as are `deployment` and `executor`."""
 
     # The cluster file
 
     def list_machines(self, *names: str) -> None:
-        """Lists exactly these machines. `master-N` has the address 192.0.2.1N, and `worker-N` has 192.0.2.10N."""
+        """Lists exactly these machines. `master-N` has the address 192.0.2.1N, and `worker-N` has 192.0.2.10N.
+
+        Workers beyond that network are in 198.18.0.0/15.
+        """
         for name in (name for name in names if name not in self.listed):
             role, _, number = name.partition("-")
-            self.listed[name] = Listed(f"192.0.2.{int(number) + (10 if role == 'master' else 100)}", role == "master")
+            place = int(number) + (10 if role == "master" else 100)
+            address = f"192.0.2.{place}" if place < 255 else f"198.18.{place // 250}.{place % 250 + 1}"
+            self.listed[name] = Listed(address, role == "master")
             self.world.hosts.setdefault(name, Host(name, (self.listed[name].address,)))
         self.listed = {name: self.listed[name] for name in names}
 
@@ -130,10 +138,12 @@ class Site:
         `without` are the machines that `--limit` excludes, `data` are host data such as `prune`, and `Network` describes
         the faults.
         """
-        clock = VirtualClock(self.world, self.elapsed_s)
+        clock = (ParallelClock if self.delay_s else VirtualClock)(self.world, self.elapsed_s)
         clock.sleep(PAUSE_S)
         self.world.settle()
-        self.network = network = Network(self.world, clock, self.pki_directory, fails_at, failing, after or {})
+        self.network = network = Network(
+            self.world, clock, self.pki_directory, fails_at, failing, after or {}, self.delay_s, self.is_checked
+        )
         self.deployment = Deployment(
             lambda known: FakeRemote(network, known.name, known.address),
             lambda: None,

@@ -46,6 +46,8 @@ class FakeNode:
     """Pods whose disruption budget allows no eviction."""
     volumes: tuple[str, ...] = ()
     """Those of other provisioners, which cannot move."""
+    pods_max: int = 110
+    """Of the replicas of `Applications`."""
 
     def build_object(self, name: str) -> Object:
         taints = [{"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}] * self.is_master

@@ -4,8 +4,13 @@ A service that has just started is not healthy. It is as soon as any time has pa
 that does not wait therefore finds the previous machine still down.
 """
 
+import heapq
+import itertools
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+
+import gevent
+from gevent.event import Event
 
 from k8sfromscratch.components.apiserver.decisions.authn.revocation import is_covered
 from k8sfromscratch.machine_tool.waiting import Clock
@@ -36,7 +41,13 @@ class World:
 
     def find_host(self, address: str) -> Host | None:
         """Prefers a machine that runs, because a new one can have the address of a dead one."""
-        return max((each for each in self.hosts.values() if address in each.addresses), key=_is_on, default=None)
+        found = None
+        for host in self.hosts.values():
+            if address in host.addresses:
+                if host.is_on:
+                    return host
+                found = found or host
+        return found
 
     # etcd
 
@@ -95,11 +106,12 @@ class World:
         return not (entry and is_covered(entry, *kubelet.certificate))
 
     def is_ready(self, store: Store, name: str) -> bool:
+        usual = [self.hosts[name]] if name in self.hosts else []  # a large fleet needs no search
         return name in store.nodes and any(
             host.running[KUBELET].node_name == name
             and self.find_nodes_api(host) is store
             and self.is_accepted(host, store)
-            for host in self.hosts.values()
+            for host in itertools.chain(usual, self.hosts.values())
             if KUBELET in host.running
         )
 
@@ -148,10 +160,6 @@ class World:
             self.settle()
 
 
-def _is_on(host: Host) -> bool:
-    return host.is_on
-
-
 class VirtualClock(Clock):
     """It starts at the real time, because the certificates are issued with that."""
 
@@ -168,3 +176,33 @@ class VirtualClock(Clock):
         self.elapsed_s += duration_s
         self._world.finish_starts()
         self._world.applications.advance(self._world, duration_s)
+
+
+class ParallelClock(VirtualClock):
+    """Lets the waits of several machines overlap, as they do in a real run. The world changes at each full second."""
+
+    def __init__(self, world: World, elapsed_s: float = 0) -> None:
+        super().__init__(world, elapsed_s)
+        self._sleepers: list[tuple[float, int, Event]] = []
+        self._numbers = itertools.count()
+        self._driver: gevent.Greenlet | None = None
+
+    def sleep(self, duration_s: float) -> None:
+        heapq.heappush(self._sleepers, (self.elapsed_s + duration_s, next(self._numbers), awake := Event()))
+        if self._driver is None or self._driver.ready():
+            self._driver = gevent.spawn(self._drive)
+        awake.wait()
+
+    def _drive(self) -> None:
+        """Time passes only if all greenlets wait."""
+        loop = gevent.get_hub().loop
+        while self._sleepers:
+            gevent.sleep(0)
+            if len(loop._callbacks):
+                continue
+            before_s, self.elapsed_s = self.elapsed_s, self._sleepers[0][0]
+            if seconds := int(self.elapsed_s) - int(before_s):
+                self._world.finish_starts()
+                self._world.applications.advance(self._world, seconds)
+            while self._sleepers and self._sleepers[0][0] <= self.elapsed_s:
+                heapq.heappop(self._sleepers)[2].set()

@@ -1,12 +1,13 @@
 """Decides how a running cluster gets new code or settings: the order of machines, and when a step is not safe.
 
-    masters, one at a time ─► workers, one at a time ─► add-ons
+    masters, one at a time ─► workers, in batches ─► add-ons
 
 Going back uses the opposite order of machines, so that no node is ever newer than the masters.
 """
 
+import math
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from k8sfromscratch.provisioning.codes import Code
@@ -65,6 +66,8 @@ class History:
     """True if a rollback has begun on the machine."""
     changed_since: tuple[str, ...] = ()
     """Paths of the units and settings that have changed after that upgrade."""
+    was_drained: bool = False
+    """True if the last change needed a drain, so that going back needs one too."""
 
 
 def check_version(name: str, installed: Release, wanted: Release) -> str | None:
@@ -123,6 +126,36 @@ def check_quorum(name: str, is_healthy: Mapping[str, bool]) -> str | None:
         f"etcd would lose its quorum while {name} restarts, because it is not healthy on {sick}: start {sick},"
         " or first replace or remove these masters in a deployment without other changes"
     )
+
+
+def resolve_share(share: int | str, workers: int) -> float:
+    """Returns the number of workers for a setting such as `3` or `10%`."""
+    return share if isinstance(share, int) else int(share.removesuffix("%")) * workers / 100
+
+
+def count_tolerated(share: int | str, workers: int) -> int:
+    """Returns how many of these workers may fail. If all fail, the cause is not their own."""
+    return max(min(math.ceil(resolve_share(share, workers)), workers - 1), 0)
+
+
+def check_losses(share: int | str, workers: int, lost: Sequence[str], restarted: Collection[str] = ()) -> str | None:
+    """Returns why a run must not continue without the `lost` workers, or None.
+
+    A change can cut a machine off. So the share also applies among the workers that are `restarted` already: the first
+    one must survive.
+    """
+    if len(lost) > (tolerated := count_tolerated(share, workers)):
+        return Code.TOO_MANY_FAILED.mark(
+            f"{len(lost)} of {workers} workers have failed, and `max_failed_workers` allows {tolerated}: repair or start"
+            f" {', '.join(lost)}"
+        )
+    suspects = [name for name in lost if name in restarted]
+    if len(suspects) > count_tolerated(share, len(restarted)):
+        return Code.TOO_MANY_FAILED.mark(
+            f"{len(suspects)} of {len(restarted)} workers have failed after their restart, so the change may be the"
+            f" cause: repair or start {', '.join(suspects)}"
+        )
+    return None
 
 
 def needs_drain(running: Sequence[str], wanted: Sequence[str]) -> bool:

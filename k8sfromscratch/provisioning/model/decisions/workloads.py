@@ -4,8 +4,9 @@ Example: a StatefulSet wants 3 pods, of which 2 are ready. Its `Readiness` is (2
 pods again. If its owner scales it to 2 meanwhile, 1 is enough, because one was missing before.
 """
 
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 PODS_SHOWN = 3
@@ -25,6 +26,8 @@ class Pod:
     claims: tuple[str, ...] = ()
     is_unproven: bool = False
     """True if a container without a readiness probe has just started."""
+    is_node_down: bool = False
+    labels: Mapping[str, str] = field(default_factory=dict, compare=False)
 
     @property
     def is_ready(self) -> bool:
@@ -45,6 +48,14 @@ class Workload:
         return [pod for pod in self.pods if pod.is_ready]
 
 
+class Budget(NamedTuple):
+    """A PodDisruptionBudget, and the number of evictions that it allows at the moment."""
+
+    namespace: str
+    selector: Mapping[str, Any] | None
+    allowed: int
+
+
 class Readiness(NamedTuple):
     ready: int
     missing: int
@@ -52,6 +63,8 @@ class Readiness(NamedTuple):
 
 Record = Mapping[str, Readiness]
 """By the key of the workload: `APIVERSION KIND NAMESPACE/NAME`."""
+Places = Mapping[str, Counter[str]]
+"""By the key of the workload: the number of its ready pods on each node."""
 PodTest = Callable[[Pod], bool]
 
 
@@ -62,6 +75,7 @@ class Workloads:
     """What this command or an interrupted one has stored in the cluster."""
     drained: tuple[str, ...] = ()
     """The nodes that a command has cordoned, and that are ready."""
+    budgets: tuple[Budget, ...] = ()
 
     @property
     def pods(self) -> list[Pod]:
@@ -91,7 +105,7 @@ def describe(key: str) -> str:
     return key.partition(" ")[2]
 
 
-def _is_daemon_set(key: str) -> bool:
+def is_daemon_set(key: str) -> bool:
     return key.startswith("apps/v1 DaemonSet ")
 
 
@@ -109,6 +123,33 @@ def merge_records(earlier: Record, later: Record) -> dict[str, Readiness]:
     """Keeps the better state of each workload, because an earlier step may have caused the worse one."""
     better = {key: now for key, now in later.items() if key not in earlier or now.ready > earlier[key].ready}
     return {**earlier, **better}
+
+
+def locate_ready_pods(found: Workloads, keys: Collection[str], earlier: Places) -> Places:
+    """Adds the present places of these workloads to the earlier ones. Each node keeps its highest number."""
+    present = {key: Counter(pod.node for pod in found.by_key[key].ready_pods) for key in keys}
+    return {**earlier, **{key: nodes | earlier.get(key, Counter()) for key, nodes in present.items()}}
+
+
+def excuse_lost(found: Workloads, record: Record, places: Places, lost: Collection[str]) -> tuple[Workloads, Record]:
+    """Returns the workloads without their pods on the `lost` nodes, and a record that does not expect these pods.
+
+    It also excuses pods that a drain has evicted from such a node, because they may need its volumes.
+    """
+    if not lost:
+        return found, record
+    by_key = dict(found.by_key)
+    lowered = dict(record)
+    for key in record.keys() & by_key.keys():
+        workload = by_key[key]
+        before = places.get(key, Counter())
+        absent = Counter(pod.node for pod in workload.pods if pod.node in lost)
+        # Pods that were not ready before are part of `missing` already.
+        new = max(sum(count for node, count in absent.items() if not before[node]) - record[key].missing, 0)
+        count = sum(before[node] for node in lost) + new
+        by_key[key] = replace(workload, pods=tuple(pod for pod in workload.pods if pod.node not in lost))
+        lowered[key] = Readiness(record[key].ready - count, record[key].missing + count)
+    return replace(found, by_key=by_key), lowered
 
 
 def list_users(found: Workloads, claims: Collection[str]) -> set[str]:
@@ -156,23 +197,30 @@ def _explain(workload: Workload, waiting: list[Pod]) -> str:
     return "".join(f"; {cause}" for cause in (*causes, workload.problem) if cause)
 
 
-def list_at_risk(found: Workloads, is_disturbed: PodTest) -> list[str]:
+def list_at_risk(found: Workloads, is_disturbed: PodTest) -> dict[str, str]:
     """Returns the replicated workloads that would lose their last ready pod, because those on other nodes are down.
 
     A workload whose pods all share one node has no such protection, and the plan names it instead. The add-ons have
-    their own disruption budgets.
+    their own disruption budgets. The result has a text for each key.
     """
-    risks = []
+    risks = {}
     for key, workload in found.by_key.items():
         ready = workload.ready_pods
-        if workload.is_addon or _is_daemon_set(key) or not ready or not all(map(is_disturbed, ready)):
+        if workload.is_addon or is_daemon_set(key) or not ready or not all(map(is_disturbed, ready)):
             continue
         is_spread = any(pod.node not in ("", ready[0].node) for pod in workload.pods)
         was_better = bool(list_missing(found, {key: found.record.get(key, Readiness(0, 0))}, _is_ready))
         if workload.wanted != 1 and (is_spread or was_better):
             waiting = [pod for pod in workload.pods if not pod.is_ready]
-            risks.append(f"{describe(key)}{_explain(workload, waiting)}")
+            risks[key] = f"{describe(key)}{_explain(workload, waiting)}"
     return risks
+
+
+def list_last_nodes(found: Workloads) -> set[str]:
+    """Returns the nodes for whose pods `list_at_risk` finds a workload."""
+    nodes = {key: {pod.node for pod in workload.ready_pods} for key, workload in found.by_key.items()}
+    on_one_node = {key: found.by_key[key] for key in nodes if len(nodes[key]) == 1}
+    return {node for key in list_at_risk(replace(found, by_key=on_one_node), _is_ready) for node in nodes[key]}
 
 
 def _is_ready(pod: Pod) -> bool:
@@ -185,7 +233,7 @@ def list_interrupted(found: Workloads, is_disturbed: PodTest, *, is_drained: boo
     for key, workload in found.by_key.items():
         ready = workload.ready_pods
         can_alternate = is_drained and len(ready) > 1 and not any(pod.claims for pod in ready)
-        if ready and all(map(is_disturbed, ready)) and not can_alternate and not _is_daemon_set(key):
+        if ready and all(map(is_disturbed, ready)) and not can_alternate and not is_daemon_set(key):
             interrupted.append(describe(key))
     return sorted(interrupted)
 

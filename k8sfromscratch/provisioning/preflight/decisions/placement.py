@@ -5,15 +5,14 @@ stay together. Replicas of one workload get different nodes if possible. Importi
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
 
-from k8sfromscratch.api.objects import Object, controller_of, key_of, labels_of, spec_of
+from k8sfromscratch.api.objects import Object, controller_of, key_of
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.components.scheduler.decisions.algorithm import diagnose
 from k8sfromscratch.components.scheduler.decisions.cluster import ClusterState
 from k8sfromscratch.components.scheduler.decisions.volume_filters import is_reached
-from k8sfromscratch.core.pods.requests import pod_requests
-from k8sfromscratch.core.scheduling.pod import PodInfo, read_pod
+from k8sfromscratch.core.scheduling.pod import read_pod
+from k8sfromscratch.provisioning.disruption.decisions.room import Objects, build_cluster, read_unbound
 from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     SPARE_BYTES,
     LocalVolume,
@@ -25,10 +24,8 @@ from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     name_claim,
 )
 
-Objects = Mapping[str, Sequence[Object]]
 PLAIN_POD = {"metadata": {"namespace": "default", "name": ""}, "spec": {"containers": []}}
 """Stands for the later pods of a claim that has no pod now."""
-UNLIMITED = "1P"
 
 
 def place_volumes(needs: Mapping[LocalVolume, Space], objects: Objects, rooms: Mapping[str, Space]) -> Placement:
@@ -39,7 +36,7 @@ def place_volumes(needs: Mapping[LocalVolume, Space], objects: Objects, rooms: M
     result = Placement({}, {})
     free = dict(rooms)
     pods = [pod for pod in objects["pods"] if not is_terminal(pod)]
-    cluster = _build_cluster(objects, pods)
+    cluster = build_cluster(objects, pods)
     moving = {volume.name for volume in needs}
     staying = {name_claim(volume): volume for volume in objects["persistentvolumes"] if key_of(volume) not in moving}
 
@@ -70,18 +67,6 @@ def place_volumes(needs: Mapping[LocalVolume, Space], objects: Objects, rooms: M
     return result
 
 
-def _build_cluster(objects: Objects, pods: Sequence[Object]) -> ClusterState:
-    cluster = ClusterState()
-    for namespace in objects["namespaces"]:
-        cluster.set_namespace(key_of(namespace), labels_of(namespace))
-    resources = {"pods", *(resource for pod in pods for resource in pod_requests(spec_of(pod)))}
-    for node in objects["nodes"]:
-        cluster.set_node({"status": {"allocatable": dict.fromkeys(resources, UNLIMITED)}} | node)
-    for pod in pods:
-        cluster.add_pod(read_pod(pod), spec_of(pod).get("nodeName", ""))
-    return cluster
-
-
 def _check_room(need: Space, room: Space) -> str:
     needed_bytes = need.size_bytes + SPARE_BYTES
     if room.size_bytes < needed_bytes:
@@ -102,7 +87,7 @@ def _check_pods(cluster: ClusterState, pods: Sequence[Object], staying: Mapping[
             for volume in (staying[claim] for claim in list_claims(pod) if claim in staying):
                 if not is_reached(volume, cluster)[row]:
                     return f"{key_of(pod)} also needs the volume {key_of(volume)}, which is elsewhere"
-            info = _read_unbound(pod)
+            info = read_unbound(pod)
             if reasons := [refusal.reason for refusal in diagnose(info, cluster).refusals if refusal.rows[row]]:
                 return ", ".join(reason.removeprefix("node(s) ") for reason in reasons)
             cluster.add_pod(info, node)
@@ -110,12 +95,6 @@ def _check_pods(cluster: ClusterState, pods: Sequence[Object], staying: Mapping[
     finally:
         for pod in pods:
             cluster.remove_pod(read_pod(pod).key)
-
-
-def _read_unbound(pod: Object) -> PodInfo:
-    """Returns the pod as its controller creates it again, without its volumes and the devices of its present node."""
-    info = read_pod(pod | {"spec": spec_of(pod) | {"nodeName": ""}})
-    return replace(info, claims={}, resource_claims=(), device_resources=())
 
 
 def _list_crowded(cluster: ClusterState, users: Sequence[Object], pods: Sequence[Object]) -> Collection[str]:

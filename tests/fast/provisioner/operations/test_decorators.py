@@ -108,7 +108,9 @@ def test_a_procedure_runs_once_after_all_hosts_have_reached_it(hosts: list[Simul
     assert seen == [[False, True, True]]
 
 
-def test_the_failure_of_a_procedure_ends_all_hosts(hosts: list[SimulatedHost]) -> None:
+def test_the_failure_of_a_procedure_ends_all_hosts(
+    hosts: list[SimulatedHost], caplog: pytest.LogCaptureFixture
+) -> None:
     def fail(_: Deployment) -> None:
         raise StepFailed("no quorum")
 
@@ -120,7 +122,7 @@ def test_the_failure_of_a_procedure_ends_all_hosts(hosts: list[SimulatedHost]) -
     with pytest.raises(PyinfraError):
         run_deploy(deploy, hosts)
     assert not any("/mark" in host.files for host in hosts)
-    assert sum("no quorum" in command for host in hosts for command in host.ran) == 1
+    assert caplog.text.count("no quorum") == 1
 
 
 @pytest.mark.parametrize(("changed", "runs"), [("worker-2", 1), ("", 0)])

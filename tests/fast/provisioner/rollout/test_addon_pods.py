@@ -107,7 +107,7 @@ def addons(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Addons]:
         nodes._cordon(running.api, "node-2")
         running.install("dns", "ingress", "local-path")
         assert not running.settle(*BOTH) and running.list_places() == [["node-1", "node-1"]] * 2
-        nodes.uncordon("node-2")
+        nodes.uncordon(["node-2"])
         cluster.wait_for("node/node-2", lambda node: not node["spec"].get("taints"))
         yield running
 

@@ -1,0 +1,1 @@
+"""Pure rules about the nodes that a command may disturb together."""
