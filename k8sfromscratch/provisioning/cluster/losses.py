@@ -60,6 +60,8 @@ def run_on_working(function: Callable[[Machine], T], machines: Iterable[Machine]
                 _leave_out(machine, error)
             elif select_working([machine]):
                 raise
+            else:
+                machine.loss += f"\n{error}"
             return None
 
     return {

@@ -222,7 +222,7 @@ def note_interruptions(
 
 
 def wait_for_disrupted(deployment: Deployment) -> None:
-    """Waits for all workloads that this run has disturbed."""
+    """Waits for all workloads that this run has disturbed, and leaves out the workers that have died meanwhile."""
     if deployment.disrupted and (master := find_master(deployment)):
         _wait(deployment, master.remote, deployment.disrupted, lambda pod: pod.is_ready, deployment.places)
 

@@ -24,7 +24,7 @@ from pyinfra.connectors.util import CommandOutput, OutputLine
 from pyinfra.context import ctx_host, state
 
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Procedure
-from k8sfromscratch.provisioning.errors import ProvisioningError
+from k8sfromscratch.provisioning.errors import ProvisioningError, StepFailed
 from k8sfromscratch.provisioning.notices import FAILED_ELSEWHERE
 from k8sfromscratch.provisioning.operations.read_ahead import HostFailed, Reads
 from k8sfromscratch.provisioning.operations.session import get_machine, get_session
@@ -186,7 +186,7 @@ def _take_part(step: Procedure, machine: Machine) -> Commands:
         state.config.FAIL_PERCENT = 0  # also ends the hosts that do not have this operation
         raise error
     if machine.loss:
-        raise ProvisioningError(machine.loss)  # pyinfra continues without this host, and ends with 1
+        raise StepFailed(machine.loss)  # pyinfra continues without this host, and ends with 1
 
 
 def _announce(step: Procedure, machine: Machine) -> bool:

@@ -21,7 +21,13 @@ from k8sfromscratch.provisioning.cluster.lock import hold_lock, lock_again
 from k8sfromscratch.provisioning.cluster.losses import find_excess, run_on_working, select_working
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.disruption.batches import forecast_batches, iterate_batches, note_batches
-from k8sfromscratch.provisioning.disruption.disruption import Disruption, confirm, find_master, note_interruptions
+from k8sfromscratch.provisioning.disruption.disruption import (
+    Disruption,
+    confirm,
+    find_master,
+    note_interruptions,
+    wait_for_disrupted,
+)
 from k8sfromscratch.provisioning.disruption.drain import refuse_unmanaged_pods
 from k8sfromscratch.provisioning.errors import CommandFailed, StepFailed
 from k8sfromscratch.provisioning.model.decisions.findings import list_broken
@@ -131,6 +137,7 @@ def _reboot_all(deployment: Deployment, names: Sequence[str], has_update: bool) 
         raise StepFailed(f"{error}\n{state}{advice}") from error
     rest = build_command() and f". When the others work again, continue with {build_command()}"
     deployment.report.notify(f"Rebooted: {_join(reboot.done)}{rest}")
+    wait_for_disrupted(deployment)
     confirm(deployment)
 
 

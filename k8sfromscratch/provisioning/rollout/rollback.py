@@ -12,7 +12,7 @@ from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, 
 from k8sfromscratch.provisioning.cluster.lock import hold_lock
 from k8sfromscratch.provisioning.cluster.losses import run_on_working
 from k8sfromscratch.provisioning.codes import Code
-from k8sfromscratch.provisioning.disruption.disruption import confirm
+from k8sfromscratch.provisioning.disruption.disruption import confirm, wait_for_disrupted
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.rollout import History, Release, count_tolerated, plan_rollback
 from k8sfromscratch.provisioning.notices import abbreviate
@@ -96,6 +96,7 @@ def _run(deployment: Deployment) -> None:
     else:
         result = f"The cluster runs {release} again."
     deployment.report.notify(f"{result} The next `apply` installs your computer's version.")
+    wait_for_disrupted(deployment)
     confirm(deployment)
     if left := ", ".join(dict.fromkeys((*_list_down(deployment), *(machine.name for machine in deployment.lost)))):
         raise StepFailed(

@@ -147,6 +147,10 @@ class RemoteContract:
         with pytest.raises(StepFailed, match="No such file"):
             machines.master.allow_deployments()
 
+    def test_a_working_disk_passes_its_test(self, machines: Machines) -> None:
+        machines.worker.require_writable()
+        assert "disk-test" not in machines.worker.list_files(layout.STATE)
+
     def test_steps_for_a_deleted_node_can_be_repeated(self, machines: Machines) -> None:
         master = machines.master
         master.drain([UNKNOWN], 5)

@@ -69,6 +69,7 @@ class Network:
         before = invariants.observe(self.world, host) if changes and self.is_checked else None
         applications = self.world.applications
         spread = applications.observe(self.world) if before else set()
+        down = self.world.list_down() if spread else None
         try:
             yield
         finally:
@@ -77,7 +78,8 @@ class Network:
                 self.violations += [f"call {len(self.calls)}, {call}: {problem}" for problem in found]
                 self.world.settle()
                 applications.write_rows(self.world)
-                found = applications.check(self.world, spread)
+                is_alone = down == self.world.list_down()  # otherwise a fault may have ended a replica
+                found = applications.check(self.world, spread if is_alone else ())
                 self.violations += [f"call {len(self.calls)}, {call}: {problem}" for problem in found]
         for key in (str(call), "*" if changes else ""):
             if key in self.after:

@@ -160,10 +160,13 @@ class Site:
         addons = self._list_running_addons()
         keys = read_tree(self.directory)
         serving = self._count_serving()
+        down = self.world.list_down()
         try:
             with reading_keys_once():
                 self.executor.run(task)
-            missing = serving - self._count_serving()
+            died = self.world.list_down() - down  # perhaps after the command's last look
+            lost = Counter(replica.application for replica in self.world.applications.replicas if replica.node in died)
+            missing = serving - self._count_serving() - lost
             if missing and "new claim" not in self.notes:
                 network.violations.append(f"the command has succeeded, but replicas are missing: {dict(missing)}")
         finally:

@@ -49,6 +49,9 @@ class World:
                 found = found or host
         return found
 
+    def list_down(self) -> set[str]:
+        return {name for name, host in self.hosts.items() if not host.responds}
+
     # etcd
 
     def find_member_host(self, store: Store, number: int, *, may_be_starting: bool = False) -> Host | None:

@@ -25,6 +25,21 @@ def test_the_pods_of_all_replica_sets_belong_to_their_deployment(
     assert any("didn't match Pod's node affinity" in pod.problem for pod in found[key].pods)
 
 
+def test_a_budget_comes_with_the_labels_that_it_selects(
+    master: FolderMachine, shared_cluster: BlockingCluster, api: Api
+) -> None:
+    path = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
+    selector = {"matchLabels": {"app": "web"}}
+    shared_cluster.apply(WEB)
+    api.request("POST", path, {"metadata": {"name": "web"}, "spec": {"selector": selector, "minAvailable": 1}})
+    try:
+        until(lambda: ("default", selector, 1) in master.remote.read_workloads([]).budgets, "it allows an eviction")
+    finally:
+        api.request("DELETE", f"{path}/web")
+    pods = master.remote.read_workloads([]).by_key["apps/v1 Deployment default/web"].pods
+    assert {pod.labels["app"] for pod in pods} == {"web"}
+
+
 def test_the_object_of_an_operator_is_a_workload_as_long_as_it_exists(master: FolderMachine, api: Api) -> None:
     key = "v1 ConfigMap default/database"
     path = "/api/v1/namespaces/default/configmaps"
