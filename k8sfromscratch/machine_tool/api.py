@@ -10,7 +10,7 @@ import tempfile
 import time
 import urllib.parse
 import weakref
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -63,6 +63,7 @@ class Api:
         self._prefix = server.path.rstrip("/")
         self._answered_s = 0.0
         self._plurals: dict[tuple[str, str], tuple[str, bool]] = {}
+        self._discovered: set[str] | None = None
 
     def request(self, method: str, path: str, body: Any = None, content_type: str = "") -> Any:
         """Returns the parsed JSON of the response, or None for 404. A PATCH is a merge patch by default.
@@ -150,15 +151,27 @@ class Api:
         version = manifest["apiVersion"]
         kind = manifest["kind"]
         root = f"/apis/{version}" if "/" in version else f"/api/{version}"
-        if (version, kind) not in self._plurals:
+        if (version, kind) not in self._plurals and version not in (self._discovered or ()):
             for resource in (self.request("GET", root) or {"resources": []})["resources"]:
                 if "/" not in resource["name"]:
                     self._plurals[version, resource["kind"]] = resource["name"], resource["namespaced"]
+            if self._discovered is not None:
+                self._discovered.add(version)
         if (version, kind) not in self._plurals:
             return None
         plural, namespaced = self._plurals[version, kind]
         namespace = f"/namespaces/{manifest['metadata'].get('namespace', 'default')}" if namespaced else ""
         return f"{root}{namespace}/{plural}"
+
+    @contextlib.contextmanager
+    def discovering_once(self) -> Iterator[None]:
+        """In the block, an unknown kind costs one request, and not one for each of its objects."""
+        outer = self._discovered
+        self._discovered = set() if outer is None else outer
+        try:
+            yield
+        finally:
+            self._discovered = outer
 
     def locate(self, manifest: Mapping[str, Any]) -> str | None:
         """Returns the path of the object, or None if the apiserver does not serve its kind."""

@@ -46,7 +46,9 @@ def report_waiting(machine: str, *, is_over: bool) -> None:
 def report_progress(verb: str, names: Sequence[str], done: int, total: int) -> None:
     """Shows the batch at which a rollout works, and how many of its machines are done."""
     count = f" ({done} of {total} machines are done)" if total > 1 else ""
-    report_activity(f"{verb} {abbreviate(names)}{count}")
+    text = f"{verb} {abbreviate(names)}{count}"
+    _last_activity[:] = [text]
+    logger.info("%s", text, extra={"notice": ("activity", text, done, total)})
 
 
 def report_activity(text: str) -> None:

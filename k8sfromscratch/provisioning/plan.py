@@ -7,14 +7,19 @@ operations ─► `cluster.report` ─► Plan ─┬─► the last lines of `p
 import difflib
 import json
 import re
-from collections.abc import Iterator
-from dataclasses import asdict, dataclass
+from collections.abc import Hashable, Iterable, Iterator, Mapping
+from dataclasses import asdict, dataclass, replace
+from typing import TypeVar
 
 THIS_HOST = "this host"
 CLUSTER = "cluster"
 """What the plan names instead of a machine for objects of the API."""
 AFTER_CONFIRMATION = "only with --prune, or after a confirmation"
 HIDDEN = "(hidden)"
+GROUP_MIN = 4
+"""Fewer equal machines keep their own lines, and fewer consecutive names are no range."""
+
+T = TypeVar("T", bound=Hashable)
 
 _SIGNS = {"create": "+", "install": "+", "start": "+", "delete": "-", "stop": "-"}
 _SECRETS = (
@@ -72,33 +77,68 @@ class Plan:
         subjects: dict[str, dict[str, list[str]]] = {}
         for machine, action, subject in self._list_distinct():
             subjects.setdefault(machine, {}).setdefault(action, []).append(subject)
-        lines = []
+        lines = {}
         for machine, actions in subjects.items():
             parts = [
                 f"{verb} {names[0]}" if len(names) == 1 else f"{verb} ({len(names)})" for verb, names in actions.items()
             ]
-            lines.append(f"  {machine}: {', '.join(parts)}")
-        return lines
+            lines[machine] = ", ".join(parts)
+        return [f"  {join_machines(names)}: {line}" for names, line in group_machines(lines)]
 
     def _list_distinct(self) -> list[tuple[str, str, str]]:
         return sorted({(change.machine, change.action, change.subject) for change in self.changes})
 
     def format_lines(self) -> Iterator[str]:
-        """Yields a summary, and then the changes of each machine."""
+        """Yields a summary, and then the changes of each machine or group of equal machines."""
         if self.changes:
             yield f"Plan: {self.describe_count()}. Nothing was changed yet."
             yield from (*self.summarize(), "")
-        for machine in dict.fromkeys(change.machine for change in self.changes):
-            yield machine
-            for change in self.changes:
-                if change.machine == machine:
-                    yield from format_change(change)
+        by_machine: dict[str, list[Change]] = {}
+        for change in self.changes:
+            by_machine.setdefault(change.machine, []).append(replace(change, machine=""))
+        for names, changes in group_machines({name: tuple(changes) for name, changes in by_machine.items()}):
+            yield join_machines(names)
+            for change in changes:
+                yield from format_change(change)
         yield from (f"Note: {note}" for note in self.notes)
         yield from (f"Problem: {problem}" for problem in self.problems)
         if self.problems:
             yield "The plan is incomplete: correct the problems first."
         elif not self.changes:
             yield "No changes."
+
+
+def group_machines(values: Mapping[str, T]) -> list[tuple[list[str], T]]:
+    """Returns the names of the machines with the same value, at the place of the first one."""
+    equal: dict[T, list[str]] = {}
+    for name, value in values.items():
+        equal.setdefault(value, []).append(name)
+    return [
+        (equal[value] if len(equal[value]) >= GROUP_MIN else [name], value)
+        for name, value in values.items()
+        if len(equal[value]) < GROUP_MIN or equal[value][0] == name
+    ]
+
+
+def join_machines(names: Iterable[str]) -> str:
+    """Returns all names in a text such as `db, worker-1 to worker-30`."""
+    runs: list[list[str]] = []
+    for name in sorted(names, key=_split_number):
+        if runs and name == _find_successor(runs[-1][-1]):
+            runs[-1].append(name)
+        else:
+            runs.append([name])
+    return ", ".join(f"{run[0]} to {run[-1]}" if len(run) >= GROUP_MIN else ", ".join(run) for run in runs)
+
+
+def _split_number(name: str) -> tuple[str, int]:
+    stem = name.rstrip("0123456789")
+    return stem, int(name[len(stem) :] or -1)
+
+
+def _find_successor(name: str) -> str:
+    stem, number = _split_number(name)
+    return f"{stem}{number + 1:0{len(name) - len(stem)}}" if number >= 0 else ""
 
 
 def describe_absent(name: str, role: str, *, exists: bool) -> Change:

@@ -24,6 +24,8 @@ SCHEMA_FILE = "cluster.schema.json"
 HEADER = f"""# yaml-language-server: $schema={SCHEMA_FILE}
 # `kfs cluster plan` shows what `kfs cluster apply` changes. {SCHEMA_FILE} describes all fields.
 """
+POD_CIDR = "10.244.0.0/15"
+"""It has ranges for 512 nodes. The default has 256, and must stay, because the range of a cluster cannot change."""
 EXAMPLE_ADDRESSES = {"masters": "192.0.2.11", "workers": "192.0.2.21,192.0.2.22"}
 
 
@@ -48,11 +50,13 @@ def run(arguments: argparse.Namespace) -> int:
         loader.parse_file(draft)
     except SpecError as error:
         raise SpecError(re.sub(rf"(?m)^{re.escape(str(file))}:1: ", "", str(error))) from error
+    pod_cidr = _choose_pod_cidr(values["name"])
     key = None
     if is_own:
         identity = backup_keys.create_identity()
         key = backup_keys.keep_key(values["name"], identity)
         values["backups"] = {"recipients": [backup_keys.read_recipient(identity)]}
+    values["pod_cidr"] = pod_cidr
     file.with_name(SCHEMA_FILE).write_text(json.dumps(build_schema(), indent=2) + "\n")
     lines = (
         yaml.safe_dump({key: value}, sort_keys=False, default_flow_style=None if isinstance(value, list) else False)
@@ -75,6 +79,14 @@ def run(arguments: argparse.Namespace) -> int:
     if is_own and not arguments.masters:
         print("First replace the addresses in it with those of your machines.", file=sys.stderr)
     return 0
+
+
+def _choose_pod_cidr(name: str) -> str:
+    """An existing cluster keeps its range."""
+    applied = StateDirectory.find(name).applied_file
+    if not applied.exists():
+        return POD_CIDR
+    return str(ClusterFile.read(applied).values.get("pod_cidr") or ClusterSpec.model_fields["pod_cidr"].default)
 
 
 def _choose_provider() -> str:

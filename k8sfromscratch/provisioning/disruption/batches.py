@@ -20,6 +20,7 @@ from k8sfromscratch.provisioning.disruption.disruption import find_master
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.workloads import Workloads, list_last_nodes
 from k8sfromscratch.provisioning.notices import logger
+from k8sfromscratch.provisioning.plan import join_machines
 
 if TYPE_CHECKING:
     from k8sfromscratch.provisioning.disruption.decisions.room import Room
@@ -115,5 +116,5 @@ def forecast_batches(deployment: Deployment, machines: Sequence[Machine], *, is_
 def note_batches(deployment: Deployment, batches: Sequence[Batch]) -> None:
     """Adds the batches to the plan of a dry run, if there are several."""
     for number, batch in enumerate(batches if len(batches) > 1 else (), start=1):
-        names = ", ".join(machine.name for machine in batch.machines)
+        names = join_machines(machine.name for machine in batch.machines)
         deployment.report.notes.append(f"batch {number} of {len(batches)}: {names}")

@@ -13,8 +13,10 @@ deployment has seen ready. The next one waits for all others: those that it chan
 
 import json
 from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import astuple, dataclass, replace
 from functools import partial
+from itertools import groupby
 from pathlib import Path
 
 from k8sfromscratch.api.objects import annotations_of, spec_of
@@ -25,7 +27,7 @@ from k8sfromscratch.machine_tool.nodes import MANIFESTS_RECORD
 from k8sfromscratch.machine_tool.waiting import repeat, wait_until
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
-from k8sfromscratch.provisioning.manifests import releases, updates, waiting
+from k8sfromscratch.provisioning.manifests import bulk, releases, updates, waiting
 from k8sfromscratch.provisioning.manifests.objects import (
     DEFINITION,
     MANAGER,
@@ -68,7 +70,8 @@ def list_contents(api: Api | None, sources: Sequence[Source]) -> list[Reference]
             if source.chart:
                 references = [releases.refer_to_release(source)]
             else:
-                references = [refer_to(api, manifest) for manifest in read_source(source)]
+                with api.discovering_once() if api else nullcontext():
+                    references = [refer_to(api, manifest) for manifest in read_source(source)]
         except ProvisioningError as error:
             raise CommandFailed(f"{source.location}: {error}", code=Code.MANIFEST_INVALID) from error
         for reference in references:
@@ -147,13 +150,16 @@ class Manifests:
         """Returns the objects of a file, or the installed ones of a chart."""
         if source.chart:
             return releases.read_installed(self._api, releases.refer_to_release(source))
-        return index_objects(self._api, read_source(source))
+        with self._api.discovering_once():
+            return index_objects(self._api, read_source(source))
 
     def _plan_entry(self, source: Source) -> Iterator[Change]:
         if not source.chart:
-            for reference, manifest in self._list_objects(source).items():
-                if update := updates.compare(self._api, manifest):
-                    yield Change(update.action, reference, update.reason)
+            objects = self._list_objects(source)
+            with self._api.discovering_once():
+                read = bulk.read_ahead(self._api, objects.values())
+                compared = {reference: updates.compare(self._api, objects[reference], read) for reference in objects}
+            yield from (Change(update.action, subject, update.reason) for subject, update in compared.items() if update)
         elif found := releases.find_change(self._api, self._kubeconfig, source):
             action, reason = found
             yield Change(action, releases.refer_to_release(source), reason)
@@ -169,7 +175,7 @@ class Manifests:
                 if source.chart:
                     self._apply_chart(source, is_changed=bool(changes))
                 else:
-                    self._apply_file(source, {change.subject for change in changes}, prune)
+                    self._apply_file(source, {change.subject: change.action for change in changes}, prune)
             except (ApiFailure, ProvisioningError) as error:
                 raise CommandFailed(f"{source.location}: {error}") from error
         return []
@@ -179,11 +185,15 @@ class Manifests:
         if self._api.get(namespace) is None:
             self._api.request("POST", "/api/v1/namespaces", namespace)
 
-    def _apply_file(self, source: Source, changed: set[Reference], prune: bool) -> None:
-        for reference, manifest in self._list_objects(source).items():
-            if reference in changed:
+    def _apply_file(self, source: Source, actions: dict[Reference, str], prune: bool) -> None:
+        """Keeps the order of the objects, except among many new ones of the same kind."""
+        objects = self._list_objects(source)
+        for (_, action), references in groupby(objects, lambda reference: (reference.kind, actions.get(reference))):
+            manifests = [objects[reference] for reference in references]
+            remaining = bulk.create(partial(Api, self._kubeconfig), manifests) if action == "create" else manifests
+            for manifest in remaining if action else ():
                 self._write(manifest, source, prune)
-            self._wait_for_definitions([manifest], source)
+            self._wait_for_definitions(manifests, source)
         self._wait_for_entry(source)
 
     def _apply_chart(self, source: Source, *, is_changed: bool) -> None:

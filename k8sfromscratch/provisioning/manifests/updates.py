@@ -4,7 +4,7 @@ An object whose immutable field changes is deleted and created again. That needs
 It is refused for an object that holds data.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from k8sfromscratch.api.objects import is_deleting
@@ -14,6 +14,7 @@ from k8sfromscratch.machine_tool.errors import ApiFailure
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed
 from k8sfromscratch.provisioning.manifests.decisions import replacement
+from k8sfromscratch.provisioning.manifests.decisions.applied import is_applied
 from k8sfromscratch.provisioning.manifests.objects import MANAGER, refer_to
 from k8sfromscratch.provisioning.manifests.removal import Removal
 
@@ -33,16 +34,21 @@ class Update:
     """Only a new object could follow the manifest, but the live one holds data."""
 
 
-def compare(api: Api, manifest: Object) -> Update | None:
-    """Returns the way to a manifest, or None if the object is as wanted. Changes nothing."""
-    return apply.retry_conflicts(lambda: _compare(api, manifest, api.get(manifest)))
+def compare(api: Api, manifest: Object, read: Callable[[Object], Object | None] | None = None) -> Update | None:
+    """Returns the way to a manifest, or None if the object is as wanted. Changes nothing.
+
+    `read` replaces the first request for the live object.
+    """
+    readers = [read] if read else []
+    return apply.retry_conflicts(lambda: _compare(api, manifest, (readers.pop() if readers else api.get)(manifest)))
 
 
 def _compare(api: Api, manifest: Object, live: Object | None) -> Update | None:
     if live is None or is_deleting(live):
         return Update("create")
     try:
-        difference = apply.compare(api, manifest, MANAGER, live)
+        is_same = is_applied(manifest, live, MANAGER)
+        difference = apply.Difference() if is_same else apply.compare(api, manifest, MANAGER, live)
     except ApiFailure as error:
         if error.code == 409:
             raise

@@ -6,6 +6,7 @@
 import hashlib
 import json
 import time
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cache
 
@@ -17,6 +18,7 @@ from k8sfromscratch.machine_tool.waiting import FOREVER, repeat
 from k8sfromscratch.machine_tool.workloads import PROVING_S, list_unproven
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.errors import CommandFailed
+from k8sfromscratch.provisioning.manifests import bulk
 from k8sfromscratch.provisioning.manifests.decisions import readiness
 from k8sfromscratch.provisioning.manifests.objects import Reference
 
@@ -24,6 +26,9 @@ POLL_S = 0.5
 EXPLAINED_MAX = 10
 """The message has the causes of this many objects, and only names the others."""
 UNPROVEN = "a container without a readiness probe has just started, and may end again"
+
+Index = Callable[[str], Mapping[str, list[Object]]]
+"""Returns the objects at a path by the UIDs of their owners."""
 
 
 def is_awaited(reference: Reference) -> bool:
@@ -40,14 +45,15 @@ def wait_until_ready(api: Api, limits_s: Mapping[Reference, int], proven: Collec
     for attempt in repeat(FOREVER, POLL_S):
         problems: dict[Reference, str] = {}
         has_failed = False
-        list_items = cache(api.list_items)
+        index = _build_index(api)
+        read = bulk.read_ahead(api, (reference.build_stub() for reference in pending))
         for reference in pending:
             try:
-                live = api.get(reference.build_stub())
+                live = read(reference.build_stub())
                 if live is None:
                     continue  # a Job can delete itself at its end
                 fingerprint = _build_fingerprint(live)
-                if fingerprint not in proven and (problem := _find_problem(api, live, list_items)):
+                if fingerprint not in proven and (problem := _find_problem(api, live, index)):
                     problems[reference] = problem
                     has_failed |= readiness.has_failed(live)
                 elif reference.kind != readiness.CLAIM:  # its first consumer can come at any time
@@ -72,22 +78,34 @@ def _build_fingerprint(live: Object) -> str:
     return hashlib.sha256(content.encode()).hexdigest()[:16]
 
 
-def _find_problem(api: Api, live: Object, list_items: Callable[[str], list[Object]]) -> str:
+def _find_problem(api: Api, live: Object, index: Index) -> str:
     name = spec_of(live).get("storageClassName")
     storage_class = api.get(Reference("storage.k8s.io", "StorageClass", "", name).build_stub()) if name else None
     if (problem := readiness.find_problem(live, storage_class)) or live["kind"] in ("Job", readiness.CLAIM):
         return problem
-    pods = [live] if live["kind"] == "Pod" else _list_pods(live, list_items)
+    pods = [live] if live["kind"] == "Pod" else _list_pods(live, index)
     return UNPROVEN if any(list_unproven(pod, time.time()) for pod in pods) else ""
 
 
-def _list_pods(live: Object, list_items: Callable[[str], list[Object]]) -> list[Object]:
+def _build_index(api: Api) -> Index:
+    @cache
+    def index(path: str) -> Mapping[str, list[Object]]:
+        owned = defaultdict(list)
+        for found in api.list_items(path):
+            for owner in found["metadata"].get("ownerReferences") or ():
+                owned[owner["uid"]].append(found)
+        return owned
+
+    return index
+
+
+def _list_pods(live: Object, index: Index) -> list[Object]:
     namespace = live["metadata"]["namespace"]
-    owners = {live["metadata"]["uid"]}
+    owners = [live]
     if live["kind"] == "Deployment":
-        replica_sets = list_items(f"/apis/apps/v1/namespaces/{namespace}/replicasets")
-        owners = {replica_set["metadata"]["uid"] for replica_set in replica_sets if _is_owned(replica_set, owners)}
-    return [pod for pod in list_items(f"/api/v1/namespaces/{namespace}/pods") if _is_owned(pod, owners)]
+        owners = index(f"/apis/apps/v1/namespaces/{namespace}/replicasets").get(live["metadata"]["uid"], [])
+    pods = index(f"/api/v1/namespaces/{namespace}/pods")
+    return [pod for owner in owners for pod in pods.get(owner["metadata"]["uid"], ())]
 
 
 def _build_message(api: Api, problems: Mapping[Reference, str], waited_s: float) -> str:
@@ -112,7 +130,7 @@ def _read_causes(api: Api, reference: Reference) -> Iterator[str]:
         return
     events = api.list_items(f"/api/v1/namespaces/{reference.namespace}/events")
     yield from readiness.list_causes(live, events)
-    pods = [pod for pod in _list_pods(live, api.list_items) if _is_unready(pod)]
+    pods = [pod for pod in _list_pods(live, _build_index(api)) if _is_unready(pod)]
     pod = max(pods, key=lambda pod: pod["metadata"]["creationTimestamp"], default=None)
     if pod:
         yield from (f"Pod/{pod['metadata']['name']}: {cause}" for cause in readiness.list_causes(pod, events))
@@ -122,10 +140,6 @@ def _read_causes(api: Api, reference: Reference) -> Iterator[str]:
             if claim and (problem := readiness.find_problem(claim)):
                 causes = (problem, *readiness.list_causes(claim, events))
                 yield f"{readiness.CLAIM}/{name}: {'; '.join(causes)}"
-
-
-def _is_owned(live: Object, owners: Collection[str]) -> bool:
-    return any(owner["uid"] in owners for owner in live["metadata"].get("ownerReferences") or ())
 
 
 def _is_unready(pod: Object) -> bool:

@@ -197,6 +197,8 @@ class LogReader(logging.Handler):
             case ("fatal", text):
                 event = Event("failed", THIS_HOST, "Deploy", cause=text, remedy=find_remedy([text]))
                 self._reporter.event_writer.send(event)
+            case (kind, text, done, total):
+                self._reporter.event_writer.send(Event(kind, THIS_HOST, "", place=done, of=total, cause=text))
             case (kind, text):
                 self._reporter.event_writer.send(Event(kind, THIS_HOST, "", cause=text))
             case _ if record.levelno >= logging.WARNING and ctx_host.isset():

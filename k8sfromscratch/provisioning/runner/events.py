@@ -36,7 +36,7 @@ class Event:
     failed    the host stops; for THIS_HOST, the whole run ends
     notice    a role has a message for the user, in `cause`
     removal   a role has kept what `cause` names, because `prune` is not set
-    activity  a long step reports in `cause` what it does at the moment
+    activity  a long step reports in `cause` what it does at the moment; a rollout has done `place` of `of` machines
     slow      a command on the machine that `cause` names takes long
     answered  this command has ended
     long step `cause` has the JSON of a `long_steps.LongStep`

@@ -1,5 +1,6 @@
 """Displays a running deployment: a live table on a terminal, otherwise a line for each phase that changes a machine.
-Without a terminal, a line with the running operations also follows each 15 s of silence.
+Without a terminal, a line with the running operations also follows each 15 s of silence. Many machines in the
+same state share a line.
 
 All events are also written to the run's log, together with pyinfra's output. The summary shows for each failure
 the host, operation, cause and remedy. `shows_timings` adds the duration of each phase.
@@ -22,6 +23,7 @@ from rich.table import Table
 
 from k8sfromscratch.provisioning import long_steps
 from k8sfromscratch.provisioning.long_steps import Lines, LongStep
+from k8sfromscratch.provisioning.plan import group_machines, join_machines
 from k8sfromscratch.provisioning.runner.events import THIS_HOST, Event, Timings
 
 REFRESHES_PER_S = 8
@@ -64,6 +66,10 @@ class Progress:
         """The texts of each kind in their order, without repetitions."""
         self._rows: dict[str, Row] = {}
         self._activity = ""
+        self._rollout = (0, 0)
+        """The numbers of the machines that a running rollout has done, and of all of them."""
+        self._changed: dict[str, str] = {}
+        """The phase of each host whose line is not printed yet. The results of an operation arrive together."""
         self._awaited: list[str] = []
         """The machine of each command that takes long."""
         self._spinner = Spinner("dots")
@@ -94,6 +100,7 @@ class Progress:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        self._print_changed()
         long_steps.remove_display(self._show_long_step)
         self._ended.set()
         if self._live is not None:
@@ -104,6 +111,8 @@ class Progress:
             self._stream.close()
 
     def handle(self, event: Event) -> None:
+        if event.what != "step":
+            self._print_changed()
         if event.what == "long step":
             self._show_long_step(LongStep(**json.loads(event.cause)))
             return
@@ -118,6 +127,8 @@ class Progress:
             self.messages[event.what][event.cause] = None
             return
         self._activity = event.cause if event.what == "activity" else ""
+        if event.of or not self._activity:
+            self._rollout = (event.place, event.of) if self._activity else (0, 0)
         if self._activity:
             if self._live is None:
                 self._print_line(self._activity)
@@ -127,7 +138,7 @@ class Progress:
         if self._live is None and not self._shows_timings:
             if event.changed and (event.host, event.phase) not in self._shown:
                 self._shown.add((event.host, event.phase))
-                self._print_line(f"{event.host}: {event.phase}")
+                self._changed[event.host] = event.phase
         elif span is not None and self._live is None:
             self._print_line(
                 f"{event.at_s - self.began_s:7.1f} s  {span.host:<12} {span.phase:<16} {span.took_s:5.1f} s"
@@ -153,6 +164,11 @@ class Progress:
             # Each host may report the error that ends the whole run.
             if not any((finding.host, finding.cause) == (event.host, event.cause) for finding in self.failures):
                 self.failures.append(event)
+
+    def _print_changed(self) -> None:
+        for names, phase in group_machines(self._changed):
+            self._print_line(f"{join_machines(names)}: {phase}")
+        self._changed.clear()
 
     def _print_line(self, line: str) -> None:
         self._last_line_s = time.monotonic()
@@ -223,12 +239,22 @@ class Progress:
             self._print_timings()
         for text in self.messages["notice"]:
             self.console.print(text, highlight=False, markup=False)
-        for event in self.failures:
+        for names, event in self._group_failures():
             step = " | ".join(filter(None, (event.phase, event.operation)))
-            self.console.print(f"[bold red]{escape(event.host)}: {escape(step)} failed[/]", highlight=False)
+            self.console.print(f"[bold red]{escape(names)}: {escape(step)} failed[/]", highlight=False)
             for line in event.cause.splitlines():
                 self.console.print(f"    {line}", highlight=False, markup=False)
             self.console.print(f"  What to do: {event.remedy}", highlight=False, markup=False)
+
+    def _group_failures(self) -> list[tuple[str, Event]]:
+        """Returns the first of the failures that differ only in the name of their machine."""
+        events = {str(place): event for place, event in enumerate(self.failures)}
+        kinds = {
+            place: (event.phase, event.operation, event.cause.replace(event.host, ""), event.remedy)
+            for place, event in events.items()
+        }
+        groups = ([events[place] for place in places] for places, _ in group_machines(kinds))
+        return [(join_machines(event.host for event in group), group[0]) for group in groups]
 
     def _write(self, event: Event) -> None:
         if self._stream is not None:
@@ -240,7 +266,10 @@ class Progress:
         table = Table.grid(padding=(0, 1))
         table.add_column(width=2)
         marks = {"done": "[green]✓[/]", "failed": "[red]✗[/]"}
-        for name, row in list(self._rows.items()):
+        rows = dict(self._rows)
+        for names, _ in group_machines({name: (row.state, row.phase, row.operation) for name, row in rows.items()}):
+            row = rows[names[0]]
+            name = f"{len(names)} machines" if len(names) > 1 else names[0]
             bar = ProgressBar(
                 total=row.of or None, completed=row.place, width=24, pulse=not row.of and row.state == "running"
             )
@@ -254,5 +283,7 @@ class Progress:
         for step in list(self._long_steps.values()):
             bar = ProgressBar(total=step.total_bytes or None, completed=step.done_bytes, width=24)
             table.add_row("", "", bar, step.describe_bytes(), escape(step.text))
-        table.add_row("", f"{time.monotonic() - self.began_s:.0f} s", "", "", escape(self._describe_activity()))
+        done, total = self._rollout
+        rollout = ProgressBar(total=total, completed=done, width=24) if total > 1 else ""
+        table.add_row("", f"{time.monotonic() - self.began_s:.0f} s", rollout, "", escape(self._describe_activity()))
         return table

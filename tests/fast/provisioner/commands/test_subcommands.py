@@ -17,6 +17,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.commands import subcommands
 from k8sfromscratch.provisioning.commands.selection import drop_separator
 from k8sfromscratch.provisioning.errors import MissingTool
+from k8sfromscratch.provisioning.model.load import load_settings
 from k8sfromscratch.provisioning.paths import ROOT
 from k8sfromscratch.provisioning.shell import require_programs
 from tests.support.provisioner.commands.fixtures import User
@@ -34,8 +35,22 @@ def test_init_chooses_a_free_name_and_free_addresses_and_replaces_no_file(user: 
         "masters": 1,
         "workers": 1,
         "machine_cidr": "10.72.2.0/24",
+        "pod_cidr": "10.244.0.0/15",
     }
     assert json.loads((user.home / "cluster.schema.json").read_text())["$defs"]
+
+
+def test_a_file_from_init_has_addresses_for_500_nodes(user: User) -> None:
+    user.kfs("init", "--masters=192.0.2.11")
+    written = yaml.safe_load((user.home / "cluster.yaml").read_text())
+    load_settings({"pod_cidr": written["pod_cidr"]}).check_room_for_nodes(500)
+
+
+@pytest.mark.parametrize(("line", "kept"), [("", "10.244.0.0/16"), ("pod_cidr: 10.8.0.0/14", "10.8.0.0/14")])
+def test_init_keeps_the_range_of_an_existing_cluster(user: User, line: str, kept: str) -> None:
+    pretend_applied(user, f"name: shop\n{line}\n", "shop")
+    user.kfs("init", "--force", "--name=shop", "--provider=libvirt")
+    assert yaml.safe_load((user.home / "cluster.yaml").read_text())["pod_cidr"] == kept
 
 
 def test_init_writes_no_invalid_file(user: User) -> None:
