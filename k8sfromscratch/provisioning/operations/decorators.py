@@ -134,6 +134,7 @@ def _declare(name: str, commands: Callable[[], Commands], arguments: dict[str, A
     if host not in session.checking_only:
         _operation(commands=commands, name=name, **arguments)
         session.described.add((host, host.op_hash_order[-1]))
+        session.own_operations.add(host.op_hash_order[-1])
 
 
 @operation()

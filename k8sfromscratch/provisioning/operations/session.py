@@ -44,6 +44,8 @@ class Session(BaseStateCallback):
         self.read_ahead = ReadAhead(self.deployment)
         self.described: set[tuple[Host, str | None]] = set()
         """The operations that announce their changes, by pyinfra's hash. The plan lists the others under their names."""
+        self.own_operations: set[str] = set()
+        """The hashes of the operations of roles and procedures."""
         self.checking_only: set[Host] = set()
         """The hosts whose roles run only their checks at the moment."""
         self.has_failed = False
@@ -64,7 +66,7 @@ class Session(BaseStateCallback):
         return self.machines[ctx_host.get()]
 
     def _runs_users_operation(self, host: Host) -> bool:
-        return host.executing_op_hash is not None and (host, host.executing_op_hash) not in self.described
+        return host.executing_op_hash is not None and host.executing_op_hash not in self.own_operations
 
     def _load(self) -> None:
         for host, (data, settings) in load_inventory(self._state).items():

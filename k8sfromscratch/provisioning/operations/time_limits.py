@@ -17,6 +17,7 @@ from typing import Any
 import gevent
 from pyinfra.api import Host
 from pyinfra.connectors.util import CommandOutput, OutputLine
+from pyinfra.context import ctx_host
 
 from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.notices import logger, report_waiting
@@ -69,9 +70,10 @@ class TimeLimits:
             timer.kill(block=False)
 
     def _run(self, run: Callable[..., Any], *words: Any, **arguments: Any) -> Any:
-        """The connectors' own limit does not cover the start of a command, its input, and the wait for its exit code."""
+        """The connectors apply `_timeout` only to the output. Before it, sudo may wait for a password or a name server."""
         callers_s = arguments.get("_timeout")
-        limit_s = callers_s or self._scale(USERS_COMMAND_S if self._is_users_operation() else COMMAND_S)
+        is_long = self._is_users_operation() and not callers_s
+        limit_s = (callers_s or 0) + self._scale(USERS_COMMAND_S if is_long else COMMAND_S)
         if not self._problem:
             with self._naming_machine(), gevent.Timeout(limit_s, False):
                 return run(*words, **arguments)
@@ -97,7 +99,8 @@ class TimeLimits:
 
         def attempt() -> bool | Exception:
             try:
-                return work()
+                with ctx_host.use(self._host):  # the connector logs the cause of a failure
+                    return work()
             except Exception as error:
                 return error
 

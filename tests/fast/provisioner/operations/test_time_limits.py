@@ -112,7 +112,7 @@ def test_an_operation_of_the_user_has_a_longer_limit(
     timeout = gevent.Timeout
     monkeypatch.setattr(gevent, "Timeout", lambda limit_s, *more, **named: limits_s.add(limit_s) or timeout())
     run(hosts, lambda: server.shell("true", **arguments))
-    assert limits_s >= {arguments.get("_timeout", time_limits.USERS_COMMAND_S), LIMIT_S}
+    assert limits_s >= {1 + LIMIT_S if arguments else time_limits.USERS_COMMAND_S, LIMIT_S}
 
 
 def test_a_worker_that_a_procedure_leaves_out_fails_alone(
