@@ -10,12 +10,12 @@ raises TimeoutError instead, as pyinfra documents it.
 
 import os
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any
 
 import gevent
-from pyinfra.api import Host
+from pyinfra.api import Host, StringCommand
 from pyinfra.connectors.util import CommandOutput, OutputLine
 from pyinfra.context import ctx_host
 
@@ -28,6 +28,10 @@ USERS_COMMAND_S = 3600
 """For an operation of a hook, which may install packages."""
 STALL_S = COMMAND_S / 2
 """An upload can take any time over a slow link, but it must advance in each such period."""
+DISK_TEST_AFTER_S = 30
+DISK_TEST_S = 90
+"""A slow command keeps its limit only if the machine can create an empty file in this time."""
+DISK_TEST = 'rm -f "$(mktemp -p /var/tmp)"'
 SLOW_S = 10
 """After this time, the progress names the machine."""
 
@@ -69,19 +73,38 @@ class TimeLimits:
                 report_waiting(self._name, is_over=True)
             timer.kill(block=False)
 
+    @contextmanager
+    def _testing_disk(self, run: Callable[..., Any]) -> Iterator[None]:
+        """Ends the block and gives the host up if its disk hangs."""
+
+        def test() -> None:
+            with suppress(Exception):  # the slow command reports a broken connection
+                run(StringCommand(DISK_TEST))
+            unless_disk_works.cancel()
+
+        limit_s = self._scale(DISK_TEST_AFTER_S + DISK_TEST_S)
+        tester = gevent.spawn_later(self._scale(DISK_TEST_AFTER_S), test)
+        try:
+            with gevent.Timeout(limit_s, False) as unless_disk_works:
+                yield
+                return
+            self._give_up("a command and a test of the disk have not ended", limit_s)
+        finally:
+            tester.kill(block=False)
+
     def _run(self, run: Callable[..., Any], *words: Any, **arguments: Any) -> Any:
         """The connectors apply `_timeout` only to the output. Before it, sudo may wait for a password or a name server."""
-        callers_s = arguments.get("_timeout")
-        is_long = self._is_users_operation() and not callers_s
-        limit_s = (callers_s or 0) + self._scale(USERS_COMMAND_S if is_long else COMMAND_S)
+        if callers_s := arguments.get("_timeout"):
+            if not self._problem:
+                with self._naming_machine(), gevent.Timeout(callers_s + self._scale(COMMAND_S), False):
+                    return run(*words, **arguments)
+            raise TimeoutError(self._problem or f"after {callers_s:g} s")
+        limit_s = self._scale(USERS_COMMAND_S if self._is_users_operation() else COMMAND_S)
         if not self._problem:
-            with self._naming_machine(), gevent.Timeout(limit_s, False):
+            with self._naming_machine(), gevent.Timeout(limit_s, False), self._testing_disk(run):
                 return run(*words, **arguments)
-            if callers_s:
-                raise TimeoutError(f"after {limit_s:g} s")
+        if not self._problem:
             self._give_up("a command has not ended", limit_s)
-        if callers_s:
-            raise TimeoutError(self._problem)
         return False, CommandOutput([OutputLine("stderr", self._problem)])
 
     def _upload(self, put_file: Callable[..., bool], source: Any, *words: Any, **arguments: Any) -> bool:

@@ -111,7 +111,7 @@ class Progress:
             self._stream.close()
 
     def handle(self, event: Event) -> None:
-        if event.what != "step":
+        if event.what not in ("step", "failed"):
             self._print_changed()
         if event.what == "long step":
             self._show_long_step(LongStep(**json.loads(event.cause)))

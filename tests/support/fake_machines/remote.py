@@ -257,6 +257,7 @@ class FakeRemote(RestoreCalls):
     def list_workloads(self, namespaces: Sequence[str]) -> dict[str, list[Object]]:
         """Returns one DaemonSet for all add-ons. The tests of their pods use a complete cluster instead."""
         store = self._get_api()
+        down = sum(not self._world.is_ready(store, name) for name in store.nodes)
         addon = {
             "metadata": {
                 "name": "addons",
@@ -265,7 +266,10 @@ class FakeRemote(RestoreCalls):
                 "annotations": {ANNOTATION: ""},
             },
             "spec": {"selector": {}, "template": {}},
-            "status": {"observedGeneration": 1, "desiredNumberScheduled": store.addons == self._world.broken_addons},
+            "status": {
+                "observedGeneration": 1,
+                "desiredNumberScheduled": down + (store.addons == self._world.broken_addons),
+            },
         }
         states = {name: {"type": "Ready", "status": str(self._world.is_ready(store, name))} for name in store.nodes}
         nodes = [{"metadata": {"name": name}, "status": {"conditions": [state]}} for name, state in states.items()]

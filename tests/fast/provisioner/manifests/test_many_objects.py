@@ -87,7 +87,7 @@ def test_an_unknown_kind_is_not_searched_for_each_object(shop: Shop, requests: l
     assert len(plan(shop, *widgets)) == COUNT and len(requests) <= OVERHEAD
 
 
-def build_web(shop: Shop, name: str = "web", **container: Any) -> Object:
+def build_web(shop: Shop, name: str = "web", /, **container: Any) -> Object:
     usual = {"name": "web", "image": "web:1", "ports": [{"containerPort": 80}], "args": ["a", "b"]}
     usual["env"] = [{"name": "A", "value": "1"}, {"name": "B", "value": "2"}]
     fields = {name: value for name, value in (usual | container).items() if value is not None}

@@ -84,6 +84,24 @@ def test_a_host_that_hangs_is_named_and_left_out(
     assert "Waiting for a command on worker-1" in caplog.text
 
 
+@pytest.mark.parametrize("is_hung", [True, False])
+def test_a_slow_command_ends_early_only_if_the_disk_hangs(
+    hosts: list[SimulatedHost], monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, is_hung: bool
+) -> None:
+    """The test of the disk begins at once, and does not wait if it succeeds. Its limit is the earlier one."""
+
+    def run_command(command: object, **_: object) -> None:
+        if is_hung or str(command) != time_limits.DISK_TEST:
+            hang()
+
+    monkeypatch.setattr(time_limits, "DISK_TEST_AFTER_S", 0)
+    monkeypatch.setattr(time_limits, "DISK_TEST_S", LIMIT_S)
+    monkeypatch.setattr(time_limits, "COMMAND_S", 3600 if is_hung else 2 * LIMIT_S)
+    monkeypatch.setattr(gevent, "spawn_later", lambda _, *call, **named: gevent.spawn(*call, **named))
+    assert run(hosts, write, run_shell_command=run_command) == ["master-1", "worker-2"]
+    assert ("a test of the disk have not ended" if is_hung else "a command has not ended") in caplog.text
+
+
 def test_a_slow_upload_has_no_limit(hosts: list[SimulatedHost], monkeypatch: pytest.MonkeyPatch) -> None:
     """Each period of the limit ends with one more byte, however slow this computer is."""
     opened: list[IO[bytes]] = []

@@ -76,5 +76,5 @@ def test_a_hung_disk_ends_the_deployment_with_the_name_of_its_machine(clusters: 
         output = apply_with_fault(cluster, " step Base ", lambda: run(["fsfreeze", "--freeze", disk]), COMMAND_S + 120)
     finally:
         run(["fsfreeze", "--unfreeze", disk], status=None)
-    assert "worker-2: a command has not ended" in output and " s: worker-2: " in output
+    assert "worker-2: a command and a test of the disk" in output and " s: worker-2: " in output
     cluster.apply()
