@@ -23,6 +23,7 @@ from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import resize_machines
 from k8sfromscratch.provisioning.rollout.rollout import confirm_rollout, report_health, roll_out
 from k8sfromscratch.provisioning.volumes.moves import move_volumes
+from k8sfromscratch.provisioning.volumes.shared_storage import connect_shared_storage
 from k8sfromscratch.roles.addons import addons, dns_pods
 from k8sfromscratch.roles.api_address import api_address
 from k8sfromscratch.roles.backup import backup
@@ -80,6 +81,7 @@ def cluster(*, with_manifests: bool = True) -> None:
         dns_pods()
     renewal()
     backup()
+    procedure(connect_shared_storage)
     procedure(restore_volumes)
     procedure(settle_addons)
     checks()

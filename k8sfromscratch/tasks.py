@@ -26,6 +26,7 @@ from k8sfromscratch.provisioning.rollout.addon_pods import settle_addons
 from k8sfromscratch.provisioning.rollout.reboot import reboot_machines
 from k8sfromscratch.provisioning.rollout.rollback import go_back
 from k8sfromscratch.provisioning.support.support import collect_support
+from k8sfromscratch.provisioning.volumes.class_change import change_class
 from k8sfromscratch.provisioning.volumes.requested import move_claim
 from k8sfromscratch.roles.checks import checks, node_ready
 
@@ -50,9 +51,12 @@ def reboot(nodes: str | Sequence[str] = (), update: bool = False) -> None:
     procedure(reboot_machines(_split(nodes), has_update=update))
 
 
-def move_volume(claim: str, node: str = "") -> None:
-    """Moves the local volume of the claim `NAMESPACE/NAME` to `node`, by default to the most suitable other node."""
-    procedure(move_claim(claim, node))
+def move_volume(claim: str, node: str = "", storage_class: str = "") -> None:
+    """Moves the local volume of the claim `NAMESPACE/NAME` to `node`, by default to the most suitable other node.
+
+    With `storage_class`, `shared` or `local-path`, it moves the volume to that class. `node` is then by default its pod's.
+    """
+    procedure(change_class(claim, storage_class, node) if storage_class else move_claim(claim, node))
     procedure(confirm_workloads)
 
 

@@ -131,6 +131,7 @@ def render_addons(machine: Machine) -> dict[str, str]:
             has_other_kubelet=has_other_kubelet,
             can_expand=has_starter and not has_other_kubelet,
         ),
+        "shared": _render_workload(machine, "shared", on_demand=has_starter and is_pinned, can_expand=has_starter),
         "load-balancer": render("manifests/load-balancer.yaml.j2", addresses=settings.load_balancer_ranges.split(",")),
         "gateway-api": _dump_definitions(),
         "ingress": gateway_class + ingress,
@@ -145,6 +146,7 @@ def render_addons(machine: Machine) -> dict[str, str]:
     }
     switches = {name.replace("_", "-"): is_on for name, is_on in settings.addons}
     switches |= {"kubeadm": settings.kubeadm_join, "registry": settings.registry, "registry-login": settings.registry}
+    switches["shared"] = machine.deployment.shared_storage is not None
     return {name: text if switches.get(name, True) else build_removal(text) for name, text in texts.items()}
 
 

@@ -31,6 +31,14 @@ LOCAL_NODE = "k8sfromscratch.io/node"
 """On a volume of this provisioner: the name of the node that has its storage."""
 MOVED_FROM = "k8sfromscratch.io/moved-from"
 """On such a volume that has moved: the name of its earlier node."""
+SHARED_PROVISIONER = "shared.k8sfromscratch.io"
+"""The same program, for the volumes that all nodes reach. It is also the attacher in their VolumeAttachments."""
+SHARED_CLASS = "shared"
+SHARED_LABEL = "k8sfromscratch.io/shared-storage"
+"""On a node that reaches the shared volumes now. Its kubelet sets it."""
+CLOSED = "k8sfromscratch.io/closed"
+"""On a volume whose files a command replaces or moves: no pod may start with it."""
+MULTI_NODE_MODES = frozenset({"ReadOnlyMany", "ReadWriteMany"})
 DEFAULT_CLASS = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
 
 WAIT_FOR_FIRST_CONSUMER = "WaitForFirstConsumer"
@@ -60,6 +68,16 @@ def capacity_of(volume: Object) -> Decimal:
 
 def access_modes(obj: Object) -> Collection[str]:
     return obj["spec"].get("accessModes") or ()
+
+
+def is_multi_node(obj: Object) -> bool:
+    """Returns whether several nodes may use the claim or the volume at the same time."""
+    return not MULTI_NODE_MODES.isdisjoint(access_modes(obj))
+
+
+def is_shared(volume: Object) -> bool:
+    """Returns whether the volume is a directory in the cluster's shared storage."""
+    return annotations_of(volume).get(PROVISIONED_BY) == SHARED_PROVISIONER and "local" in spec_of(volume)
 
 
 def is_fully_bound(claim: Object) -> bool:

@@ -14,6 +14,13 @@ class MountEntry(NamedTuple):
     kind: str
     options: list[str]
     """The options of the file system. For a hierarchy of control groups, they contain its controllers."""
+    source: str = ""
+    """The device. NFS shows the mounted directory here, and always `/` as the `root`."""
+
+    @property
+    def has_server(self) -> bool:
+        """Whether each access can wait for another machine or program."""
+        return self.kind.partition(".")[0] in ("nfs", "nfs4", "ceph", "cifs", "smb3", "fuse")
 
 
 def read_lines(path: str) -> list[str]:
@@ -29,8 +36,8 @@ def read_mounts(process: int | str = "self") -> list[MountEntry]:
     mounts = []
     for line in read_lines(f"/proc/{process}/mountinfo"):
         mount, _, file_system = line.partition(" - ")
-        fields, (kind, _, options) = mount.split(" "), file_system.split(" ", 2)
-        mounts.append(MountEntry(_unescape(fields[3]), _unescape(fields[4]), kind, options.split(",")))
+        fields, (kind, source, options) = mount.split(" "), file_system.split(" ", 2)
+        mounts.append(MountEntry(_unescape(fields[3]), _unescape(fields[4]), kind, options.split(","), source))
     return mounts
 
 

@@ -120,9 +120,15 @@ def unmount_below(directory: Directory) -> None:
     """Unmounts everything that is mounted below an open directory. The directory itself stays mounted."""
     root = Path(os.fsdecode(os.readlink(_path(directory.descriptor))))
     points = [point for point in mount_points(root) if point != root]
+    served = {Path(mount.point) for mount in read_mounts() if mount.has_server} if points else set()
     while points:
-        with directory.locate(str(points[0].relative_to(root))) as target:
-            unmount(target)
+        path = points[0].relative_to(root)
+        if points[0] in served:
+            with directory.open_directory(str(path.parent)) as parent:
+                unmount_entry(parent, path.name)
+        else:
+            with directory.locate(str(path)) as target:
+                unmount(target)
         left = [point for point in mount_points(root) if point != root]
         if len(left) >= len(points):
             raise OSError(errno.EBUSY, "Still mounted", str(left[0]))
@@ -134,6 +140,11 @@ def mount_points(below: Path) -> list[Path]:
     root = str(below.resolve())
     found = [mount.point for mount in read_mounts() if mount.point == root or mount.point.startswith(root + "/")]
     return [Path(point) for point in sorted(found, key=len)]
+
+
+def has_server(path: Path) -> bool:
+    """Returns whether a server provides the path or one of its parents. It follows no link, so it never blocks."""
+    return any(mount.has_server and path.is_relative_to(mount.point) for mount in read_mounts())
 
 
 def _mount(source: bytes | None, target: int, kind: bytes | None, flags: int, options: bytes | None) -> None:

@@ -25,7 +25,7 @@ SHARED = (
     "linux/kernel_tables.py",
     *(
         f"volume_store/{name}.py"
-        for name in ("decisions/sizes", "deleted", "images", "moments", "programs", "store", "users")
+        for name in ("decisions/sizes", "deleted", "images", "moments", "nfs", "programs", "shared", "store", "users")
     ),
     "linux/durable_files.py",
     "linux/file_locks.py",

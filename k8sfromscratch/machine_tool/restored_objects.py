@@ -1,4 +1,4 @@
-"""Creates the objects of a partial restore in a running cluster. It changes no object that a user has made.
+"""Creates the objects of a partial restore in a running cluster. Only `replace_claim` changes an object of a user.
 
 All functions raise ToolError and OSError, and can be repeated.
 """
@@ -9,6 +9,7 @@ from k8sfromscratch.api.objects import annotations_of, is_deleting, key_of, spec
 from k8sfromscratch.core.lifecycle.volume_copies import RESTORE_FROM
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ApiFailure, ToolError
+from k8sfromscratch.machine_tool.nodes import repeated
 from k8sfromscratch.machine_tool.volumes import POLL_S, VOLUMES
 from k8sfromscratch.machine_tool.waiting import repeat
 
@@ -45,9 +46,31 @@ def _wait_for_deletions(api: Api, paths: Sequence[str]) -> None:
 def bind(namespace: Object, claim: Object, volume: Object) -> None:
     """Creates what is missing of the three. The volume is reserved for the claim, so that no empty one is provisioned."""
     api = connect()
-    key = key_of(claim)
     _create(api, namespace)
     _create(api, volume)
+    _create_bound(api, claim, volume)
+
+
+@repeated
+def replace_claim(api: Api, earlier_uid: str, claim: Object, volume: Object) -> None:
+    """Deletes a claim, and creates it with another volume. The pods that wait for the earlier one cannot keep it."""
+    path = _locate_claim(key_of(claim))
+    _create(api, volume)
+    for attempt in repeat(ANSWER_S, POLL_S):
+        live = api.request("GET", path)
+        if not live or live["metadata"]["uid"] != earlier_uid:
+            break
+        if attempt.is_last:
+            raise ToolError(f"the claim {key_of(claim)} cannot be replaced, because a controller keeps it")
+        if is_deleting(live):
+            api.request("PATCH", path, {"metadata": {"uid": earlier_uid, "finalizers": None}})
+        else:
+            api.request("DELETE", path, {"preconditions": {"uid": earlier_uid}})
+    _create_bound(api, claim, volume)
+
+
+def _create_bound(api: Api, claim: Object, volume: Object) -> None:
+    key = key_of(claim)
     _create(api, claim)
     for attempt in repeat(ANSWER_S, POLL_S):
         live = api.request("GET", _locate_claim(key)) or {"metadata": {}}

@@ -12,13 +12,21 @@ from typing import Any
 from k8sfromscratch.components.backup.restic import Login, Restic
 from k8sfromscratch.machine_tool import layout, releases
 from k8sfromscratch.machine_tool.errors import ToolError
-from k8sfromscratch.volume_store import deleted, moments
+from k8sfromscratch.volume_store import deleted, moments, shared
 from k8sfromscratch.volume_store.images import find_obstacle
 from k8sfromscratch.volume_store.store import VolumeStore
 
 
-def _open_store() -> VolumeStore:
-    return VolumeStore(Path(layout.VOLUMES))
+def _open_store(name: str = "") -> VolumeStore:
+    """Returns the store of this volume, by default the node's own."""
+    root = shared.locate_store(layout.VOLUMES, name)
+    if shared.is_shared(name):
+        shared.probe(root)
+    return VolumeStore(root)
+
+
+def mount_shared(source: str) -> None:
+    shared.mount(shared.Source.parse(source))
 
 
 def _read_unit(name: str) -> str:
@@ -27,7 +35,9 @@ def _read_unit(name: str) -> str:
 
 
 def _makes_images(store: VolumeStore) -> bool:
-    """Only a kubelet that makes images also mounts them after a boot."""
+    """Only a kubelet that makes images also mounts them after a boot. Several nodes cannot mount one image."""
+    if store.root.name == shared.LINK:
+        return False
     if re.findall(r"--sized-volumes(?:=(\w+))?", _read_unit("kubelet"))[-1:] not in ([""], ["true"]):
         return False
     store.root.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -36,7 +46,7 @@ def _makes_images(store: VolumeStore) -> bool:
 
 def create_incoming(name: str, claim_bytes: int, used_bytes: int) -> None:
     """Prepares the image for an upload. A node without images gets a plain directory from the upload itself."""
-    store = _open_store()
+    store = _open_store(name)
     if _makes_images(store):
         store.create_incoming(name, claim_bytes, used_bytes)
 
@@ -45,7 +55,7 @@ def fetch_copy(
     name: str, source: str, snapshot: str, login: Mapping[str, str], claim_bytes: int, used_bytes: int, within_s: float
 ) -> None:
     """Restores a snapshot of the volume `source` as the uploaded copy of `name`."""
-    store = _open_store()
+    store = _open_store(name)
     program = re.search(r"--restic=(\S+)", _read_unit("kfs-backup-agent"))
     if not program:
         raise ToolError("the machine has no backup agent: turn `backups` on, and run `kfs cluster apply`")
@@ -87,11 +97,11 @@ def list_stranded() -> list[str]:
 # Deleted volumes
 
 
-def list_deleted() -> list[dict[str, Any]]:
+def list_deleted(are_shared: bool = False) -> list[dict[str, Any]]:
     """Returns the fields of `provisioning.connections.volume_calls.Deleted`."""
     return [
         {"entry": volume.entry.name, "name": volume.name, "deleted_s": volume.deleted_s, "volume": volume.read_object()}
-        for volume in deleted.list_deleted(_open_store())
+        for volume in deleted.list_deleted(_open_store(shared.PREFIX if are_shared else ""))
     ]
 
 
@@ -100,14 +110,14 @@ def _find_deleted(store: VolumeStore, entry: str) -> deleted.DeletedVolume | Non
 
 
 def erase_deleted(entry: str) -> None:
-    store = _open_store()
+    store = _open_store(entry)
     if found := _find_deleted(store, entry):
         found.erase(store)
 
 
 def recover_deleted(entry: str, name: str) -> None:
     """Makes a deleted volume the volume `name`, which must have no files."""
-    store = _open_store()
+    store = _open_store(entry)
     target = store.root / name
     if (found := _find_deleted(store, entry)) is None:
         raise ToolError(f"the deleted volume {entry} has been erased")

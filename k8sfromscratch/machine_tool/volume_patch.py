@@ -19,9 +19,9 @@ from pathlib import Path
 from typing import Any
 
 from k8sfromscratch.linux.durable_files import sync_folders
-from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.errors import ToolError
-from k8sfromscratch.machine_tool.volumes import read_attributes, read_data
+from k8sfromscratch.machine_tool.volumes import locate, read_attributes, read_data
+from k8sfromscratch.volume_store.shared import flush
 
 BLOCK_BYTES = 2**18
 HASH_CHARS = 32
@@ -81,14 +81,14 @@ def _list_children(root: Path, name: str) -> list[tuple[str, os.stat_result]]:
 def stamp(name: str) -> str:
     """Returns a text that changes with each change of the volume. It reads no contents."""
     total = hashlib.sha256()
-    for path, found in _walk(Path(layout.VOLUMES, name)):
+    for path, found in _walk(locate(name)):
         total.update(ascii((path, found.st_ino, found.st_size, found.st_ctime_ns)).encode())
     return total.hexdigest()
 
 
 def list_entries(path: str) -> str:
     """Returns a line of JSON for each `differences.Entry`, compressed and as base64."""
-    root = Path(layout.VOLUMES, path).resolve()
+    root = locate(path).resolve()
     first_names: dict[tuple[int, int], str] = {}
     compressor = zlib.compressobj(1)
     pieces = []
@@ -122,7 +122,7 @@ def _describe(root: Path, name: str, found: os.stat_result, first_name: str) -> 
 
 def read_blocks(name: str, blocks: Sequence[tuple[str, int]]) -> list[str]:
     """Returns each block, given by its file and its offset, compressed and as base64. A missing file has empty blocks."""
-    root = Path(layout.VOLUMES, name)
+    root = locate(name)
     results = []
     for path, offset in blocks:
         data = b""
@@ -135,7 +135,7 @@ def read_blocks(name: str, blocks: Sequence[tuple[str, int]]) -> list[str]:
 
 def apply(name: str, steps: Sequence[Mapping[str, Any]], is_last: bool) -> None:
     """Does the steps of `differences` in the uploaded copy. Until the last call ends, the copy counts as incomplete."""
-    incoming = Path(layout.VOLUMES, ".incoming").resolve()
+    incoming = locate(name).with_name(".incoming").resolve()
     root = incoming / f".{name}"
     if (incoming / name).is_dir():
         (incoming / name).rename(root)
@@ -147,7 +147,7 @@ def apply(name: str, steps: Sequence[Mapping[str, Any]], is_last: bool) -> None:
     except (ValueError, OverflowError, zlib.error) as error:
         raise ToolError(f"the source has sent an invalid change: {error}") from error
     if is_last:
-        os.sync()
+        flush(files)
         root.rename(incoming / name)
         sync_folders(incoming)
 

@@ -17,6 +17,7 @@ from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.machine_tool.api import ANSWER_S, Api, Object, connect
 from k8sfromscratch.machine_tool.errors import ToolError
 from k8sfromscratch.machine_tool.waiting import repeat
+from k8sfromscratch.volume_store.shared import locate_store
 
 VOLUMES = "/api/v1/persistentvolumes"
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
@@ -98,9 +99,20 @@ def end_move(name: str) -> None:
         api.request("DELETE", path)
 
 
+def close(name: str, is_closed: bool) -> None:
+    """Keeps the kubelets from starting pods with the volume, or allows that again."""
+    annotations = {"k8sfromscratch.io/closed": "true" if is_closed else None}
+    connect().request("PATCH", f"{VOLUMES}/{name}", {"metadata": {"annotations": annotations}})
+
+
+def locate(path: str) -> Path:
+    """`path` is relative to the store of the volume, and ends with its name."""
+    return locate_store(layout.VOLUMES, Path(path).name) / path
+
+
 def digest(path: str) -> str:
     """Returns a hash of names, owners, modes, times, links, attributes and contents. tar copies no sockets."""
-    root = Path(layout.VOLUMES, path).resolve()
+    root = locate(path).resolve()
     total = hashlib.sha256()
     first_names: dict[tuple[int, int], str] = {}
     waiting = [root]

@@ -120,6 +120,7 @@ class Code(Enum):
 
     # Local volumes
     VOLUME_AT_RISK = "The data of a volume would be lost, and the user has not agreed."
+    SHARED_STORAGE_FAILED = "A machine cannot use the shared storage, or does not see what another one writes to it."
     VOLUME_NOT_FOUND = "No node keeps a deleted volume of this name."
     VOLUME_IN_USE = "A pod still uses a volume after its eviction."
     VOLUME_HAS_NO_NODE = "No node suits a volume and its pods."

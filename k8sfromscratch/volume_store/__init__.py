@@ -10,6 +10,6 @@ Each entry is a link or a directory, so one rename moves a volume of either kind
 leads nowhere, and a pod therefore never writes into a bare mount point.
 
 The provisioner's pod creates and deletes entries. The kubelet gives new volumes their images, and divides the disk among
-them (`upkeep`). Backups read volumes at one moment (`moments`). The machine tool contains this package, so it imports only
-the standard library and `linux`.
+them (`upkeep`). Backups read volumes at one moment (`moments`). The volumes of the class `shared` are in a second directory
+of this form (`shared`). The machine tool contains this package, so it imports only the standard library and `linux`.
 """

@@ -52,7 +52,7 @@ def describe(store: VolumeStore, name: str, deleted_s: float) -> DeletedVolume:
 def keep(store: VolumeStore, name: str, volume: dict[str, Any], now_s: float) -> None:
     """Moves a volume among the deleted ones, if it exists. An empty directory is erased."""
     entry = store.root / name
-    if entry.is_symlink() or any(entry.glob("*")):
+    if entry.is_symlink() or (entry.exists() and any(entry.iterdir())):  # `glob` would hide errors
         deleted = describe(store, name, now_s)
         deleted.write_object(volume)
         store.move(entry, deleted.entry)

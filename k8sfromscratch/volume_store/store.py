@@ -12,6 +12,7 @@ from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.durable_files import draft_file, sync_folders
 from k8sfromscratch.volume_store.decisions import sizes
 from k8sfromscratch.volume_store.images import Image
+from k8sfromscratch.volume_store.shared import flush
 
 IMAGES = ".images"
 INCOMING = ".incoming"
@@ -117,7 +118,7 @@ class VolumeStore:
             else:
                 hidden.mkdir()
                 yield hidden
-                os.sync()
+                flush(hidden)
                 self.move(hidden / source, complete)
         finally:
             self.erase(hidden)

@@ -41,4 +41,9 @@ def _has_volume(process: Path, names: Collection[str]) -> bool:
         if (process / "root").exists():
             raise
         return False  # a process that has ended has no mount table
-    return any(part in names for mount in mounts if "/kubelet/" not in mount.point for part in mount.root.split("/"))
+    paths = (
+        mount.source if mount.kind.startswith("nfs") else mount.root
+        for mount in mounts
+        if "/kubelet/" not in mount.point
+    )
+    return any(part in names for path in paths for part in path.split("/"))

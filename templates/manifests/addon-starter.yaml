@@ -11,7 +11,7 @@ spec:
     - apiGroups: [apps]
       apiVersions: [v1]
       resources: [deployments, daemonsets]
-      resourceNames: [ingress-nginx-controller, local-path-provisioner]
+      resourceNames: [ingress-nginx-controller, local-path-provisioner, shared-provisioner]
       operations: [UPDATE]
   matchConditions:
   - name: starter
@@ -76,7 +76,7 @@ rules:
   verbs: [patch]
 - apiGroups: [apps]
   resources: [daemonsets]
-  resourceNames: [local-path-provisioner]
+  resourceNames: [local-path-provisioner, shared-provisioner]
   verbs: [patch]
 - apiGroups: [""]
   resources: [events]

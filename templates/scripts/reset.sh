@@ -122,6 +122,7 @@ unmount() {
     {
         list_mounts /var/lib/kubelet
         list_mounts /run/k8sfromscratch-containerd
+        list_mounts "$NFS_MOUNTS"
         [ -n "$KEPT" ] || list_mounts "$VOLUMES/.images"
         if is_ours containerd.service; then
             list_mounts /run/containerd/io.containerd.grpc.v1.cri

@@ -1,4 +1,4 @@
-# Copies the directories of local volumes with GNU tar. `Remote` calls one function, and documents it.
+# Copies the directories of volumes with GNU tar. `Remote` calls one function, and documents it.
 #
 #   tar | gzip ─► $SPOOL/chunk ─► control host ─► $SPOOL/chunk ─► gzip | tar ─► $VOLUMES/.incoming/NAME ─► $VOLUMES/NAME
 #
@@ -98,14 +98,19 @@ cancel_upload() {
 }
 
 # Prints the processes that have the volume or a part of it mounted. The mounts in the kubelet's directory do not count.
+# NFS shows the mounted directory as the device.
 list_volume_users() (
     cd /proc || exit
-    grep -HsE "^([^ ]+ ){3}[^ ]*/$1[/ ]" [0-9]*/mountinfo | grep -v /kubelet/ | cut -d / -f 1 | sort -u |
+    grep -HsE "^([^ ]+ ){3}[^ ]*/$1[/ ]| - nfs4? [^ ]*/$1[/ ]" [0-9]*/mountinfo | grep -v /kubelet/ | cut -d / -f 1 | sort -u |
         while read -r process; do ! grep -qs kubepods "$process/cgroup" || echo "$process"; done
 )
 
+kill_volume_users() { for process in $(list_volume_users "$1"); do kill -KILL "$process" 2>/dev/null || :; done; }
+
+kill_shared_users() { kill_volume_users 'shared-[0-9a-f-]{36}'; }
+
 end_volume_users() {
-    for process in $(list_volume_users "$1"); do kill -KILL "$process" 2>/dev/null; done
+    kill_volume_users "$1"
     awk -v name="/$1/" 'index($4 "/", name) && index($5, "/kubelet/") { print $5 }' /proc/self/mountinfo |
         sort -ru | xargs -r umount --lazy
 }

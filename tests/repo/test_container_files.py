@@ -27,6 +27,8 @@ PLAIN_PATHS = {
     "volumes/csi_layout.py": "mount points of CSI volumes and the records next to them, never files in a volume",
     "volumes/host_paths.py": "paths that the pod's author chooses freely",
     "volumes/nfs_volumes.py": "mount points of NFS volumes, which no container mounts, never files in a volume",
+    "volumes/shared_storage.py": "the link to the shared storage, which only root can write",
+    "volumes/shared_volumes.py": "the links to shared volumes, which no container can change, never files in a volume",
     "volumes/plugin_registration.py": "sockets of plugins, which only root can create",
 }
 """Modules that never touch a file that a container can change."""

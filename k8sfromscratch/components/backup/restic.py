@@ -64,13 +64,23 @@ class Restic:
         found = json.loads(self._run(["snapshots", "--no-lock", "--json"], timeout_s))
         return sorted(map(_parse_snapshot, found), key=lambda snapshot: snapshot.time_s)
 
-    def back_up(self, folder: Path, name: str, parent: str, time_s: int, timeout_s: float, *, is_draft: bool) -> Any:
+    def back_up(
+        self,
+        folder: Path,
+        name: str,
+        parent: str,
+        time_s: int,
+        timeout_s: float,
+        *,
+        is_draft: bool,
+        is_live: bool = False,
+    ) -> Any:
         """Stores the directory `name` of the folder. Returns restic's summary."""
         time = f"{datetime.fromtimestamp(time_s, UTC):%Y-%m-%d %H:%M:%S}"
         words = ["backup", "--json", "--quiet", "--no-scan", "--one-file-system", "--host=kfs", f"--time={time}"]
         words += [f"--parent={parent}" if parent else "--force", *([f"--tag={DRAFT}"] if is_draft else [])]
-        # Files that vanish are no error for a draft.
-        output = self._run([*words, name], timeout_s, cwd=folder, accepted=(0, 3) if is_draft else (0,))
+        # Files that vanish are no error while pods run.
+        output = self._run([*words, name], timeout_s, cwd=folder, accepted=(0, 3) if is_draft or is_live else (0,))
         return json.loads(output.splitlines()[-1])
 
     def restore(self, snapshot: str, target: Path, timeout_s: float) -> None:

@@ -1,4 +1,4 @@
-"""Orders the copies of all local volumes, and records each one in an annotation of its PersistentVolume.
+"""Orders the copies of all local and shared volumes, and records each one in an annotation of its PersistentVolume.
 
 A volume that fails stops no other, and keeps its earlier copies.
 """
@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from k8sfromscratch.api.errors import NotFound
 from k8sfromscratch.api.objects import Object, annotations_of, key_of
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS
+from k8sfromscratch.api.volume_fields import is_shared
 from k8sfromscratch.client import Client
 from k8sfromscratch.components.backup.agent.copy_job import Command, Order, Source
 from k8sfromscratch.components.backup.agents import Agent
@@ -18,6 +19,7 @@ from k8sfromscratch.components.backup.decisions.groups import Group
 from k8sfromscratch.components.backup.destinations import Destinations
 from k8sfromscratch.components.backup.errors import BackupError
 from k8sfromscratch.core.lifecycle.volume_copies import COPY_ERROR, LAST_COPY, Copy, read_copy
+from k8sfromscratch.core.volumes.shared import is_exclusive
 
 COPIES_S = 45 * 60
 """A node that hangs must not delay the next hour's backup. A larger first copy continues in the next run."""
@@ -41,20 +43,34 @@ class VolumeCopies:
 
     async def copy_all(self) -> None:
         """Raises ApiError and TransportError."""
-        pods = (await self._client.list(PODS, transform=_reduce_pod))["items"]
+        pods = await self._list_pods()
+        master = self._destinations.flags.node_name
         by_node: dict[str, list[Group]] = {}
-        for group in groups.group_volumes(await list_volumes(self._client), pods):
-            if not groups.is_done(group, self._destinations.flags.node_name, self._began_s):
+        for group in groups.group_volumes(await list_volumes(self._client), pods, master):
+            if not groups.is_done(group, master, self._began_s):
                 by_node.setdefault(group.node, []).append(group)
         await asyncio.gather(*map(self._copy_node, by_node.values()))
 
+    async def _list_pods(self) -> list[Object]:
+        pods = (await self._client.list(PODS, transform=_reduce_pod))["items"]
+        return [pod for pod in pods if pod["spec"]]
+
+    async def _has_moved(self, group: Group) -> bool:
+        """Returns whether a shared volume now has its pods on a node that the copy has not paused."""
+        paused = [volume for volume in group.volumes if is_exclusive(volume)]
+        pods = await self._list_pods() if paused else []
+        return any(groups.list_user_nodes(volume, pods)[:1] not in ([], [group.node]) for volume in paused)
+
     async def _copy_node(self, own: Sequence[Group]) -> None:
         async with self._slots:
-            for group in sorted(own, key=_estimate_bytes):  # a large first copy must not use up the time of the others
+            # Neither a large first copy nor a server that hangs may use up the time of the others.
+            for group in sorted(own, key=lambda group: (any(map(is_shared, group.volumes)), _estimate_bytes(group))):
                 try:
                     copies, problem = await asyncio.to_thread(self._copy, group)
                 except (BackupError, OSError) as error:
                     copies, problem = {}, str(error)
+                if copies and await self._has_moved(group):
+                    copies, problem = {}, "its pod has started on another node during the copy"
                 for volume in group.volumes:
                     await self.record(volume, copies.get(key_of(volume)), problem)
 
@@ -74,6 +90,7 @@ class VolumeCopies:
             commands=[Command(pod=pod, container_id=found[0], text=found[1]) for pod, found in commands.items()],
             time_s=int(time.time()),
             within_s=left_s,
+            is_live=all(map(groups.is_copied_live, group.volumes)),
         )
         self.changed |= holders
         result = destinations.agents[group.node].copy(order)

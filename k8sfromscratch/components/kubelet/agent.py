@@ -65,12 +65,15 @@ from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes
 from k8sfromscratch.components.kubelet.volumes.plugin_registration import PluginRegistration
 from k8sfromscratch.components.kubelet.volumes.pod_volumes import Volumes
+from k8sfromscratch.components.kubelet.volumes.shared_storage import SharedStorage
+from k8sfromscratch.components.kubelet.volumes.shared_volumes import SharedVolumes
 from k8sfromscratch.components.kubelet.volumes.volume_stats import VolumeStats
 from k8sfromscratch.core.containers.container_config import NodeFacts
 from k8sfromscratch.core.containers.resources import cpu_shares
 from k8sfromscratch.linux.cgroups import GroupLimits
 from k8sfromscratch.node_interfaces.cri.interface import Runtime, RuntimeFailure, RuntimeVersion
 from k8sfromscratch.node_interfaces.dra.messages import PLUGIN_KIND
+from k8sfromscratch.volume_store.shared import LINK
 
 log = logging.getLogger(__name__)
 
@@ -141,6 +144,7 @@ class _Kubelet:
         cpus = self._resources.cpus
         self._cpuset_updates = CpusetUpdates(cpus, runtime, options.managers.reconcile_s) if cpus else None
         self._local_volumes = self._make_local_volumes()
+        self._shared_storage, shared_volumes = self._make_shared_volumes()
         self._persistent_volumes = PersistentVolumes(
             client,
             lambda: self._reporter.node,
@@ -148,6 +152,7 @@ class _Kubelet:
             NfsVolumes(options.root),
             self._measurements,
             self._local_volumes,
+            shared_volumes,
         )
         self._volume_stats = VolumeStats(self._persistent_volumes, env)
         self._context = self._make_context(runtime_name)
@@ -180,6 +185,15 @@ class _Kubelet:
         return LocalVolumes(
             options.local_volumes, thresholds, expansion, self._events, self._env, makes_images=options.sized_volumes
         )
+
+    def _make_shared_volumes(self) -> tuple[SharedStorage, SharedVolumes] | tuple[None, None]:
+        options = self._options
+        if options.local_volumes is None:
+            return None, None
+        link = options.local_volumes.with_name(LINK)
+        storage = SharedStorage(link, self._client, lambda: self._reporter.node, self._events)
+        expansion = NodeExpansion(self._client, self._events, self._env)
+        return storage, SharedVolumes(options.root, storage, self._csi_volumes.attachments, expansion)
 
     def _make_image_collector(self) -> ImageCollector | None:
         """Returns None if the kubelet deletes no images."""
@@ -287,6 +301,7 @@ class _Kubelet:
                     self._claims,
                     self._plugins,
                     self._volume_stats,
+                    self._shared_storage,
                     self._groups,
                     self._evictions,
                     self._collector,

@@ -1,1 +1,1 @@
-"""Creates a local volume for each PersistentVolumeClaim that requests one, and deletes it after the claim."""
+"""Creates a local or a shared volume for each PersistentVolumeClaim that requests one, and deletes it after the claim."""

@@ -2,8 +2,9 @@
 
     claims, volumes ──► name of the volume ──► queue ──► core.volumes.provisioning.decide ──► Backend, volume objects
 
-Each node has its own provisioner, because only processes on a node reach its directories. After a start, it checks all
-claims, all volumes and all existing storage. So it completes what an earlier process has left.
+Each node has its own provisioner, because only processes on a node reach its directories. For shared volumes, each master
+runs another one. After a start, it checks all claims, all volumes and all existing storage. So it completes what an
+earlier process has left.
 
 An admission policy in the provisioner's manifest lists the writes of this module, and rejects all others.
 """
@@ -48,7 +49,9 @@ class Provisioner:
     def __init__(self, client: Client, env: Env, name: str, backend: Backend, registry: CollectorRegistry) -> None:
         self._client, self._env, self._name, self._backend = client, env, name, backend
         self._informers = Informers(client, env)
-        self._claims = self._informers.get(PERSISTENT_VOLUME_CLAIMS, indexers={"volume": lambda o: (volume_name(o),)})
+        self._claims = self._informers.get(
+            PERSISTENT_VOLUME_CLAIMS, indexers={"volume": lambda o: (volume_name(o, name),)}
+        )
         self._volumes = self._informers.get(PERSISTENT_VOLUMES)
         self._classes = self._informers.get(STORAGE_CLASSES)
         self._worker = KeyWorker("provisioner", env, self._sync, tasks=WORKERS, expected=(OSError, Unsupported))
@@ -84,7 +87,7 @@ class Provisioner:
     def _on_claim(self, old: Object | None, new: Object | None) -> None:
         claim = new or old or {}
         if any(annotations_of(claim).get(key) == self._name for key in volume_fields.PROVISIONERS):
-            self._worker.queue.add(volume_name(claim))
+            self._worker.queue.add(volume_name(claim, self._name))
 
     def _on_volume(self, old: Object | None, new: Object | None) -> None:
         if new is not None and annotations_of(new).get(volume_fields.PROVISIONED_BY) == self._name:
@@ -148,13 +151,15 @@ class Provisioner:
         await self._client.update(PERSISTENT_VOLUME_CLAIMS, changed)
 
     async def _create(self, name: str, claim: Object, storage_class: Object) -> None:
-        node_name, class_name = annotations_of(claim)[volume_fields.SELECTED_NODE], storage_class["metadata"]["name"]
+        class_name = storage_class["metadata"]["name"]
         text = f'External provisioner is provisioning volume for claim "{key_of(claim)}"'
         self._events.event(claim, "Normal", "Provisioning", text)
         try:
             if problem := explain_unsupported(claim, storage_class):
                 raise Unsupported(problem)
-            node = await self._client.get(NODES, node_name)
+            node = None
+            if self._name != volume_fields.SHARED_PROVISIONER:
+                node = await self._client.get(NODES, annotations_of(claim)[volume_fields.SELECTED_NODE])
             source = await self._backend.create(name)
             await self._client.create(PERSISTENT_VOLUMES, build_volume(claim, storage_class, source, node))
         except AlreadyExists:

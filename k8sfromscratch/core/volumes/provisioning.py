@@ -16,6 +16,7 @@ from typing import Any
 
 from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, status_of
+from k8sfromscratch.core.volumes import shared
 from k8sfromscratch.core.volumes.binding import build_claim_ref
 
 FINALIZER = "external-provisioner.volume.kubernetes.io/finalizer"
@@ -35,8 +36,13 @@ class Action(Enum):
     """Delete storage that has no volume, if there is any."""
 
 
-def volume_name(claim: Object) -> str:
-    return f"pvc-{claim['metadata']['uid']}"
+def volume_name(claim: Object, provisioner: str = volume_fields.LOCAL_PROVISIONER) -> str:
+    return build_name(claim["metadata"]["uid"], is_shared=provisioner == volume_fields.SHARED_PROVISIONER)
+
+
+def build_name(uid: object, *, is_shared: bool) -> str:
+    """Nodes find the directory of a volume by the beginning of its name (`volume_store.shared`)."""
+    return f"{'shared' if is_shared else 'pvc'}-{uid}"
 
 
 def decide(
@@ -46,6 +52,8 @@ def decide(
 
     `claim` is the claim with the uid in the name. `nodes` are the nodes whose storage this provisioner manages.
     """
+    if provisioner == volume_fields.SHARED_PROVISIONER:
+        return _decide_shared(volume, claim, storage_class)
     if volume is not None:
         if annotations_of(volume).get(volume_fields.LOCAL_NODE) not in nodes:
             return Action.DISCARD
@@ -56,6 +64,14 @@ def decide(
     if node is None:
         return Action.SELECT_NODE
     return Action.CREATE if node in nodes else Action.DISCARD
+
+
+def _decide_shared(volume: Object | None, claim: Object | None, storage_class: Object | None) -> Action:
+    """Discards nothing: the provisioner of another master, or of another cluster, may have just created the directory."""
+    provisioner = volume_fields.SHARED_PROVISIONER
+    if volume is not None:
+        return Action.DELETE if must_delete(volume, provisioner) else Action.NOTHING
+    return Action.CREATE if claim is not None and must_create(claim, storage_class, provisioner) else Action.NOTHING
 
 
 def must_create(claim: Object, storage_class: Object | None, provisioner: str) -> bool:
@@ -109,11 +125,11 @@ def build_annotations(claim: Object, node: str | None) -> dict[str, str]:
 
 
 def explain_unsupported(claim: Object, storage_class: Object) -> str:
-    """Returns why a directory on one node cannot serve the claim, or an empty string."""
+    """Returns why a directory cannot serve the claim, or an empty string."""
     if claim["spec"].get("volumeMode") == "Block":
         return "volumes are directories; volumeMode Block is not supported"
-    if unsupported := set(volume_fields.access_modes(claim)) - {"ReadWriteOnce", "ReadWriteOncePod"}:
-        return f"only one node reaches the volume; accessMode {min(unsupported)} is not supported"
+    if volume_fields.is_multi_node(claim) and storage_class["provisioner"] != volume_fields.SHARED_PROVISIONER:
+        return shared.explain_local_class(claim)
     if claim["spec"].get("dataSource") or claim["spec"].get("dataSourceRef"):
         return "new volumes are empty; dataSource is not supported"
     if storage_class.get("mountOptions") or storage_class.get("parameters"):
@@ -121,9 +137,9 @@ def explain_unsupported(claim: Object, storage_class: Object) -> str:
     return ""
 
 
-def build_volume(claim: Object, storage_class: Object, source: Object, node: Object) -> Object:
+def build_volume(claim: Object, storage_class: Object, source: Object, node: Object | None) -> Object:
     """Builds the volume object. `source` is its volume source, such as `{"local": {"path": …}}`, which only `node`
-    reaches. The admission policy in the provisioner's manifest allows only this form.
+    reaches. A shared volume has no node. The admission policy in the provisioner's manifest allows only this form.
     """
     spec: dict[str, Any] = {
         "capacity": {"storage": claim["spec"]["resources"]["requests"]["storage"]},
@@ -132,14 +148,14 @@ def build_volume(claim: Object, storage_class: Object, source: Object, node: Obj
         "persistentVolumeReclaimPolicy": storage_class.get("reclaimPolicy", "Delete"),
         "storageClassName": storage_class["metadata"]["name"],
         "claimRef": build_claim_ref(claim),
-        "nodeAffinity": build_node_affinity(node),
+        "nodeAffinity": build_node_affinity(node) if node else shared.build_affinity(),
         **source,
     }
     metadata: dict[str, Any] = {
-        "name": volume_name(claim),
+        "name": volume_name(claim, storage_class["provisioner"]),
         "annotations": {
             volume_fields.PROVISIONED_BY: storage_class["provisioner"],
-            volume_fields.LOCAL_NODE: node["metadata"]["name"],
+            **({volume_fields.LOCAL_NODE: node["metadata"]["name"]} if node else {}),
         },
     }
     if spec["persistentVolumeReclaimPolicy"] == "Delete":

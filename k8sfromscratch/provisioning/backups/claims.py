@@ -3,7 +3,8 @@
     choose nodes ─► fetch the files beside the volumes ─► a bound claim:  evict its pods ─► set its files aside ─► use the new ones
                                                           any other:      use the files ─► create the volume and the claim
 
-Nothing that pods use changes before all files are on their nodes, and no step deletes files.
+A shared volume has no node, so any machine does these steps for it. Nothing that pods use changes before all
+files are in place, and no step deletes files.
 """
 
 import uuid
@@ -14,6 +15,7 @@ from pathlib import Path
 from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.objects import Object, annotations_of, controller_of, key_of, spec_of
 from k8sfromscratch.core.lifecycle.backups import format_time
+from k8sfromscratch.core.volumes.provisioning import build_name
 from k8sfromscratch.provisioning.backups.copies import fetch_copy
 from k8sfromscratch.provisioning.backups.decisions import parts
 from k8sfromscratch.provisioning.backups.saved_parts import SavedClaim
@@ -25,16 +27,21 @@ from k8sfromscratch.provisioning.disruption.drain import refuse_returning_pods, 
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     DIRECTORY,
+    SHARED_DIRECTORY,
     LocalVolume,
     Space,
     build_moved,
     list_local_volumes,
+    list_own_volumes,
     list_users,
     name_claim,
 )
 from k8sfromscratch.provisioning.preflight.observed_cluster import observe_cluster
+from k8sfromscratch.provisioning.preflight.shared_storage import find_reader
 from k8sfromscratch.provisioning.preflight.volume_placement import Objects, place
+from k8sfromscratch.provisioning.volumes.closing import closing, list_scheduled_users, require_stoppable
 from k8sfromscratch.provisioning.volumes.hand_over import HandOver
+from k8sfromscratch.volume_store import shared
 
 
 @dataclass
@@ -53,7 +60,16 @@ class Refill:
 
     @property
     def present(self) -> LocalVolume | None:
-        return list_local_volumes([self.live_volume])[0] if self.live_volume else None
+        return list_own_volumes([self.live_volume])[0] if self.live_volume else None
+
+    @property
+    def is_shared(self) -> bool:
+        return shared.is_shared(self.name)
+
+    @property
+    def was_shared(self) -> bool:
+        """Whether the files come from a shared volume. The claim may have moved to the other class since."""
+        return shared.is_shared(self.deleted[1].name) if self.deleted else volume_fields.is_shared(self.saved.volume)
 
     @property
     def target(self) -> Machine:
@@ -85,7 +101,10 @@ class ClaimRefills:
         live = self.api.list_placement_objects()
         for refill in self._refills:
             self._find_volume(refill, claims.get(refill.saved.target), live["persistentvolumes"])
-        bound = [volume for refill in self._refills if (volume := refill.present)]
+        bound = [volume for refill in self._refills if (volume := refill.present) and volume.node]
+        bound_shared = {volume: refill for refill in self._refills if (volume := refill.present) and not volume.node}
+        if bound_shared:
+            require_stoppable(self._cluster, list_scheduled_users(self.api, [*bound_shared]))
         users = list_users([volume for volume in bound if volume.node in self._cluster.responding], live["pods"])
         if bare := [key_of(pod) for pod in users if not controller_of(pod)]:
             raise _refuse(
@@ -95,8 +114,16 @@ class ClaimRefills:
         self._choose_nodes(live, placement)
         for refill in self._refills:
             self._fetch(refill, secret)
-        for node in sorted({volume.node for volume in bound}):
-            self._replace([refill for refill in self._refills if refill.present and refill.present.node == node], live)
+        with closing(self._cluster, self.api, [*bound_shared]):
+            for refill in bound_shared.values():
+                self._use_files(refill)
+                self._report(refill, f" Its earlier files are in {SHARED_DIRECTORY}/.{self._aside}.")
+            if bound_shared:
+                live = self.api.list_placement_objects()
+            for node in sorted({volume.node for volume in bound}):
+                self._replace(
+                    [refill for refill in self._refills if refill.present and refill.present.node == node], live
+                )
         for refill in self._refills:
             if refill.present is None:
                 self._create(refill, namespace)
@@ -109,18 +136,22 @@ class ClaimRefills:
             if not refill.may_replace:
                 raise _refuse(f"the claim {target} exists: choose another name, or delete it", Code.INVALID_ARGUMENTS)
             refill.live_volume = next((volume for volume in volumes if key_of(volume) == name), None)
-            if not refill.live_volume or not list_local_volumes([refill.live_volume]):
+            if not refill.live_volume or not list_own_volumes([refill.live_volume]):
                 raise _refuse(f"the claim {target} has no local volume: delete it, or use --as", Code.INVALID_ARGUMENTS)
             refill.name = name
+            if refill.deleted and refill.is_shared != refill.was_shared:
+                if not (refill.saved.last or refill.saved.archive):
+                    raise _refuse(f"the claim {target} has moved to another class: use --as", Code.INVALID_ARGUMENTS)
+                refill.deleted = None
             return
         reserved = [
             volume for volume in volumes if name_claim(volume) == target and "uid" not in spec_of(volume)["claimRef"]
         ]
-        if found := list_local_volumes(reserved):
+        if found := [volume for volume in list_own_volumes(reserved) if bool(volume.node) != refill.was_shared]:
             refill.name = found[0].name
             refill.machine = self._find_active(found[0].node)
         else:
-            refill.name = f"pvc-{uuid.uuid4()}"
+            refill.name = build_name(uuid.uuid4(), is_shared=refill.was_shared)
 
     def _find_active(self, name: str) -> Machine | None:
         return next((machine for machine in self._deployment.active if machine.name == name), None)
@@ -130,6 +161,9 @@ class ClaimRefills:
         homeless = {}
         homes: dict[str, Machine] = {}
         for refill in self._refills:
+            if refill.is_shared:
+                refill.machine = self._deployment.remember(find_reader, lambda: find_reader(self._deployment))
+                continue
             if refill.deleted:
                 refill.machine = refill.deleted[0]
             elif refill.present:
@@ -139,6 +173,8 @@ class ClaimRefills:
         for refill in (refill for refill in self._refills if refill.machine is None):
             earlier = _find_node(refill.saved.volume)
             refill.machine = homes.get(earlier) or self._find_active(earlier)
+            if refill.machine is None and refill.was_shared:
+                raise _refuse(f"the node of {refill.saved.target} is down: use --as", Code.MACHINES_MISSING)
             if refill.machine is None:
                 homeless[list_local_volumes([refill.saved.volume])[0]] = refill
         needs = {volume: Space(refill.saved.used_bytes) for volume, refill in homeless.items()}
@@ -192,7 +228,11 @@ class ClaimRefills:
             self.api.begin_volume_moves([moved])
             HandOver(self._cluster, self.api, node, refill.target, closed=[node]).switch([moved])
         kept = f" Its earlier files are in {DIRECTORY}/.{self._aside} of {node}." if node not in self.lost_nodes else ""
-        self._deployment.report.notify(f"The claim {refill.saved.target} has its files on {refill.target.name}.{kept}")
+        self._report(refill, kept)
+
+    def _report(self, refill: Refill, more: str = "") -> None:
+        place = "in the shared storage" if refill.is_shared else f"on {refill.target.name}"
+        self._deployment.report.notify(f"The claim {refill.saved.target} has its files {place}.{more}")
 
     def _use_files(self, refill: Refill) -> None:
         remote = refill.target.remote
@@ -205,13 +245,12 @@ class ClaimRefills:
     def _create(self, refill: Refill, namespace: Object) -> None:
         """The objects come first. A pod waits for missing files, but files without a volume would be forgotten."""
         saved = refill.saved
-        volume = parts.build_volume(
-            refill.name, refill.target.name, DIRECTORY, saved.target, saved.volume, refill.live_claim
-        )
+        node = "" if refill.is_shared else refill.target.name
+        volume = parts.build_volume(refill.name, node, saved.target, saved.volume, refill.live_claim)
         self.api.bind_claim(namespace, parts.build_claim(saved.target, volume, saved.claim), volume)
         self._use_files(refill)
-        self._deployment.report.notify(f"The claim {saved.target} has its files on {refill.target.name}.")
+        self._report(refill)
 
 
 def _find_node(volume: Object) -> str:
-    return annotations_of(volume)[volume_fields.LOCAL_NODE]
+    return annotations_of(volume).get(volume_fields.LOCAL_NODE, "")

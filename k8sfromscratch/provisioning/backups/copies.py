@@ -19,6 +19,7 @@ from k8sfromscratch.provisioning.errors import StepFailed, Unreachable
 from k8sfromscratch.provisioning.model.decisions.local_volumes import name_claim
 from k8sfromscratch.provisioning.model.sections.storage import DIRECTORY
 from k8sfromscratch.provisioning.notices import report_activity
+from k8sfromscratch.provisioning.preflight.shared_storage import find_reader
 
 
 def locate_destination(machine: Machine) -> str:
@@ -88,25 +89,29 @@ def _restore_annotated(deployment: Deployment) -> None:
     aside = f"before-{format_time(deployment.clock.now())}"
 
     def restore_all(machine: Machine) -> list[str]:
-        own = [volume for volume in volumes if annotations_of(volume)[volume_fields.LOCAL_NODE] == machine.name]
-        return [problem for volume in own if (problem := _restore(machine, volume, aside))]
+        own = [volume for volume in volumes if annotations_of(volume).get(volume_fields.LOCAL_NODE) == machine.name]
+        return [problem for volume in own if (problem := _restore(deployment, machine, volume, aside))]
 
     problems = [problem for found in run_on_all(restore_all, deployment.active).values() for problem in found]
+    for volume in filter(volume_fields.is_shared, volumes):
+        problems += filter(None, [_restore(deployment, None, volume, aside)])
     if problems:
         title = Code.RESTORE_INCOMPLETE.mark("these volumes keep their present files, if any:")
         advice = f"`kfs cluster apply` tries again. To give up, run `kubectl annotate pv NAME {RESTORE_FROM}-`"
         raise StepFailed("\n  - ".join((title, *problems)) + f"\n{advice}")
     if volumes:
-        deployment.report.notify(f"If a volume had files, they are now in {VOLUMES}/.{aside} of its node.")
+        deployment.report.notify(
+            f"If a volume had files, they are now in {VOLUMES}/.{aside} of its node, or in the shared storage."
+        )
 
 
-def _restore(machine: Machine, volume: Object, aside: str) -> str:
-    """Returns the problem, or an empty text."""
-    deployment = machine.deployment
+def _restore(deployment: Deployment, machine: Machine | None, volume: Object, aside: str) -> str:
+    """Returns the problem, or an empty text. A shared volume has no `machine`."""
     name = key_of(volume)
     copy = read_copy(volume, RESTORE_FROM)
     assert copy is not None
     try:
+        machine = machine or find_reader(deployment)
         secret = machine.pki.keys.files[volume_copies.SECRET]
         fetch_copy(machine, name, copy, secret, int(volume_fields.capacity_of(volume)))
         machine.remote.use_uploaded_volume(name, aside)

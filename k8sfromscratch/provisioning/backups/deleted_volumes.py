@@ -16,6 +16,7 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.volume_calls import Deleted
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.local_volumes import qualify_claim
+from k8sfromscratch.volume_store.shared import is_shared
 
 UNKNOWN: Object = {
     "capacity": {"storage": "1Gi"},
@@ -31,7 +32,12 @@ def list_deleted_volumes(file: Path) -> Procedure:
 
     def run(deployment: Deployment) -> None:
         rows = [
-            {"claim": volume.claim, "volume": volume.name, "node": machine.name, "deleted_s": volume.deleted_s}
+            {
+                "claim": volume.claim,
+                "volume": volume.name,
+                "node": _name_place(machine, volume),
+                "deleted_s": volume.deleted_s,
+            }
             | {"size": spec_of(volume.volume).get("capacity", {}).get("storage", "")}
             for machine, volume in find_deleted(deployment)
         ]
@@ -39,6 +45,10 @@ def list_deleted_volumes(file: Path) -> Procedure:
         file.write_text(json.dumps({"volumes": rows, "not_reached": missed}))
 
     return Procedure("Volumes | List the deleted ones", run)
+
+
+def _name_place(machine: Machine, volume: Deleted) -> str:
+    return "(shared)" if is_shared(volume.name) else machine.name
 
 
 def _select(deployment: Deployment, name: str) -> Sequence[tuple[Machine, Deleted]]:
@@ -81,6 +91,8 @@ def erase_volume(name: str) -> Procedure:
                 raise StepFailed(f"{name} had several volumes: name one of {names}", code=Code.INVALID_ARGUMENTS)
         for holder, volume in ((machine, found), *others):
             holder.remote.erase_deleted_volume(volume.entry)
-            deployment.report.notify(f"Erased the volume {volume.name} on {holder.name}. Its backups expire as usual.")
+            deployment.report.notify(
+                f"Erased the volume {volume.name} on {_name_place(holder, volume)}. Its backups expire as usual."
+            )
 
     return Procedure("Volumes | Erase", run, check=lambda machine: hold_lock(machine.deployment))

@@ -16,16 +16,22 @@ from k8sfromscratch.provisioning.codes import Code
 from k8sfromscratch.provisioning.connections.volume_calls import Deleted
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.model.decisions.workloads import merge_records
+from k8sfromscratch.provisioning.preflight.shared_storage import find_reader
 
 NAMES_SHOWN = 8
 
 
 def find_deleted(deployment: Deployment) -> list[tuple[Machine, Deleted]]:
-    """Returns the deleted volumes of all machines that respond, the newest last."""
+    """Returns the deleted volumes of all machines that respond, and of the shared storage, the newest last."""
     found = run_on_all(lambda machine: machine.remote.list_deleted_volumes(), deployment.active)
-    return sorted(
-        ((machine, volume) for machine, own in found.items() for volume in own), key=lambda pair: pair[1].deleted_s
-    )
+    pairs = [(machine, volume) for machine, own in found.items() for volume in own]
+    try:
+        if deployment.shared_storage:
+            reader = find_reader(deployment)
+            pairs += [(reader, volume) for volume in reader.remote.list_deleted_volumes(are_shared=True)]
+    except StepFailed as error:
+        deployment.report.notify(f"Warning: the deleted shared volumes are unknown, because {error}")
+    return sorted(pairs, key=lambda pair: pair[1].deleted_s)
 
 
 def restore_part(file: Path, *, prefers_deleted: bool) -> Procedure:

@@ -30,7 +30,7 @@ from k8sfromscratch.provisioning.backups.decisions.restore import (
 from k8sfromscratch.provisioning.backups.opening import Backup, open_backup
 from k8sfromscratch.provisioning.backups.restored_data import build_members
 from k8sfromscratch.provisioning.backups.volume_archives import list_missing_volumes
-from k8sfromscratch.provisioning.backups.volumes import plan_restore, upload_volumes
+from k8sfromscratch.provisioning.backups.volumes import plan_restore, upload_shared_volumes, upload_volumes
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, Procedure, run_on_all
 from k8sfromscratch.provisioning.cluster.key_directory import install_key_set, read_key_set
 from k8sfromscratch.provisioning.cluster.lock import hold_lock
@@ -142,7 +142,7 @@ def _restore(deployment: Deployment, backup: Backup, may_replace_keys: bool, ign
         keys = replace(keys, files={**keys.files, REVOCATIONS: json.dumps(revoked, indent=1)})
     machines = {machine.name: machine for machine in deployment.active}
     uploads = {name: machines[node] for name, node in volumes.uploads.items() if name not in stored}
-    failures = upload_volumes(backup, uploads)
+    failures = upload_volumes(backup, uploads) | upload_shared_volumes(deployment, backup, uploads)
     uploads = {name: machine for name, machine in uploads.items() if name not in failures}
     _replace(deployment, data.files, keys, uploads, aside, has_other_keys)
 
@@ -190,9 +190,14 @@ def _replace(
         master.remote.stage_data(files[master.name])
 
     def stop(machine: Machine) -> None:
-        """A worker of the list can be an earlier master. No rollback may bring units from before the restore back."""
+        """A worker of the list can be an earlier master. No rollback may bring units from before the restore back.
+
+        The restored objects can give a shared volume to another node than the one that writes to it now.
+        """
         machine.remote.forget_releases()
         machine.remote.remove_services(CONTROL_PLANE, stopped=NODE_SERVICES)
+        if deployment.shared_storage:
+            machine.remote.kill_shared_volume_users()
 
     def set_aside(machine: Machine) -> None:
         """The masters' copy of the keys always goes, because it names the earlier machines. The kubelet returns to the

@@ -91,7 +91,7 @@ def _add_claim(part: SavedPart, backup: Backup, claim: Object, target: str) -> N
     manifest = backup.manifest
     if part.objects is not None and (not name or is_skipped(claim)):
         part.objects.insert(0, parts.build_empty_claim(claim, target.partition("/")[0]))
-    elif name not in volumes or not list_claimed_volumes([volumes[name]]):
+    elif name not in volumes or not list_claimed_volumes([volumes[name]], with_shared=True):
         part.problems.append(f"the claim {key_of(claim)} had no local volume, so the backup lacks its files")
     else:
         saved = SavedClaim(target=target, claim=claim, volume=volumes[name])

@@ -1,4 +1,4 @@
-"""Saves the files of local volumes in a backup, and restores them. All functions raise StepFailed and OSError."""
+"""Saves the files of local and shared volumes in a backup, and restores them. All functions raise StepFailed and OSError."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -25,7 +25,11 @@ from k8sfromscratch.provisioning.model.decisions.local_volumes import (
     list_users,
 )
 from k8sfromscratch.provisioning.model.decisions.restored_volumes import RestoredVolumes
+from k8sfromscratch.provisioning.preflight.observed_cluster import observe_cluster
+from k8sfromscratch.provisioning.preflight.shared_storage import find_reader
 from k8sfromscratch.provisioning.preflight.volume_placement import Objects, measure_room, place
+from k8sfromscratch.provisioning.volumes.closing import closing
+from k8sfromscratch.volume_store.shared import is_shared
 
 
 def save_volumes(master: Master, objects: Objects, folder: Path, manifest: Manifest, *, stops_pods: bool) -> list[str]:
@@ -45,7 +49,10 @@ def save_volumes(master: Master, objects: Objects, folder: Path, manifest: Manif
             )
         deployment.report.notify(f"The backup lacks the {volume}, because {volume.node} has left the cluster")
         volumes.remove(volume)
-    if others := {*map(key_of, objects["persistentvolumes"])} - {volume.name for volume in volumes}:
+    shared = [
+        volume for volume in list_claimed_volumes(objects["persistentvolumes"], with_shared=True) if not volume.node
+    ]
+    if others := {*map(key_of, objects["persistentvolumes"])} - {volume.name for volume in (*volumes, *shared)}:
         deployment.report.notify(f"The backup does not contain the files of {', '.join(sorted(others))}")
     if down := sorted({volume.node for volume in volumes if not machines[volume.node].is_active}):
         raise StepFailed(
@@ -72,11 +79,41 @@ def save_volumes(master: Master, objects: Objects, folder: Path, manifest: Manif
                     deployment.report.notify(f"The backup lacks the {volume}, which has no files and no claim any more")
             for group in group_volumes([volume for volume in own if volume.name in sizes_bytes], objects["pods"]):
                 causes += _save_group(remote, group, sizes_bytes, folder, manifest)
+    if shared:
+        causes += _save_shared(master, shared, objects, folder, manifest, stops_pods=stops_pods)
     if used := [saved.claim for saved in manifest.volumes.values() if not saved.is_consistent]:
         deployment.report.notify(
             f"Pods have used the plain directories of {', '.join(used)} during the backup, so their files are from different moments."
             " A database may not start with them: use --stop-pods"
         )
+    return causes
+
+
+def _save_shared(
+    master: Master,
+    volumes: Sequence[LocalVolume],
+    objects: Objects,
+    folder: Path,
+    manifest: Manifest,
+    *,
+    stops_pods: bool,
+) -> list[str]:
+    """Returns the causes for the volumes that cannot be read."""
+    causes = []
+    try:
+        remote = find_reader(master.deployment).remote
+        sizes_bytes = remote.measure_volumes([volume.name for volume in volumes]).sizes_bytes
+        for group in group_volumes([volume for volume in volumes if volume.name in sizes_bytes], objects["pods"]):
+            with closing(observe_cluster(master.deployment), master.remote, group if stops_pods else []):
+                causes += _save_group(remote, group, sizes_bytes, folder, manifest)
+        causes += [f"the shared storage lacks the {volume}" for volume in volumes if volume.name not in sizes_bytes]
+    except StepFailed as error:
+        causes.append(str(error))
+    for volume in volumes:
+        if volume.name not in manifest.volumes:
+            manifest.missing_volumes[volume.name] = volume.claim
+        elif not stops_pods and list_users([volume], objects["pods"]):  # they can be on any node
+            manifest.volumes[volume.name] = manifest.volumes[volume.name].model_copy(update={"is_consistent": False})
     return causes
 
 
@@ -144,6 +181,20 @@ def upload_volumes(backup: Backup, uploads: Mapping[str, Machine]) -> dict[str, 
             cause = find_archive_problem(file) or f"tar has failed: {error}"
             failures[name] = f"the volume {name} of the claim {backup.manifest.volumes[name].claim}, because {cause}"
     return failures
+
+
+def upload_shared_volumes(deployment: Deployment, backup: Backup, uploads: dict[str, Machine]) -> dict[str, str]:
+    """Does the same for the shared volumes, and adds them to `uploads`. New machines do not reach their storage yet."""
+    claims = {name: saved.claim for name, saved in backup.manifest.volumes.items() if is_shared(name)}
+    try:
+        own = dict.fromkeys(claims, find_reader(deployment)) if claims else {}
+    except StepFailed as error:
+        return {
+            name: f"the volume {name}, because {error}. Then run `kfs cluster restore --claim {claim}`"
+            for name, claim in claims.items()
+        }
+    uploads |= own
+    return upload_volumes(backup, own)
 
 
 def plan_restore(

@@ -23,6 +23,7 @@ from k8sfromscratch.provisioning.check.decisions.pod_test_plan import list_skipp
 from k8sfromscratch.provisioning.check.decisions.pod_tests import Setting, judge_pod_test, list_unjudged_topics
 from k8sfromscratch.provisioning.check.decisions.store import judge_writers
 from k8sfromscratch.provisioning.check.decisions.volume_copies import Objects, describe_copies, judge_copies, judge_size
+from k8sfromscratch.provisioning.check.shared_storage import examine_shared_storage
 from k8sfromscratch.provisioning.cluster.deployment import Deployment, Machine, Master, run_on_all
 from k8sfromscratch.provisioning.cluster.health_checks import list_checks
 from k8sfromscratch.provisioning.codes import Code
@@ -130,6 +131,8 @@ class _Inquiry:
         self._findings += map(describe_missing_volume, _list_missing_volumes(master, machines, objects))
         found = run_on_all(lambda machine: [*_judge_sizes(machine, objects["persistentvolumes"])], machines)
         self._findings += [finding for findings in found.values() for finding in findings]
+        if source := self._deployment.shared_storage:
+            self._findings += examine_shared_storage(source, machines, objects["persistentvolumes"])
         if self._deployment.backups:
             names = [machine.name for machine in self._deployment.machines]
             self._findings += judge_copies(objects, names, master.name, now_s)

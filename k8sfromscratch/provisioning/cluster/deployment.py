@@ -52,6 +52,7 @@ from k8sfromscratch.provisioning.model.sections.programs import Program
 from k8sfromscratch.provisioning.model.sections.storage import Backups
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.plan import Change
+from k8sfromscratch.volume_store.shared import Source
 
 T = TypeVar("T")
 K = TypeVar("K", bound=Hashable)
@@ -389,6 +390,13 @@ class Deployment:
     @property
     def backups(self) -> Backups | None:
         return self.settings.select_backups(is_lab=self.data.is_lab)
+
+    @property
+    def shared_storage(self) -> Source | None:
+        own = self.data.lab_storage
+        return (
+            self.settings.shared_storage.source if self.settings.shared_storage else Source(own, own) if own else None
+        )
 
     @cached_property
     def key_store(self) -> KeyStore:

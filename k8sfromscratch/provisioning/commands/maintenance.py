@@ -36,10 +36,11 @@ def reboot(arguments: argparse.Namespace) -> int:
 def move_volume(arguments: argparse.Namespace) -> int:
     cluster = selection.select(arguments)
     cluster.require_machines(*filter(None, [arguments.node]))
-    options = {"claim": arguments.claim, "node": arguments.node}
+    options = {"claim": arguments.claim, "node": arguments.node, "storage_class": arguments.storage_class}
     if arguments.dry_run:
         return selection.report_plan(arguments, cluster.plan_task(MOVE_VOLUME, **options))
-    question = f"Move the volume of {arguments.claim} to {arguments.node or 'another node'}? Its pods restart."
+    target = f"the class {arguments.storage_class}" if arguments.storage_class else arguments.node or "another node"
+    question = f"Move the volume of {arguments.claim} to {target}? Its pods restart."
     return selection.run_confirmed(question, arguments, cluster, lambda: cluster.run_on_running(MOVE_VOLUME, **options))
 
 

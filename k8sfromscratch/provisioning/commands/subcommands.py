@@ -110,6 +110,13 @@ def _add_volume(parser: Parser) -> None:
     move = _add(actions, "move", "maintenance:move_volume", summary, add_cluster, _add_yes, _add_json)
     move.add_argument("claim", metavar="CLAIM", help="NAMESPACE/NAME, or the name of a claim in the namespace default")
     move.add_argument("node", nargs="?", default="", metavar="NODE", help="default: the suitable node with most room")
+    move.add_argument(
+        "--class",
+        dest="storage_class",
+        choices=("shared", "local-path"),
+        default="",
+        help="move it to this class instead",
+    )
     _add_dry_run(move)
 
     module = "backups.deleted_volumes"

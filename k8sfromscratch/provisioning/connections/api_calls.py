@@ -79,6 +79,9 @@ class ApiCalls:
     def end_volume_move(self, name: str) -> None:
         self._shell.call("volumes.end_move", name=name)
 
+    def close_volume(self, name: str, *, is_closed: bool = True) -> None:
+        self._shell.call("volumes.close", name=name, is_closed=is_closed)
+
     # Restores: `machine_tool.restored_objects` describes these steps
 
     def read_claims(self, keys: Sequence[str]) -> dict[str, Object]:
@@ -86,6 +89,9 @@ class ApiCalls:
 
     def bind_claim(self, namespace: Object, claim: Object, volume: Object) -> None:
         self._shell.call("restored_objects.bind", namespace=namespace, claim=claim, volume=volume)
+
+    def replace_claim(self, earlier_uid: str, claim: Object, volume: Object) -> None:
+        self._shell.call("restored_objects.replace_claim", earlier_uid=earlier_uid, claim=claim, volume=volume)
 
     def create_missing_objects(self, namespace: Object, objects: Sequence[Object]) -> dict[str, list[str]]:
         return dict(self._shell.call("restored_objects.create_missing", 3600, namespace=namespace, objects=objects))

@@ -26,6 +26,7 @@ from k8sfromscratch.provisioning.connections.diagnosis_calls import DiagnosisCal
 from k8sfromscratch.provisioning.connections.installation import Installation, Installed
 from k8sfromscratch.provisioning.connections.machine_facts import MachineFacts, parse_facts
 from k8sfromscratch.provisioning.connections.proc_net import PRINT_TABLES
+from k8sfromscratch.provisioning.connections.shared_calls import SharedCalls
 from k8sfromscratch.provisioning.connections.shell import (
     Presence,
     Result,
@@ -59,7 +60,7 @@ class Check(NamedTuple):
     timeout_s: int = 60
 
 
-class Remote(ContainerCalls, DiagnosisCalls, VolumeCalls):
+class Remote(ContainerCalls, DiagnosisCalls, SharedCalls, VolumeCalls):
     def __init__(self, shell: Shell) -> None:
         self._shell = shell
         self._timeout_factor = shell.timeout_factor

@@ -1,4 +1,7 @@
-"""The calls of `Remote` for the files of local volumes. `volumes.sh` and the machine tool do them."""
+"""The calls of `Remote` for the files of volumes. `volumes.sh` and the machine tool do them.
+
+The names of one call must all be those of local volumes, or all of shared ones.
+"""
 
 import base64
 import re
@@ -12,12 +15,14 @@ from typing import IO, Any, NamedTuple
 from k8sfromscratch.components.backup.restic import Login
 from k8sfromscratch.core.lifecycle.volume_copies import Copy
 from k8sfromscratch.machine_tool import layout
+from k8sfromscratch.provisioning.connections.shared_calls import build_shared_script
 from k8sfromscratch.provisioning.connections.shell import Shell, build_script, checking_answer, convert
 from k8sfromscratch.provisioning.errors import StepFailed
 from k8sfromscratch.provisioning.long_steps import track
 from k8sfromscratch.provisioning.model.decisions.differences import Step
 from k8sfromscratch.provisioning.model.decisions.listings import Listing, parse_entry
 from k8sfromscratch.provisioning.model.decisions.local_volumes import Storage, name_claim
+from k8sfromscratch.volume_store.shared import is_shared
 
 CHUNK_MIB = 4
 """Large files travel as base64 through root's commands. With sudo, pyinfra's transfer leaves a readable copy."""
@@ -55,7 +60,10 @@ class VolumeCalls:
         """A name can come from a backup, and becomes part of a path and of a command."""
         if invalid := [word for word in words if not re.fullmatch(r"\w[\w.-]*", word, re.ASCII)]:
             raise StepFailed(f"{invalid[0]!r} is not the name of a volume")
-        return self._shell.run(build_script("volumes") + shlex.join((function, *words)), stdin=stdin, timeout_s=STEP_S)
+        script = build_script("volumes")
+        if any(map(is_shared, words)) and function != "list_volume_users":
+            script += f"{build_shared_script(self._shell)}require_shared || exit\nVOLUMES=$SHARED\n"
+        return self._shell.run(script + shlex.join((function, *words)), stdin=stdin, timeout_s=STEP_S)
 
     @checking_answer
     def measure_volumes(self, names: Sequence[str]) -> Storage:
@@ -84,6 +92,9 @@ class VolumeCalls:
     def is_volume_used(self, name: str) -> bool:
         """Returns whether a container has it mounted."""
         return bool(self._run_volume_step("list_volume_users", name))
+
+    def kill_shared_volume_users(self) -> None:
+        self._run_volume_step("kill_shared_users")
 
     @checking_answer
     def download_volume(self, name: str, output: IO[bytes], *, from_snapshot: bool = False) -> bool:
@@ -153,8 +164,8 @@ class VolumeCalls:
         return list(map(str, self._shell.call("volume_files.list_stranded")))
 
     @checking_answer
-    def list_deleted_volumes(self) -> list[Deleted]:
-        return convert(list[Deleted], self._shell.call("volume_files.list_deleted"))
+    def list_deleted_volumes(self, *, are_shared: bool = False) -> list[Deleted]:
+        return convert(list[Deleted], self._shell.call("volume_files.list_deleted", are_shared=are_shared))
 
     def recover_deleted_volume(self, entry: str, name: str) -> None:
         self._shell.call("volume_files.recover_deleted", STEP_S, entry=entry, name=name)

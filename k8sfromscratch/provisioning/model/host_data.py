@@ -25,6 +25,8 @@ class HostData(BaseModel):
     node_monitor_grace_period_s: float = Field(NODE_MONITOR_GRACE_PERIOD_S, gt=0, description="40")
     is_lab: bool = False
     shares_disk: bool = False
+    lab_storage: str = ""
+    """A directory that all machines of a lab share. It is the default of `shared_storage`."""
     published_api_ports: dict[str, int] = {}
     """The port of the control host's loopback address that leads to each master's apiserver, if there are any."""
     published_registry_port: int = 0

@@ -45,7 +45,13 @@ from k8sfromscratch.provisioning.model.sections.manifests import Sources
 from k8sfromscratch.provisioning.model.sections.nodes import Labels, NodeSettings, Taints
 from k8sfromscratch.provisioning.model.sections.programs import Programs
 from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, FROM_YAML
-from k8sfromscratch.provisioning.model.sections.storage import FROM_SWITCH, Backups, ExternalEtcd
+from k8sfromscratch.provisioning.model.sections.storage import (
+    FROM_EXPORT,
+    FROM_SWITCH,
+    Backups,
+    ExternalEtcd,
+    SharedStorage,
+)
 from k8sfromscratch.provisioning.paths import read_user_text, resolve_path
 
 NODE_MONITOR_GRACE_PERIOD_S = 40.0
@@ -254,6 +260,11 @@ class ClusterSettings(ComponentFlags):
         None,
         description="scheduled backups: true, false, or `recipients`, `schedule`, `keep`, `keep_daily`, `destination` and `s3`."
         " By default, only labs have none.",
+    )
+    shared_storage: Annotated[SharedStorage | None, FROM_EXPORT] = Field(
+        None,
+        description="storage of the class `shared`: an NFS export as SERVER:/PATH, or a directory that all machines share."
+        " Labs of containers have their own.",
     )
     external_etcd: Annotated[ExternalEtcd | None, FROM_YAML] = Field(
         None, description="your own etcd cluster instead of ours: `endpoints`, `ca_file`, `cert_file`, `key_file`"

@@ -32,6 +32,8 @@ from k8sfromscratch.provisioning.shell import require_programs
 RESPONSE_S = 6
 """Time limit for SSH on a machine that has booted earlier. The provider's `timeout_factor` multiplies it."""
 SSH_POLL_S = 0.05
+LAB_STORAGE = "/mnt/volumes"
+"""The default of `shared_storage` in a lab of containers."""
 CONTROL_PLANE_WEIGHT = 8
 """Processor weight of a master compared with a worker on a busy host. With equal weights, etcd and the apiserver would
 be too slow to renew the leases of controllers, scheduler and nodes.
@@ -175,7 +177,16 @@ class Provider(ABC):
             timeout_factor=self.timeout_factor,
             node_monitor_grace_period_s=self.node_monitor_grace_period_s,
             shares_disk=self.shares_disk(),
-        ) | {"is_lab": True, "published_api_ports": self.get_api_ports(), "host_addresses": self.list_host_addresses()}
+        ) | {
+            "is_lab": True,
+            "published_api_ports": self.get_api_ports(),
+            "host_addresses": self.list_host_addresses(),
+            "lab_storage": LAB_STORAGE if self.has_shared_storage() else "",
+        }
+
+    def has_shared_storage(self) -> bool:
+        """Returns whether all machines have, or will have, one file system at `LAB_STORAGE`."""
+        return False
 
     def list_host_addresses(self) -> list[str]:
         """Returns the addresses at which pods reach this host, one of each IP family."""

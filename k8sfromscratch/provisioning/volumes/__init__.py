@@ -1,1 +1,1 @@
-"""Moves the data of local volumes to other nodes. `provisioning.backups.volumes` saves and restores it."""
+"""Connects the shared storage, and moves volumes to other nodes and classes. `provisioning.backups` restores them."""

@@ -2,6 +2,8 @@
 
 the pods run:   `copy_while_running`: the whole volume, and then what has changed meanwhile
 they are gone:  `complete_copy`: the last changes, and a comparison of the hashes
+
+The copy has the volume's name, or `new_name`. With that, both can be on one machine.
 """
 
 from collections.abc import Iterator, Sequence
@@ -31,20 +33,19 @@ def _naming_failures(volume: LocalVolume) -> Iterator[None]:
         raise StepFailed(f"the {volume} cannot be copied: {error}", code=Code.VOLUME_COPY_FAILED) from error
 
 
-def copy_while_running(volume: LocalVolume, source: Remote, target: Machine) -> None:
+def copy_while_running(volume: LocalVolume, source: Remote, target: Machine, new_name: str = "") -> None:
     report_activity(f"Copying the {volume} to {target.name}, while its pods run")
     with _naming_failures(volume):
-        _upload_if_missing(volume, source, target.remote)
-        _send_changes(volume.name, source, target.remote)
+        _update(volume, source, target.remote, new_name or volume.name)
 
 
-def complete_copy(volume: LocalVolume, source: Remote, target: Machine) -> None:
+def complete_copy(volume: LocalVolume, source: Remote, target: Machine, new_name: str = "") -> None:
     report_activity(f"Sending the last changes of the {volume}")
     with _naming_failures(volume):
-        _upload_if_missing(volume, source, target.remote)
-        _send_changes(volume.name, source, target.remote)
+        _update(volume, source, target.remote, new_name or volume.name)
+        sides = {False: (source, volume.name), True: (target.remote, new_name or volume.name)}
         hashes = run_on_all(
-            lambda remote: remote.hash_volume(volume.name, is_uploaded=remote is not source), (source, target.remote)
+            lambda is_copy: sides[is_copy][0].hash_volume(sides[is_copy][1], is_uploaded=is_copy), sides
         )
     if len({*hashes.values()}) > 1:
         raise StepFailed(
@@ -54,28 +55,33 @@ def complete_copy(volume: LocalVolume, source: Remote, target: Machine) -> None:
         )
 
 
-def _upload_if_missing(volume: LocalVolume, source: Remote, target: Remote) -> None:
+def _update(volume: LocalVolume, source: Remote, target: Remote, new_name: str) -> None:
+    if not target.has_uploaded_volume(new_name):
+        _upload(volume, source, target, new_name)
+    _send_changes(volume.name, source, target, new_name)
+
+
+def _upload(volume: LocalVolume, source: Remote, target: Remote, new_name: str) -> None:
     name = volume.name
-    if target.has_uploaded_volume(name):
-        return
     with converting_file_errors(), temporary_folder() as folder:
         with (folder / "volume").open("wb") as output:
             source.download_volume(name, output)
         room = Room(volume.claim_bytes, source.measure_volumes([name]).estimate_bytes(name))
-        target.upload_volume(name, folder / "volume", room)
+        target.upload_volume(new_name, folder / "volume", room)
 
 
-def _send_changes(name: str, source: Remote, target: Remote) -> None:
+def _send_changes(name: str, source: Remote, target: Remote, new_name: str) -> None:
+    sides = {False: (source, name), True: (target, new_name)}
     entries = run_on_all(
-        lambda remote: remote.list_volume_entries(name, is_uploaded=remote is target), (source, target)
+        lambda is_copy: sides[is_copy][0].list_volume_entries(sides[is_copy][1], is_uploaded=is_copy), sides
     )
-    batches = list(_split(list_steps(*select_different(entries[source], entries[target]))))
+    batches = list(_split(list_steps(*select_different(entries[False], entries[True]))))
     for batch in batches:
         if writes := [step for step in batch if step["action"] == "write"]:
             blocks = source.read_volume_blocks(name, [(step["name"], step["offset"]) for step in writes])
             for step, data in zip(writes, blocks, strict=True):
                 step["data"] = data
-        target.patch_upload(name, batch, is_last=batch is batches[-1])
+        target.patch_upload(new_name, batch, is_last=batch is batches[-1])
         batch.clear()  # a volume can be larger than this host's memory
 
 

@@ -46,13 +46,13 @@ def move_claim(claim: str, node: str) -> Procedure:
     return Procedure("Volumes | Move", run, plan, lambda machine: choose(machine.deployment))
 
 
-def _refuse(problem: str, code: Code) -> StepFailed:
+def refuse(problem: str, code: Code) -> StepFailed:
     return StepFailed(f"the move stops before any change: {problem}", code=code)
 
 
-def _get_api(cluster: ObservedCluster) -> MasterRemote:
+def get_api(cluster: ObservedCluster) -> MasterRemote:
     if (api := cluster.find_apiserver()) is None:
-        raise _refuse("no apiserver responds: run `kfs cluster check`", Code.NO_APISERVER)
+        raise refuse("no apiserver responds: run `kfs cluster check`", Code.NO_APISERVER)
     return api
 
 
@@ -60,9 +60,9 @@ def _choose(deployment: Deployment, claim: str, node: str) -> dict[LocalVolume, 
     """Returns the target of each volume that moves."""
     hold_lock(deployment)
     cluster = observe_cluster(deployment)
-    objects = _get_api(cluster).list_placement_objects()
+    objects = get_api(cluster).list_placement_objects()
     if cluster.unfinished_moves:
-        raise _refuse("an earlier move is unfinished: run `kfs cluster apply`", Code.VOLUME_MOVE_INTERRUPTED)
+        raise refuse("an earlier move is unfinished: run `kfs cluster apply`", Code.VOLUME_MOVE_INTERRUPTED)
     volumes = _find_group(objects, claim)
     source = volumes[0].node
     if source == node:
@@ -70,15 +70,15 @@ def _choose(deployment: Deployment, claim: str, node: str) -> dict[LocalVolume, 
     _require_machines(cluster, objects, source, node)
     users = list_users(volumes, objects["pods"])
     if bare := [key_of(pod) for pod in users if not controller_of(pod)]:
-        raise _refuse(f"no controller would start the pods {', '.join(bare)} again: delete them", Code.UNMANAGED_PODS)
+        raise refuse(f"no controller would start the pods {', '.join(bare)} again: delete them", Code.UNMANAGED_PODS)
     refuse_returning_pods(users)
     needs = measure_needs(cluster.responding[source], volumes)
     if missing := [volume for volume in volumes if volume not in needs]:
-        raise _refuse(f"{source} has no files of the {missing[0]}: run `kfs cluster check`", Code.VOLUME_AT_RISK)
+        raise refuse(f"{source} has no files of the {missing[0]}: run `kfs cluster check`", Code.VOLUME_AT_RISK)
     candidates = [node] if node else _list_ready(objects) - {source}
     placement = place(deployment, objects, needs, {}, candidates)
     for volume, reason in placement.obstacles.items():
-        raise _refuse(
+        raise refuse(
             f"the {volume} cannot move, because {reason}: make room on another node, or add one",
             Code.VOLUME_HAS_NO_NODE,
         )
@@ -92,18 +92,18 @@ def _find_group(objects: Objects, claim: str) -> list[LocalVolume]:
         if any(volume.claim == claim for volume in group):
             return group
     known = ", ".join(sorted(volume.claim for volume in local)) or "no claim"
-    raise _refuse(
+    raise refuse(
         f"{claim} is no claim with a volume of the class local-path. These have one: {known}", Code.INVALID_ARGUMENTS
     )
 
 
 def _require_machines(cluster: ObservedCluster, objects: Objects, source: str, node: str) -> None:
     if node and all(machine.name != node for machine in cluster.deployment.machines):
-        raise _refuse(f"the cluster has no machine {node}", Code.UNKNOWN_MACHINE)
+        raise refuse(f"the cluster has no machine {node}", Code.UNKNOWN_MACHINE)
     if down := [name for name in (source, node) if name and name not in cluster.responding]:
-        raise _refuse(f"it does not reach {down[0]}: start {down[0]}", Code.MACHINES_MISSING)
+        raise refuse(f"it does not reach {down[0]}: start {down[0]}", Code.MACHINES_MISSING)
     if node and node not in _list_ready(objects):
-        raise _refuse(f"the node {node} is not ready: run `kfs cluster check`", Code.MACHINES_MISSING)
+        raise refuse(f"the node {node} is not ready: run `kfs cluster check`", Code.MACHINES_MISSING)
 
 
 def _list_ready(objects: Objects) -> set[str]:
@@ -113,7 +113,7 @@ def _list_ready(objects: Objects) -> set[str]:
 def _move(cluster: ObservedCluster, targets: dict[LocalVolume, str]) -> None:
     volume, name = next(iter(targets.items()))
     target = next(machine for machine in cluster.deployment.machines if machine.name == name)
-    HandOver(cluster, _get_api(cluster), volume.node, target).move([*targets])
+    HandOver(cluster, get_api(cluster), volume.node, target).move([*targets])
     cluster.deployment.report.notify(
         f"{volume.node} keeps the earlier files in {DIRECTORY}/.before-*. Delete them to free their space"
     )

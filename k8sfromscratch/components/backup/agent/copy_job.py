@@ -1,20 +1,22 @@
 """Copies the volumes that pods use together, as they are at one moment (`volume_store.moments`).
 
 A plain directory has no snapshots. Its files are first copied while the pods run, so that the copy in the pause sends
-only the last changes.
+only the last changes. Shared volumes are such directories.
 """
 
 import asyncio
 import shutil
 import time
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from pydantic import BaseModel, Field
 
 from k8sfromscratch.components.backup.config import AgentFlags
 from k8sfromscratch.components.backup.restic import Login, Restic
-from k8sfromscratch.volume_store import moments
+from k8sfromscratch.linux.detached import detach
+from k8sfromscratch.volume_store import moments, shared
 from k8sfromscratch.volume_store.images import Image
 from k8sfromscratch.volume_store.store import VolumeStore
 from k8sfromscratch.volume_store.users import find_freezers
@@ -24,7 +26,7 @@ COMMAND_S = 120
 BLOCK_BYTES = 4096
 TOO_LONG = (
     f"it is a plain directory, whose copy needs a pause of more than {moments.PAUSE_S} s. `kfs cluster volume move` gives"
-    " it a file system with snapshots"
+    " it a file system with snapshots; a shared volume needs `--class local-path`"
 )
 
 
@@ -46,6 +48,8 @@ class Order(BaseModel):
     commands: list[Command]
     time_s: int
     within_s: float
+    is_live: bool = False
+    """True if pods of other nodes can write, so that a pause would not help."""
 
 
 class Stored(BaseModel):
@@ -79,6 +83,16 @@ def run(flags: AgentFlags, order: Order) -> Result:
         return Result(problem=str(error))
 
 
+def _require_shared(root: Path) -> None:
+    """A job that waits for a hung server would keep all later jobs of this node waiting."""
+    source = shared.read_source(root)
+    try:
+        detach(partial(shared.wait_for_server, root)).result(shared.ANSWER_S)
+        shared.probe(root)
+    except OSError as error:
+        raise OSError(f"the shared storage {source} cannot be used: {str(error) or 'it does not respond'}") from error
+
+
 class _Job:
     def __init__(self, flags: AgentFlags, order: Order) -> None:
         self._flags = flags
@@ -89,12 +103,16 @@ class _Job:
 
     def run(self) -> Result:
         names = [*self._sources]
-        if missing := [name for name in names if not (self._store.root / name).is_dir()]:
-            return Result(problem=f"{self._store.root / missing[0]} is missing")
+        if any(map(shared.is_shared, names)):
+            _require_shared(self._store.root.with_name(shared.LINK))
+        if missing := [name for name in names if not (self._locate(name) / name).is_dir()]:
+            return Result(problem=f"{self._locate(missing[0]) / missing[0]} is missing")
         plain = [name for name in names if not self._store.find_image(self._store.root / name)]
-        is_used = bool(plain and find_freezers(names))
-        drafts = {name: self._copy(name, self._store.root, is_draft=True) for name in plain if is_used}
+        is_used = bool(plain and not self._order.is_live and find_freezers(names))
+        drafts = {name: self._copy(name, self._locate(name), is_draft=True) for name in plain if is_used}
         problem = "; ".join(filter(None, map(self._run_command, self._order.commands)))
+        if self._order.is_live:
+            return Result(stored={name: self._copy(name, self._locate(name)) for name in names}, problem=problem)
         try:
             images = moments.prepare_snapshots(self._store, names, PURPOSE)
             began_s = time.monotonic()
@@ -107,6 +125,9 @@ class _Job:
             moments.drop_snapshots(self._store, names, PURPOSE)
         return Result(stored=stored, problem=problem, pause_s=pause_s)
 
+    def _locate(self, name: str) -> Path:
+        return shared.locate_store(self._store.root, name)
+
     def _pause(
         self, images: dict[str, Image], plain: list[str], drafts: dict[str, Stored], *, is_used: bool
     ) -> dict[str, Stored]:
@@ -117,7 +138,7 @@ class _Job:
         try:
             with moments.pause_pods(self._sources):
                 moments.take_snapshots(images, PURPOSE)
-                return {name: self._copy(name, self._store.root, draft=drafts.get(name)) for name in plain}
+                return {name: self._copy(name, self._locate(name), draft=drafts.get(name)) for name in plain}
         except TimeoutError as error:
             raise OSError(TOO_LONG if is_used else str(error)) from error
         finally:
@@ -130,7 +151,9 @@ class _Job:
         restic = Restic(flags.restic, flags.ca_file, Path(flags.scratch_dir), source.login)
         parent = source.parent or (draft.snapshot if draft else "")
         left_s = self._deadline_s - time.monotonic()
-        found = restic.back_up(folder, name, parent, self._order.time_s, left_s, is_draft=is_draft)
+        found = restic.back_up(
+            folder, name, parent, self._order.time_s, left_s, is_draft=is_draft, is_live=self._order.is_live
+        )
         entries = found["total_files_processed"] + found["dirs_new"] + found["dirs_changed"] + found["dirs_unmodified"]
         used_bytes = found["total_bytes_processed"] + entries * BLOCK_BYTES
         used_bytes = min(used_bytes, shutil.disk_usage(folder).used)  # restic counts the holes of sparse files

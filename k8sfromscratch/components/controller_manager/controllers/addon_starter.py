@@ -1,10 +1,11 @@
-"""Controller that starts the ingress controller and the volume provisioner when the first object needs them.
+"""Controller that starts the ingress controller and the volume provisioners when the first object needs them.
 
-The keys are those of the two workloads. Ingresses and Gateways are watched only while their controller waits.
+The keys are those of the workloads. Ingresses and Gateways are watched only while their controller waits.
 """
 
 from collections.abc import Iterable
 from datetime import datetime
+from functools import partial
 
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object
@@ -18,6 +19,7 @@ from k8sfromscratch.api.registry import (
     PERSISTENT_VOLUMES,
 )
 from k8sfromscratch.api.resource import Resource
+from k8sfromscratch.api.volume_fields import LOCAL_PROVISIONER, SHARED_PROVISIONER
 from k8sfromscratch.components.controller_manager.controller import Context, Controller, Trigger, index_if, own_key
 from k8sfromscratch.components.controller_manager.decisions import addon_starter
 from k8sfromscratch.components.controller_manager.watches_on_demand import ANY, WatchesOnDemand
@@ -25,21 +27,29 @@ from k8sfromscratch.core.network.ingress.references import GATEWAY_CLASSES, GATE
 from k8sfromscratch.core.on_demand import is_waiting
 from k8sfromscratch.core.plan import NOTHING, Plan
 
-INGRESS_CONTROLLER, PROVISIONER = "kube-system/ingress-nginx-controller", "kube-system/local-path-provisioner"
+INGRESS_CONTROLLER = "kube-system/ingress-nginx-controller"
+PROVISIONERS = {
+    "kube-system/local-path-provisioner": LOCAL_PROVISIONER,
+    "kube-system/shared-provisioner": SHARED_PROVISIONER,
+}
 
 
 def addon_starter_controller(context: Context) -> Controller:
-    workloads = {INGRESS_CONTROLLER: context.informer(DEPLOYMENTS), PROVISIONER: context.informer(DAEMON_SETS)}
+    workloads = {INGRESS_CONTROLLER: context.informer(DEPLOYMENTS)}
+    workloads |= dict.fromkeys(PROVISIONERS, context.informer(DAEMON_SETS))
     definitions = context.informer(CUSTOM_RESOURCE_DEFINITIONS)
     storage = [context.informer(resource) for resource in (PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES)]
-    listers = [index_if(informer, "local", addon_starter.needs_local_provisioner) for informer in storage]
+    listers = {
+        key: [index_if(informer, name, partial(addon_starter.needs_provisioner, name)) for informer in storage]
+        for key, name in PROVISIONERS.items()
+    }
     watches = WatchesOnDemand(context.client, context.env, lambda obj: obj)
 
     def select_workload(old: Object | None, new: Object | None) -> Iterable[str]:
         return workloads.keys() & own_key(old, new) if is_waiting(old) or is_waiting(new) else ()
 
-    def select_waiting(key: str) -> Iterable[str]:
-        return (key,) if is_waiting(workloads[key].store.get(key)) else ()
+    def select_waiting(*keys: str) -> Iterable[str]:
+        return [key for key in keys if is_waiting(workloads[key].store.get(key))]
 
     def is_defined(resource: Resource) -> bool:
         definition = definitions.store.get(resource.group_resource)
@@ -63,14 +73,15 @@ def addon_starter_controller(context: Context) -> Controller:
             return NOTHING
         if key == INGRESS_CONTROLLER:
             return addon_starter.plan(DEPLOYMENTS, workload, find_routing_demand())
-        return addon_starter.plan(DAEMON_SETS, workload, addon_starter.describe_first(listers[0]() or listers[1]()))
+        list_claims, list_volumes = listers[key]
+        return addon_starter.plan(DAEMON_SETS, workload, addon_starter.describe_first(list_claims() or list_volumes()))
 
     def count_inputs(key: str) -> int:
         return len(read(INGRESSES) or ()) + len(read(GATEWAYS) or ()) if key == INGRESS_CONTROLLER else 0
 
     triggers = (
-        *(Trigger(informer, select_workload) for informer in workloads.values()),
-        *(Trigger(informer, lambda old, new: select_waiting(PROVISIONER)) for informer in storage),
+        *(Trigger(informer, select_workload) for informer in dict.fromkeys(workloads.values())),
+        *(Trigger(informer, lambda old, new: select_waiting(*PROVISIONERS)) for informer in storage),
         Trigger(definitions, lambda old, new: select_waiting(INGRESS_CONTROLLER)),
     )
     return Controller("addon-starter-controller", plan, triggers, count_inputs=count_inputs, background=watches.run)

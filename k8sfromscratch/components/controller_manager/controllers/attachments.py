@@ -94,7 +94,9 @@ class _Caches:
         users = self.pods.store.by_index(BY_CLAIM, _find_claim_key(volume))
         others = [pod for pod in users if _is_elsewhere(pod, node_name) and attach_detach.needs_volumes(pod)]
         attached = filter(attach_detach.is_managed, self.attachments.store.by_index(BY_VOLUME, objects.name(volume)))
-        return WantedVolume(volume, users_here, any(_is_elsewhere(found, node_name) for found in attached), others)
+        return WantedVolume(
+            volume, users_here, [found for found in attached if _is_elsewhere(found, node_name)], others
+        )
 
 
 def _build_triggers(caches: _Caches) -> tuple[Trigger, ...]:

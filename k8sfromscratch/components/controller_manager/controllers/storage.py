@@ -51,7 +51,9 @@ def volume_binder_controller(context: Context) -> Controller:
             free=volumes.store.by_index(BY_CLASS_IF_UNBOUND, volume_fields.storage_class_of(claim)),
             classes={
                 objects.name(storage_class): storage_class
-                for storage_class in filter(None, [own_class, *list_marked()])
+                for storage_class in filter(
+                    None, [own_class, classes.store.get(volume_fields.SHARED_CLASS), *list_marked()]
+                )
             },
             pods=pods.store.by_index(BY_CLAIM, key),
         )

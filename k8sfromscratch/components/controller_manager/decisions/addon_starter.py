@@ -13,11 +13,11 @@ from k8sfromscratch.core.on_demand import build_start
 from k8sfromscratch.core.plan import NOTHING, Emit, Patch, Plan
 
 
-def needs_local_provisioner(claim_or_volume: Object) -> bool:
+def needs_provisioner(provisioner: str, claim_or_volume: Object) -> bool:
     """The binder names the provisioner in a claim when that may create the volume."""
     annotations = annotations_of(claim_or_volume)
     keys = (*volume_fields.PROVISIONERS, volume_fields.PROVISIONED_BY)
-    return any(annotations.get(key) == volume_fields.LOCAL_PROVISIONER for key in keys)
+    return any(annotations.get(key) == provisioner for key in keys)
 
 
 def find_ingress_demand(ingresses: Sequence[Object], classes: Sequence[Object]) -> str:

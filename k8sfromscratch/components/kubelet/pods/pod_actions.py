@@ -247,7 +247,7 @@ class PodActions:
             env = {**plugin_devices.env, **environment.build_environment(pod, container, found)}
             host_content = machine.read_hosts() if spec.is_on_host_network(pod) else ""
             context.volumes.write_hosts(pod, build_hosts_file(pod, pod_ips, context.facts.dns.domain, host_content))
-            mounts = context.volumes.container_mounts(pod, container, attempt, env)
+            mounts = await context.volumes.prepare_mounts(pod, container, attempt, env)
             if wants_recursive_read_only(container):
                 mounts = make_recursive(mounts, container, await self._find_features(pod))
             return build_container_config(

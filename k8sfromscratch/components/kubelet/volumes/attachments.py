@@ -9,7 +9,7 @@ The kubelet reports a volume before it mounts it, and removes it after the volum
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
 from k8sfromscratch.api.errors import ApiError, NotFound
@@ -42,6 +42,8 @@ class Attachments:
         self._changed = asyncio.Event()
         self._reported: tuple[str, list[str]] = "", []
         """The uid of the node object, and the volumes that it contains."""
+        self.list_shared: Callable[[], Iterable[CsiVolume]] = tuple
+        """Returns the attached volumes that `shared_volumes` records."""
 
     async def run(self) -> None:
         """Reports the volumes in use when they change, and after the node object was created again."""
@@ -62,15 +64,14 @@ class Attachments:
 
     async def _report(self, node: Object) -> None:
         name, uid, in_use = node["metadata"]["name"], node["metadata"]["uid"], self._list_in_use()
-        if self._reported[0] != uid:
-            if annotations_of(node).get(csi.MANAGED_ATTACHMENT) != "true":
-                managed = {"metadata": {"annotations": {csi.MANAGED_ATTACHMENT: "true"}}}
-                await self._client.patch(NODES, name, managed)
-            self._reported = uid, status_of(node).get("volumesInUse") or []
-        if self._reported[1] != in_use:
+        is_new = self._reported[0] != uid
+        if ((status_of(node).get("volumesInUse") or []) if is_new else self._reported[1]) != in_use:
             patch = {"status": {"volumesInUse": in_use or None}}
             await self._client.patch(NODES, name, patch, subresource="status")
-            self._reported = uid, in_use
+        # The annotation comes second, because it lets the controller detach the volumes that the list lacks.
+        if is_new and annotations_of(node).get(csi.MANAGED_ATTACHMENT) != "true":
+            await self._client.patch(NODES, name, {"metadata": {"annotations": {csi.MANAGED_ATTACHMENT: "true"}}})
+        self._reported = uid, in_use
 
     def update(self) -> None:
         """Must be called after a volume was released."""
@@ -90,8 +91,8 @@ class Attachments:
                 del self._wanted[name]
             self._changed.set()
 
-    async def wait(self, volume: CsiVolume) -> dict[str, str]:
-        """Waits until the controller has attached a wanted volume. Returns what its driver reports about it.
+    async def wait_listed(self, volume: CsiVolume) -> str:
+        """Waits until the node's status lists a wanted volume as attached. Returns the node's name.
 
         Raises MountFailure, ApiError or TransportError.
         """
@@ -106,7 +107,11 @@ class Attachments:
                         pause_s = backoff_s(pause_s, LOOK_MAX_S)
         except TimeoutError as error:
             raise MountFailure.of_attachment(volume.name) from error
-        name = csi.attachment_name(volume.driver, volume.handle, node_name)
+        return node_name
+
+    async def wait(self, volume: CsiVolume) -> dict[str, str]:
+        """Does the same, but returns what the volume's driver reports about the attachment."""
+        name = csi.attachment_name(volume.driver, volume.handle, await self.wait_listed(volume))
         attachment = await self._client.get(VOLUME_ATTACHMENTS, name)
         status = status_of(attachment)
         if not status.get("attached") or is_deleting(attachment):
@@ -140,6 +145,6 @@ class Attachments:
         return str(node["metadata"]["name"]) if is_ready else ""
 
     def _list_in_use(self) -> list[str]:
-        recorded = [*self._layout.staged(), *self._layout.all_uses()]
+        recorded = [*self._layout.staged(), *self._layout.all_uses(), *self.list_shared()]
         names = {volume.unique_name for volume in recorded if volume.is_attached}
         return sorted(names | self._wanted.keys())

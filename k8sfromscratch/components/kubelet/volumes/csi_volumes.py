@@ -55,15 +55,15 @@ class CsiVolumes:
         self._layout = CsiLayout(root, node_name)
         self._client, self._csi_drivers, self._events, self._env = client, csi_drivers, events, env
         self._expansion = NodeExpansion(client, events, env)
-        self._attachments = Attachments(client, node, self._layout)
+        self.attachments = Attachments(client, node, self._layout)
         self.drivers = CsiDrivers(client, env, node, csi_drivers)
-        self._mounter = CsiMounter(self._layout, self.drivers, self._attachments.update)
+        self._mounter = CsiMounter(self._layout, self.drivers, self.attachments.update)
         self._requests = CsiRequests(self.drivers, csi_drivers, sources)
 
     async def run(self) -> None:
         self._layout.create_directories()
         try:
-            await run_supervised(self._env, "kubelet", self._attachments.run, self.drivers.run, self._mounter.run)
+            await run_supervised(self._env, "kubelet", self.attachments.run, self.drivers.run, self._mounter.run)
         finally:
             await self._mounter.close()
             await self.drivers.close()
@@ -78,7 +78,7 @@ class CsiVolumes:
         use = self._requests.find_use(pod, volume, persistent)
         try:
             if use.volume.is_attached:
-                with self._attachments.wanted(use.volume):
+                with self.attachments.wanted(use.volume):
                     context = await self._wait_for_attachment(use.volume)
                     await self._mounter.mount(await self._requests.build_request(use, context))
             else:
@@ -97,9 +97,9 @@ class CsiVolumes:
         pod. Raises MountFailure, ApiError or TransportError.
         """
         try:
-            return await self._attachments.wait(volume)
+            return await self.attachments.wait(volume)
         except MountFailure as failure:
-            if self.drivers.find_limit_period_s(volume.driver) and await self._attachments.is_limit_reached(volume):
+            if self.drivers.find_limit_period_s(volume.driver) and await self.attachments.is_limit_reached(volume):
                 await self.drivers.update_limit(volume.driver)
                 raise MountFailure.of_full_node(volume.name) from failure
             raise

@@ -2,13 +2,10 @@
 
     ROOT/pods/UID/volumes/kubernetes.io~nfs/NAME
 
-`mount` and `mount.nfs` (Debian's package nfs-common) negotiate the version of the protocol, and load the kernel's module.
 No function here opens a mounted directory, since that would block as long as the server does not respond.
 """
 
 import asyncio
-import re
-import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -17,16 +14,13 @@ from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
 from k8sfromscratch.linux.command import CommandError, run_command
+from k8sfromscratch.volume_store import nfs
 
 KIND = "nfs"
 MOUNT_TIMEOUT_S = 150.0
 """mount.nfs tries for two minutes if the server does not respond, and then reports the reason."""
 
 _VOLUMES = "volumes/kubernetes.io~nfs"
-_PROGRAM_DIRECTORIES = "/usr/sbin:/sbin:/usr/bin:/bin"
-_SERVER = re.compile(r"[\w:][\w.:%-]*", re.ASCII)
-"""The API accepts any text, and `mount` would read one that begins with a dash as an option."""
-_FILE_SYSTEMS = Path("/proc/filesystems")
 
 
 class NfsVolumes:
@@ -35,22 +29,25 @@ class NfsVolumes:
         self._pods = root / "pods"
 
     async def set_up(self, uid: str, name: str, source: Object, options: Sequence[str] = ()) -> Path:
-        """Mounts a volume source of the kind `nfs`, and returns the path. Can be repeated. Raises ConfigError."""
-        if not _SERVER.fullmatch(source["server"]):
+        """Mounts a volume source of the kind `nfs`, and returns the path. Can be repeated. Raises ConfigError or OSError."""
+        if not nfs.SERVER.fullmatch(source["server"]):
             raise ConfigError(f"volume {name!r}: the server {source['server']!r} is not a host name or an IP address")
         parent = self._pods / uid / _VOLUMES
         path = parent / name
         if path in mounts.mount_points(parent):
             return path
         path.mkdir(parents=True, exist_ok=True, mode=0o750)
-        server = f"[{source['server']}]" if ":" in source["server"] else source["server"]
         given = [*options, *(["ro"] if source.get("readOnly") else [])]
-        words = ["-t", KIND, *(["-o", ",".join(given)] if given else []), f"{server}:{source['path']}", str(path)]
-        try:
-            await run_command("mount", *words, timeout_s=MOUNT_TIMEOUT_S)
-        except CommandError as error:
-            raise ConfigError(f"{explain_missing_client()}{error}") from error
-        return path
+        errors = []
+        for command in await asyncio.to_thread(nfs.build_mount_commands, source["server"], source["path"], path, given):
+            try:
+                done = await run_command(*command, timeout_s=MOUNT_TIMEOUT_S, check=False)
+            except CommandError as error:
+                raise ConfigError(str(error)) from error
+            if not done.code:
+                return path
+            errors.append(" ".join(done.stderr.decode(errors="replace").split()))
+        raise ConfigError(nfs.explain_missing_client() + "; ".join(dict.fromkeys(errors)))
 
     async def tear_down(self, uid: str) -> None:
         """Unmounts all NFS volumes of a pod. Raises OSError."""
@@ -64,12 +61,3 @@ def _unmount_entries(parent: Path) -> None:
         for path in mounts.mount_points(parent):
             if path.parent == parent:
                 mounts.unmount_entry(directory, path.name)
-
-
-def explain_missing_client() -> str:
-    """Returns why this node cannot mount NFS volumes, as the beginning of a message. Returns an empty string if it can."""
-    if not {"nfs", "nfs4"} & set(_FILE_SYSTEMS.read_text().split()):
-        return "the kernel of this node has no NFS client: "
-    if shutil.which("mount.nfs", path=_PROGRAM_DIRECTORIES) is None:
-        return "this node lacks the program mount.nfs (package nfs-common): "
-    return ""

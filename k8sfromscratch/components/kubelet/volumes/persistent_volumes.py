@@ -4,7 +4,8 @@
 
 `PLUGINS` contains a function for each kind of volume source that needs no driver: the runtime mounts the path into the
 containers. `csi_volumes` mounts those of CSI drivers, and `nfs_volumes` those of NFS servers, also the ones that are
-defined in the pod's spec. `local_volumes` first mounts those of the class local-path.
+defined in the pod's spec. `local_volumes` first mounts those of the class local-path, and `shared_volumes` provides those
+of the class shared.
 After a volume is set up, a pod keeps it even if its claim is being deleted.
 """
 
@@ -14,7 +15,7 @@ from pathlib import Path
 
 from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.errors import ApiError
-from k8sfromscratch.api.objects import Object, is_deleting
+from k8sfromscratch.api.objects import Object, annotations_of, is_deleting
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
 from k8sfromscratch.client import Client
 from k8sfromscratch.client.transport import TransportError
@@ -29,7 +30,9 @@ from k8sfromscratch.components.kubelet.volumes.local_volumes import LocalVolumes
 from k8sfromscratch.components.kubelet.volumes.mount_failure import MountFailure
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import KIND as NFS
 from k8sfromscratch.components.kubelet.volumes.nfs_volumes import NfsVolumes
+from k8sfromscratch.components.kubelet.volumes.shared_volumes import SharedVolumes
 from k8sfromscratch.core.containers.environment import ConfigError
+from k8sfromscratch.core.lifecycle.volume_copies import RESTORE_FROM
 from k8sfromscratch.core.pods.node_selection import is_selected_by_volume
 from k8sfromscratch.linux.beneath import Directory
 
@@ -58,9 +61,10 @@ class PersistentVolumes:
         nfs_volumes: NfsVolumes,
         measurements: Measurements,
         local_volumes: LocalVolumes | None = None,
+        shared_volumes: SharedVolumes | None = None,
     ) -> None:
         """`node` returns this node's object, or None if it is not registered yet."""
-        self._measurements, self._local = measurements, local_volumes
+        self._measurements, self._local, self._shared = measurements, local_volumes, shared_volumes
         self._client, self._node, self._csi, self._nfs = client, node, csi_volumes, nfs_volumes
         self._ready: dict[str, dict[str, ReadyVolume]] = {}
         """Pod's uid -> name in `spec.volumes` -> volume."""
@@ -78,6 +82,13 @@ class PersistentVolumes:
             await self._csi.refresh(pod, volume, known.persistent)
         elif is_refresh and known.persistent and self._local and self._local.has(known.persistent):
             await self._local.expand(pod, known.persistent)
+        elif known.persistent and self._shared and self._shared.has(known.persistent):
+            try:
+                await (
+                    self._shared.expand(pod, known.persistent) if is_refresh else self._shared.check(known.persistent)
+                )
+            except OSError as error:
+                raise MountFailure.of_step("MountVolume.SetUp", known.path.name, error) from error
 
     async def _set_up(self, pod: Object, volume: Object) -> ReadyVolume:
         if DRIVER in volume or NFS in volume:
@@ -113,8 +124,14 @@ class PersistentVolumes:
             if self._local and self._local.has(persistent):
                 await self._local.set_up(pod, persistent)
                 await self._local.expand(pod, persistent)
-            path = await PLUGINS[kind](pod, persistent)
-        except (ConfigError, OSError) as error:
+            if self._shared and self._shared.has(persistent):
+                path = await self._shared.set_up(pod, persistent)
+                await self._shared.expand(pod, persistent)
+            else:
+                path = await PLUGINS[kind](pod, persistent)
+        except MountFailure:
+            raise
+        except (ConfigError, OSError, ApiError, TransportError) as error:
             raise MountFailure.of_step("MountVolume.SetUp", name, error) from error
         return ReadyVolume(path, persistent["spec"].get("volumeMode") == "Block", persistent=persistent)
 
@@ -133,9 +150,11 @@ class PersistentVolumes:
         return ReadyVolume(path, is_block_device=False, persistent=persistent)
 
     async def tear_down(self, uid: str) -> None:
-        """Releases the volumes of CSI drivers and of NFS servers. Raises OSError."""
+        """Releases the volumes of CSI drivers, of NFS servers and of the shared storage. Raises OSError."""
         await self._nfs.tear_down(uid)
         await self._csi.tear_down(uid)
+        if self._shared:
+            await self._shared.tear_down(uid)
 
     def has_driver_volumes(self, uid: str) -> bool:
         """Returns whether the pod's end depends on a CSI driver, which can be slow."""
@@ -148,6 +167,12 @@ class PersistentVolumes:
     async def measure_csi(self, volume: CsiVolume, uid: str) -> Usage | None:
         """Returns what the driver reports, or None if it does not measure. Raises ConfigError or DriverError."""
         return await self._csi.measure(volume, uid)
+
+    async def measure_shared(self, persistent: Object) -> Usage | None:
+        """Reads the volume again, because it may have grown. Raises OSError, ApiError or TransportError."""
+        if self._shared is None:
+            return None
+        return await self._shared.measure(await self._client.get(PERSISTENT_VOLUMES, persistent["metadata"]["name"]))
 
     def find(self, uid: str, name: str) -> ReadyVolume:
         """Returns a volume of a pod. `set_up` must have been called."""
@@ -178,7 +203,9 @@ class PersistentVolumes:
         persistent = await self._client.get(PERSISTENT_VOLUMES, claim["spec"]["volumeName"])
         if (volume_fields.claim_ref(persistent) or {}).get("uid") != claim["metadata"]["uid"]:
             raise ConfigError(f"error processing PVC {namespace}/{name}: its volume is bound to another claim")
-        self._check_node(persistent)
+        _check_open(persistent)
+        if not (self._shared and self._shared.has(persistent)):  # that module names the storage's failure
+            self._check_node(persistent)
         return persistent
 
     def _check_node(self, persistent: Object) -> None:
@@ -189,6 +216,18 @@ class PersistentVolumes:
             raise MountFailure(
                 f'MountVolume.NodeAffinity check failed for volume "{name}" : no matching NodeSelectorTerms'
             )
+
+
+def _check_open(persistent: Object) -> None:
+    """Raises ConfigError while a command replaces or moves the files. Each node has a shared volume's earlier ones."""
+    name, annotations = persistent["metadata"]["name"], annotations_of(persistent)
+    if volume_fields.CLOSED in annotations:
+        raise ConfigError(
+            f"a command works on the volume {name}. If it was interrupted, repeat it, or run"
+            f" `kubectl annotate pv {name} {volume_fields.CLOSED}-`"
+        )
+    if RESTORE_FROM in annotations and volume_fields.is_shared(persistent):
+        raise ConfigError(f"the volume {name} waits for its files from a backup: run `kfs cluster apply`")
 
 
 async def set_up_local(pod: Object, persistent: Object) -> Path:

@@ -53,6 +53,7 @@ from k8sfromscratch.core.containers.resources import size_memory_volume
 from k8sfromscratch.core.containers.runtime_config import Device, Mount
 from k8sfromscratch.linux import mounts
 from k8sfromscratch.linux.beneath import Directory
+from k8sfromscratch.linux.detached import detach
 
 Mounting = Callable[[int], None]
 """Mounts a file system on a directory with this descriptor."""
@@ -142,7 +143,10 @@ class Volumes:
         """Sets up a volume that is not persistent. `points` are the mount points that it needs."""
         kind = volume_type(volume)
         if kind == "hostPath":
-            check_host_path(volume)
+            if volume["hostPath"].get("type") and mounts.has_server(Path(volume["hostPath"]["path"])):
+                await asyncio.wrap_future(detach(partial(check_host_path, volume)))
+            else:
+                check_host_path(volume)
         elif kind == "emptyDir":
             self._set_up_empty_dir(pod, volume, node_allocatable)
         elif kind in FROM_OBJECTS:
@@ -220,6 +224,15 @@ class Volumes:
             return parent.open_directory(name), True
 
     # For containers
+
+    async def prepare_mounts(self, pod: Object, container: Object, attempt: int, env: Mapping[str, str]) -> list[Mount]:
+        """Returns `container_mounts`. It opens each subPath, so only this pod may wait for the server of one."""
+        work = partial(self.container_mounts, pod, container, attempt, env)
+        opened = {
+            use["name"] for use in container.get("volumeMounts") or () if use.get("subPath") or use.get("subPathExpr")
+        }
+        kinds = {volume_type(volume) for volume in pod["spec"].get("volumes") or () if volume["name"] in opened}
+        return work() if kinds.isdisjoint((*MOUNTED, "hostPath")) else await asyncio.wrap_future(detach(work))
 
     def container_mounts(self, pod: Object, container: Object, attempt: int, env: Mapping[str, str]) -> list[Mount]:
         """Returns the container's volume mounts, /etc/hosts and the file for the termination message.
@@ -336,8 +349,8 @@ class Volumes:
             await asyncio.to_thread(delete_logs, Path(log_directory))
 
     async def _release_mounted(self, uid: str) -> None:
-        """Releases volumes of CSI drivers and of NFS servers. First unmounts the subPaths, which would keep volumes of
-        drivers busy.
+        """Releases volumes of CSI drivers, NFS servers and the shared storage. First unmounts the subPaths, which would
+        keep volumes of drivers busy.
         """
         if self._persistent.has_driver_volumes(uid):
             await asyncio.to_thread(self._unmount_sub_paths, uid)

@@ -1,34 +1,37 @@
 """How full persistent volumes are: `kubelet_volume_stats_…` in /metrics, and the volumes in /stats/summary.
 
-CSI drivers measure their volumes, and the kernel all others. A task measures once per minute, so that a request never
-waits for a driver.
+CSI drivers measure their volumes, `du` the shared ones, and the kernel all others. A task measures once per minute, so
+that a request never waits for a driver.
 """
 
 import asyncio
 import logging
 import os
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
+from functools import partial
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from k8sfromscratch.api.errors import ApiError
 from k8sfromscratch.api.objects import Object, spec_of
 from k8sfromscratch.api.times import format_time
+from k8sfromscratch.api.volume_fields import is_shared
+from k8sfromscratch.client.transport import TransportError
 from k8sfromscratch.common.records import record
 from k8sfromscratch.component_base.clock import Env
 from k8sfromscratch.components.kubelet.volumes.csi_volumes import Usage
 from k8sfromscratch.components.kubelet.volumes.persistent_volumes import PersistentVolumes, ReadyVolume
 from k8sfromscratch.core.containers.environment import ConfigError
 from k8sfromscratch.linux.beneath import Directory
+from k8sfromscratch.linux.detached import detach
 from k8sfromscratch.node_interfaces.csi.driver import DriverError
 
 log = logging.getLogger(__name__)
 
 PERIOD_S = 60.0
 """Upstream's interval."""
-THREADS = 4
 LABELS = ("namespace", "persistentvolumeclaim")
 
 
@@ -58,8 +61,6 @@ class VolumeStats(Collector):
         self._volumes, self._env = volumes, env
         self._usages: dict[tuple[str, str], VolumeUsage] = {}
         self._measuring: dict[tuple[str, str], asyncio.Task[None]] = {}
-        # An NFS server that does not respond blocks a thread. The kubelet needs its other threads.
-        self._threads = ThreadPoolExecutor(THREADS, "volume-stats")
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
@@ -79,9 +80,11 @@ class VolumeStats(Collector):
         try:
             if volume.csi is not None:
                 spaces = await self._volumes.measure_csi(volume.csi, uid)
+            elif volume.persistent and is_shared(volume.persistent):
+                spaces = await self._volumes.measure_shared(volume.persistent)
             else:
-                spaces = await asyncio.get_running_loop().run_in_executor(self._threads, _measure_directory, volume)
-        except (ConfigError, DriverError, OSError) as error:
+                spaces = await asyncio.wrap_future(detach(partial(_measure_directory, volume)))
+        except (ConfigError, DriverError, OSError, ApiError, TransportError) as error:
             log.info("cannot measure volume %s of pod %s: %s", name, uid, error)
             return
         if spaces is not None:

@@ -10,7 +10,8 @@ from k8sfromscratch.api import volume_fields
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, controller_of, is_deleting, key_of, labels_of, spec_of
 from k8sfromscratch.api.pods.spec import is_terminal
-from k8sfromscratch.core.volumes.provisioning import FINALIZER, build_node_affinity
+from k8sfromscratch.core.volumes.provisioning import FINALIZER
+from k8sfromscratch.provisioning.model.decisions.local_volumes import BINDING_ANNOTATIONS, build_place
 
 CLAIM = "PersistentVolumeClaim"
 NEVER = ("Event", "Lease", CLAIM)
@@ -20,7 +21,6 @@ DERIVED = ("Pod", "ReplicaSet", "ControllerRevision", "EndpointSlice", "Job", "R
 FIRST = ("ServiceAccount", "Secret", "ConfigMap", "Role", "RoleBinding", "NetworkPolicy", "LimitRange", "Service")
 """Pods need these when they start."""
 _JOB_LABELS = ("controller-uid", "batch.kubernetes.io/controller-uid")
-_BINDING = ("pv.kubernetes.io/", "volume.kubernetes.io/", "volume.beta.kubernetes.io/storage-provisioner")
 
 
 def select_objects(objects: Iterable[Object], namespace: str) -> list[Object]:
@@ -112,7 +112,7 @@ def build_claim(key: str, volume: Object, saved: Object | None = None) -> Object
     return {"apiVersion": "v1", "kind": CLAIM, "metadata": metadata, "spec": spec}
 
 
-def build_volume(name: str, node: str, folder: str, claim: str, saved: Object, waiting: Object | None) -> Object:
+def build_volume(name: str, node: str, claim: str, saved: Object, waiting: Object | None) -> Object:
     """Returns a PersistentVolume like `saved`, reserved for the claim. It also satisfies that if it is `waiting` already."""
     namespace, _, claim_name = claim.partition("/")
     spec = {field: spec_of(saved)[field] for field in ("capacity", "accessModes", "storageClassName")}
@@ -127,12 +127,10 @@ def build_volume(name: str, node: str, folder: str, claim: str, saved: Object, w
     spec |= {
         "persistentVolumeReclaimPolicy": policy,
         "claimRef": {"apiVersion": "v1", "kind": CLAIM, "namespace": namespace, "name": claim_name},
-        "local": {"path": f"{folder}/{name}"},
-        "nodeAffinity": build_node_affinity({"metadata": {"name": node}}),
     }
-    annotations = {volume_fields.PROVISIONED_BY: volume_fields.LOCAL_PROVISIONER, volume_fields.LOCAL_NODE: node}
+    annotations, place = build_place(name, node)
     metadata = {"name": name, "annotations": annotations, "finalizers": [FINALIZER] if policy == "Delete" else []}
-    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
+    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec | place}
 
 
 def build_empty_claim(saved: Object, namespace: str) -> Object:
@@ -143,4 +141,4 @@ def build_empty_claim(saved: Object, namespace: str) -> Object:
 
 
 def _select_own_annotations(claim: Object) -> dict[str, str]:
-    return {key: value for key, value in annotations_of(claim).items() if not key.startswith(_BINDING)}
+    return {key: value for key, value in annotations_of(claim).items() if not key.startswith(BINDING_ANNOTATIONS)}

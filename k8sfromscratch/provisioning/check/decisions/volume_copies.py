@@ -14,7 +14,9 @@ Objects = Mapping[str, Sequence[Object]]
 def _list_protected(objects: Objects) -> Iterator[tuple[LocalVolume, Object]]:
     skipped = {key_of(claim) for claim in objects["persistentvolumeclaims"] if is_skipped(claim)}
     for volume in objects["persistentvolumes"]:
-        yield from ((local, volume) for local in list_claimed_volumes([volume]) if local.claim not in skipped)
+        yield from (
+            (local, volume) for local in list_claimed_volumes([volume], with_shared=True) if local.claim not in skipped
+        )
 
 
 def describe_copies(objects: Objects, now_s: float) -> str:
@@ -51,13 +53,13 @@ def judge_copies(objects: Objects, machines: Collection[str], master: str, now_s
             yield Finding(
                 "backups", "", f"the copy of {subject} was on {copy.holder}, which has left", repeat, is_warning=True
             )
-        elif copy.holder == local.node:
+        elif local.node and copy.holder == local.node:
             remedy = "add a machine with free space, or set `backups.destination` to a bucket"
             cause = f"the latest copy of {subject} is on its own machine {local.node}"
             yield Finding(
                 "backups", "", cause, repeat if len(machines) > 1 and _has_moved(volume) else remedy, is_warning=True
             )
-    local_names = {local.name for local in list_claimed_volumes(objects["persistentvolumes"])}
+    local_names = {local.name for local in list_claimed_volumes(objects["persistentvolumes"], with_shared=True)}
     for claim in objects["persistentvolumeclaims"]:
         if spec_of(claim).get("volumeName") not in (None, "", *local_names) and not is_skipped(claim):
             cause = f"backups do not contain the files of the claim {key_of(claim)}, which has no local volume"

@@ -12,9 +12,13 @@ from k8sfromscratch.api.objects import Object, annotations_of, controller_of, ke
 from k8sfromscratch.api.pods.spec import is_terminal
 from k8sfromscratch.core.pods.tolerations import tolerates
 from k8sfromscratch.core.volumes.provisioning import build_node_affinity, must_delete
+from k8sfromscratch.core.volumes.shared import build_affinity
 from k8sfromscratch.provisioning.codes import Code
 
 DIRECTORY = "/var/lib/k8sfromscratch/volumes"
+SHARED_DIRECTORY = "/var/lib/k8sfromscratch/shared"
+BINDING_ANNOTATIONS = ("pv.kubernetes.io/", "volume.kubernetes.io/", "volume.beta.kubernetes.io/storage-provisioner")
+"""The beginnings of the annotations that a claim gets with its volume."""
 CORDON = ("node.kubernetes.io/unschedulable", "", "NoSchedule")
 METADATA_BYTES = 1024
 SPARE_BYTES = 512 * 2**20
@@ -25,6 +29,7 @@ SPARE_BYTES = 512 * 2**20
 class LocalVolume:
     name: str
     node: str
+    """It is empty for a shared volume."""
     claim: str
     """NAMESPACE/NAME"""
     claim_bytes: int = field(default=0, compare=False)
@@ -76,13 +81,39 @@ def list_local_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
     ]
 
 
+def list_shared_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
+    """Returns those in the shared storage, unless their provisioner is about to delete them."""
+    return [
+        LocalVolume(key_of(volume), "", name_claim(volume), _read_capacity(volume))
+        for volume in volumes
+        if volume_fields.is_shared(volume)
+        and spec_of(volume)["local"] == {"path": f"{SHARED_DIRECTORY}/{key_of(volume)}"}
+        and not must_delete(volume, volume_fields.SHARED_PROVISIONER)
+    ]
+
+
+def list_own_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
+    """Returns those of both classes."""
+    return [*list_local_volumes(volumes), *list_shared_volumes(volumes)]
+
+
+def build_place(name: str, node: str) -> tuple[dict[str, str], Object]:
+    """Returns the annotations and the fields of the spec that state where a volume is. A shared one has no `node`."""
+    if not node:
+        spec = {"local": {"path": f"{SHARED_DIRECTORY}/{name}"}, "nodeAffinity": build_affinity()}
+        return {volume_fields.PROVISIONED_BY: volume_fields.SHARED_PROVISIONER}, spec
+    spec = {"local": {"path": f"{DIRECTORY}/{name}"}, "nodeAffinity": build_node_affinity({"metadata": {"name": node}})}
+    return {volume_fields.PROVISIONED_BY: volume_fields.LOCAL_PROVISIONER, volume_fields.LOCAL_NODE: node}, spec
+
+
 def _read_capacity(volume: Object) -> int:
     return int(volume_fields.capacity_of(volume)) if "capacity" in spec_of(volume) else 0
 
 
-def list_claimed_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
+def list_claimed_volumes(volumes: Sequence[Object], *, with_shared: bool = False) -> list[LocalVolume]:
     """Returns those of `list_local_volumes` that a claim uses. Each of them must have a directory on its node."""
-    return list_local_volumes([volume for volume in volumes if status_of(volume).get("phase") == "Bound"])
+    bound = [volume for volume in volumes if status_of(volume).get("phase") == "Bound"]
+    return list_own_volumes(bound) if with_shared else list_local_volumes(bound)
 
 
 def name_claim(volume: Object) -> str:

@@ -1,5 +1,7 @@
-"""Settings for the cluster's data: scheduled backups, and an external etcd cluster."""
+"""Settings for the cluster's data: scheduled backups, shared storage, and an external etcd cluster."""
 
+import hashlib
+import posixpath
 import re
 import ssl
 from typing import Annotated, Self
@@ -7,9 +9,11 @@ from typing import Annotated, Self
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, field_validator, model_validator
 
 from k8sfromscratch.components.etcd.initial import check_url
+from k8sfromscratch.machine_tool.layout import NFS_MOUNTS
 from k8sfromscratch.provisioning.model.sections.credentials import SECRET, URL, Url, hide_password
-from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, LocalPath, Section, is_stored
+from k8sfromscratch.provisioning.model.sections.section import FROM_COMMAS, LocalPath, Section, is_stored, parse_yaml
 from k8sfromscratch.provisioning.paths import read_user_text, refuse_variable
+from k8sfromscratch.volume_store.shared import Source
 
 DIRECTORY = "/var/backups/k8sfromscratch"
 _UNSUITABLE = ("/tmp/", "/var/tmp/", "/run/", "/etc/", "/usr/", "/boot/", "/var/lib/etcd/", "/var/lib/k8sfromscratch/")
@@ -99,6 +103,57 @@ FROM_SWITCH = BeforeValidator(
     lambda value: {"enabled": value} if isinstance(value, bool) else value, json_schema_input_type=Backups | bool | None
 )
 """Lets `true` and `false` stand for the section."""
+
+
+_EXPORT = re.compile(r"(?:(?P<name>\w[\w.-]*):|\[(?P<address>[0-9a-fA-F:]+)\]:)?(?P<path>/.*)", re.ASCII)
+_UNSAFE_OPTIONS = ("soft", "softerr", "ro")
+
+
+class SharedStorage(Section):
+    """The storage of the class `shared`."""
+
+    path: str = Field(
+        description="NFS export as SERVER:/PATH, or a directory that is one file system on all machines, such as CephFS"
+    )
+    mount_options: Annotated[list[Annotated[str, Field(pattern=r"^[\w=.:-]+$")]], FROM_COMMAS] = Field(
+        [], description="options of the NFS mount, such as `nconnect=4`"
+    )
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        match = _EXPORT.fullmatch(self.path)
+        if not match or not self.path.isprintable() or match["path"].startswith("//"):
+            raise ValueError(f"{hide_password(self.path)!r} must be SERVER:/PATH, or an absolute path")
+        refuse_variable(self.path)
+        source = self.source
+        if not source.server and (source.path == "/" or f"{source.path}/".startswith(_UNSUITABLE)):
+            raise ValueError(f"{source.path} cannot keep volumes: mount the file system at a path such as /mnt/NAME")
+        if self.mount_options and not source.server:
+            raise ValueError("mount_options need an NFS export, because you mount a directory yourself")
+        if unsafe := [option for option in self.mount_options if option in _UNSAFE_OPTIONS]:
+            raise ValueError(f"remove the mount option {unsafe[0]}, with which writes fail or are lost")
+        return self
+
+    @property
+    def source(self) -> Source:
+        """Each export and each set of options has its own mount point, so a change never affects a running pod."""
+        match = _EXPORT.fullmatch(self.path)
+        assert match is not None
+        path = posixpath.normpath(match["path"])
+        if not (server := match["name"] or match["address"]):
+            return Source(path, path)
+        digest = hashlib.sha256(repr((server, path, self.mount_options)).encode()).hexdigest()[:12]
+        return Source(f"{NFS_MOUNTS}/{digest}", path, server, tuple(self.mount_options))
+
+
+def _read_shared_storage(value: object) -> object:
+    """A text is the `path`, unless it is the YAML of a variable. An IPv6 address in brackets is no valid YAML."""
+    if not isinstance(value, str):
+        return value
+    return parse_yaml(value) if value.lstrip().startswith("{") else {"path": value.strip()} if value else None
+
+
+FROM_EXPORT = BeforeValidator(_read_shared_storage, json_schema_input_type=SharedStorage | str | None)
 
 
 class ExternalEtcd(Section):

@@ -4,6 +4,7 @@ The container is not privileged, so it has none of the host's devices, and it wo
 capability. It has the capabilities to prepare its own mounts.
 """
 
+from k8sfromscratch.provisioning.providers.base import LAB_STORAGE
 from k8sfromscratch.provisioning.providers.host_kernel import INOTIFY_MINIMA, LOAD_MODULE
 from k8sfromscratch.provisioning.system import MODULES
 
@@ -14,6 +15,8 @@ SAVED_VOLUMES = "/lab-volumes.tar"
 """The content of the volumes in the image of a snapshot. The first boot unpacks and deletes it."""
 VOLUMES = {"containerd": "/var/lib/containerd", "docker": "/var/lib/docker"}
 """These directories contain overlays, which cannot be stored in the overlay of the container's root."""
+SAVED_SHARED = f"{LAB_STORAGE}/.saved"
+"""Where that file of the first machine has the shared volumes. The other machines see them only when they are complete."""
 TAR = "tar --numeric-owner --sparse --xattrs --xattrs-include='*'"
 """Overlays mark replaced directories with extended attributes, which Docker's own archives lack."""
 
@@ -39,6 +42,9 @@ if [ -e {SEED} ]; then tar -xpf {SEED} -C / --no-same-owner; rm {SEED}; fi
 [ -s /etc/hostname ] || cp -a --remove-destination {KEPT}/* /etc
 {KEEP_PATH}
 if [ -e {SAVED_VOLUMES} ]; then {TAR} -xpf {SAVED_VOLUMES} -C /; rm {SAVED_VOLUMES}; fi
+if [ "$(cat /etc/hostname)" = master-1 ] && [ -d {SAVED_SHARED} ]; then
+    find {SAVED_SHARED} -mindepth 1 -maxdepth 1 -exec mv -t {LAB_STORAGE} {{}} + && rmdir {SAVED_SHARED}
+fi
 
 # Docker hides parts of /proc and /sys, and protects the cgroups.
 for point in $(awk '$2 ~ "^/proc/" || ($2 ~ "^/sys/" && $2 !~ "^/sys/fs/cgroup") {{ print $2 }}' /proc/self/mounts); do

@@ -30,7 +30,7 @@ from k8sfromscratch.provisioning.errors import ProvisioningError, RangeInUse, Sp
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.plan import Change
 from k8sfromscratch.provisioning.providers import fixed_fields, host_ports, node_image, seed
-from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, Access, MachineStore, Provider
+from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, LAB_STORAGE, Access, MachineStore, Provider
 from k8sfromscratch.provisioning.providers.docker import boot, daemon, image
 from k8sfromscratch.provisioning.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
 from k8sfromscratch.provisioning.providers.docker.forwarder import Forwarder
@@ -87,6 +87,14 @@ class DockerProvider(Provider):
 
     def shares_disk(self) -> bool:
         return True
+
+    @property
+    def _shared_marker(self) -> Path:
+        """Exists if all containers have the lab's volume for the class `shared`. Those of earlier releases lack it."""
+        return self.state_directory.path / "has-shared-volume"
+
+    def has_shared_storage(self) -> bool:
+        return self._shared_marker.exists() or not self.has_state()
 
     def access(self, machine: MachineSpec) -> Access:
         port = host_ports.get_ssh_port(self.spec.own_ports_from, self.spec.machine_cidr, machine.address)
@@ -217,6 +225,8 @@ class DockerProvider(Provider):
 
     def _prepare(self) -> None:
         self._ensure_keys()
+        if not self.has_state():
+            self._shared_marker.touch()
         with LabRecord.locked(self.state_directory) as record:
             fixed_fields.save(self.spec, record)
         self._ensure_network()
@@ -258,12 +268,21 @@ class DockerProvider(Provider):
         ports = {f"{port.machine_port}/tcp": (LOOPBACK, port.host_port) for port in self._list_ports(machine)}
         for volume in boot.VOLUMES:
             self.client.volumes.create(f"{name}-{volume}", labels=labels)  # Podman ignores the labels of a mount
+        if not is_new:  # a restore creates all containers
+            self._shared_marker.touch()
+        with self._preparing:
+            shared = self.qualify("shared")
+            if not self.client.volumes.list(filters={"name": f"^{shared}$"}):
+                self.client.volumes.create(shared, labels={CLUSTER_LABEL: self.spec.name})
         container = self.client.containers.create(
             image_name,
             name=f"{name}.new",
             hostname=machine.name,
             labels=labels,
-            mounts=[Mount(path, f"{name}-{volume}") for volume, path in boot.VOLUMES.items()],
+            mounts=[
+                Mount(LAB_STORAGE, shared),
+                *(Mount(path, f"{name}-{volume}") for volume, path in boot.VOLUMES.items()),
+            ],
             network=self._network,
             networking_config={
                 self._network: self.client.api.create_endpoint_config(ipv4_address=str(machine.address))
@@ -324,6 +343,7 @@ class DockerProvider(Provider):
                 network.remove()
             # Images of deleted snapshots remain as long as machines use them.
             self.client.images.prune(filters={"dangling": True, "label": IMAGE_LABEL})
+        self._shared_marker.unlink(missing_ok=True)
         self._is_prepared = False
 
     def get_store(self) -> MachineStore:

@@ -17,7 +17,7 @@ from docker.errors import NotFound
 from docker.types import Mount
 
 from k8sfromscratch.provisioning.errors import CommandFailed, ProvisioningError
-from k8sfromscratch.provisioning.providers.base import MachineStore, Part
+from k8sfromscratch.provisioning.providers.base import LAB_STORAGE, MachineStore, Part
 from k8sfromscratch.provisioning.providers.docker import boot, daemon
 from k8sfromscratch.provisioning.providers.docker.daemon import CLUSTER_LABEL, IMAGE_LABEL, explained
 from k8sfromscratch.provisioning.providers.pools import MachineSpec
@@ -41,9 +41,13 @@ class DockerStore(MachineStore):
 
     def save(self, machine: str, directory: Path) -> None:
         name = f"{self._spec.name}-{machine}"
-        paths = " ".join(path.lstrip("/") for path in boot.VOLUMES.values())
+        volumes = {path: f"{name}-{volume}" for volume, path in boot.VOLUMES.items()}
         with explained(f"save the machine {machine}"):
             container = self._client.containers.get(name)
+            shared = [mount["Name"] for mount in container.attrs["Mounts"] if mount["Destination"] == LAB_STORAGE]
+            if shared and machine == self._spec.machines[0].name:
+                volumes[boot.SAVED_SHARED] = shared[0]
+            paths = " ".join(path.lstrip("/") for path in volumes)
             root = container.commit(changes=[f"LABEL {IMAGE_LABEL}=true"])
             daemon.derive_image(
                 self._client,
@@ -53,7 +57,7 @@ class DockerStore(MachineStore):
                 f"[ -e {boot.SAVED_VOLUMES} ] || (umask 077; {boot.TAR} -cf {boot.SAVED_VOLUMES} -C / {paths})",
                 container_name=f"{name}.saving",
                 labels={CLUSTER_LABEL: self._spec.name},
-                mounts=[Mount(path, f"{name}-{volume}", read_only=True) for volume, path in boot.VOLUMES.items()],
+                mounts=[Mount(path, volume, read_only=True) for path, volume in volumes.items()],
                 cap_add=["SYS_ADMIN"],  # to read the attributes of overlays
                 network_mode="none",
                 use_config_proxy=False,

@@ -51,7 +51,7 @@ def create(machine: Path, size_gb: int, store: Path | None) -> None:
         with cache_lock(TEMPLATES.name):
             run(["cp", "--reflink=auto", _ensure_template(store, size_gb, point), file], timeout_s=COPY_S)
     else:
-        _format(file, size_gb)
+        format_file(file, size_gb)
     _run_inside(file, point, "cp", "--archive", *(machine / name for name in DIRECTORIES), ".")
 
 
@@ -60,7 +60,7 @@ def _ensure_template(store: Path, size_gb: int, point: Path) -> Path:
     template = TEMPLATES / store.name / f"{size_gb}.img"
     if not template.exists():
         with new_file(template) as fresh:
-            _format(fresh, size_gb)
+            format_file(fresh, size_gb)
             _run_inside(fresh, point, "cp", "--archive", store, "containerd")
         for folder in TEMPLATES.iterdir():
             if not store.with_name(folder.name).exists():
@@ -68,7 +68,7 @@ def _ensure_template(store: Path, size_gb: int, point: Path) -> Path:
     return template
 
 
-def _format(file: Path, size_gb: int) -> None:
+def format_file(file: Path, size_gb: int) -> None:
     file.touch(mode=0o600)
     with file.open("wb") as stream:
         stream.truncate(size_gb << 30)

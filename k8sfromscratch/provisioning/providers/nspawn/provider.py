@@ -12,6 +12,7 @@ a machine copies nothing, and programs are in memory only once:
                        disk.img     the machine's own disk, which contains `upper` and `containerd` (`disk`)
     .cache/shipped                  mounted as /var/cache/k8sfromscratch, so that archives need no upload
     .lab/shared                     mounted as /mnt/shared in all machines (`shared_directory`)
+    .lab/volumes                    mounted as /mnt/volumes in all machines, for the class `shared` (`shared_disk`)
 
 The overlay is mounted in a separate mount namespace, so no mount remains on this host after the machine's process has
 ended. Not every host has systemd. Therefore nspawn neither registers the machine nor creates its cgroup: the launcher
@@ -44,8 +45,8 @@ from k8sfromscratch.provisioning.providers import (
     node_image,
     seed,
 )
-from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, MachineStore, Provider
-from k8sfromscratch.provisioning.providers.nspawn import cgroups, disk, power
+from k8sfromscratch.provisioning.providers.base import CONTROL_PLANE_WEIGHT, LAB_STORAGE, MachineStore, Provider
+from k8sfromscratch.provisioning.providers.nspawn import cgroups, disk, power, shared_disk
 from k8sfromscratch.provisioning.providers.nspawn.store import NEW_NAME_SERVERS, NspawnStore
 from k8sfromscratch.provisioning.providers.pools import ROLES, MachineSpec
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
@@ -89,6 +90,14 @@ class NspawnProvider(Provider):
 
     def shares_disk(self) -> bool:
         return self.spec.disk_gb == 0
+
+    @property
+    def _volumes(self) -> Path:
+        return self.state_directory.path / shared_disk.FOLDER
+
+    def has_shared_storage(self) -> bool:
+        """A lab of an earlier release gets it when all its machines start anew."""
+        return self._volumes.exists() or not any(self.names().values())
 
     def get_architecture(self) -> str:
         return node_image.name_architecture(platform.machine())
@@ -182,6 +191,7 @@ class NspawnProvider(Provider):
             self.remove(name)
         network.remove(self.state_directory)
         shutil.rmtree(self.state_directory.path / "shared", ignore_errors=True)
+        shutil.rmtree(self._volumes, ignore_errors=True)
         self._is_prepared = False
 
     def recover(self) -> None:
@@ -274,6 +284,8 @@ class NspawnProvider(Provider):
         with LabRecord.locked(self.state_directory) as record:
             known = record.machines[machine.name]
             known.cgroup = full_name
+            if not self._volumes.exists() and not any(map(_is_alive, record.machines.values())):
+                shared_disk.create(self._volumes, self.spec.disk_gb)
         cgroups.remove(full_name)
         # The kernel removes the network interface of an ended machine with a delay. nspawn would fail because its name
         # exists.
@@ -310,6 +322,7 @@ class NspawnProvider(Provider):
             "--mount",
             "--propagation=private",
             *(disk.mount_words(machine_directory) if disk.has_disk(machine_directory) else ()),
+            *shared_disk.mount_words(self._volumes),
             "sh",
             "-c",
             MOUNT,
@@ -328,6 +341,7 @@ class NspawnProvider(Provider):
             f"--bind={data_directory / 'docker'}:/var/lib/docker",
             f"--bind-ro={SHIPPED}:{SHIPPED_INSIDE}",
             f"--bind={self._shared_directory()}:{SHARED_INSIDE}",
+            *([f"--bind={self._volumes / disk.MOUNT_POINT}:{LAB_STORAGE}"] if self._volumes.exists() else []),
             f"--machine={self.qualify(machine.name)}",
             f"--hostname={machine.name}",
             f"--network-bridge={network.bridge_name(self.spec)}",

@@ -3,6 +3,7 @@
     SNAPSHOT/machines/NAME          copy of the machine's directory, with its disk
              machines/NAME.layers   its lower layers, which stay in the cache
              shared                 copy of the lab's own shared directory
+             volumes                copy of the disk with the shared volumes; earlier releases had none
 
 An export contains the lower layers too, and an import stores them in `.cache/imported-layers`. It does not use a layer
 of the cache that only has the same name: that one may contain other versions of Debian's packages.
@@ -25,7 +26,7 @@ from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.paths import CACHE_DIR
 from k8sfromscratch.provisioning.providers import seed
 from k8sfromscratch.provisioning.providers.base import MachineStore, Part
-from k8sfromscratch.provisioning.providers.nspawn import disk
+from k8sfromscratch.provisioning.providers.nspawn import disk, shared_disk
 from k8sfromscratch.provisioning.providers.record import LabRecord, MachineRecord
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
 from k8sfromscratch.provisioning.shell import feed, require_root, run, stream
@@ -58,6 +59,9 @@ class NspawnStore(MachineStore):
             layers.mark_used(Path(tree), directory)
         if self._has_shared(machine) and (self._home.path / "shared").exists():
             _copy(self._home.path / "shared", directory / "shared")
+        if machine == self._spec.machines[0].name and (volumes := self._home.path / shared_disk.FOLDER).exists():
+            disk.wait_released(volumes / disk.FILE)
+            _copy(volumes, directory / shared_disk.FOLDER)
 
     def check(self, directory: Path) -> None:
         for machine in self._spec.machines:
@@ -76,13 +80,15 @@ class NspawnStore(MachineStore):
         if self._has_shared(machine) and (directory / "shared").exists():
             shutil.rmtree(self._home.path / "shared", ignore_errors=True)
             _copy(directory / "shared", self._home.path / "shared")
+        if machine == self._spec.machines[0].name and (directory / shared_disk.FOLDER).exists():
+            _copy(directory / shared_disk.FOLDER, self._home.path / shared_disk.FOLDER)
 
     def _has_shared(self, machine: str) -> bool:
         """Returns whether the shared directory is copied together with this machine. The user's own one is not."""
         return machine == self._spec.machines[0].name and not self._spec.shared_directory
 
     def export_parts(self, directory: Path) -> Iterator[Part]:
-        names = [name for name in ("machines", "shared") if (directory / name).exists()]
+        names = [name for name in ("machines", "shared", shared_disk.FOLDER) if (directory / name).exists()]
         yield "machines.tar", stream([*_TAR, "-cf", "-", "-C", directory, *names])
         trees: dict[str, Path] = {}
         for machine in self._spec.machines:

@@ -1,4 +1,4 @@
-"""Attach/detach controller: decides which CSI volumes are attached to a node.
+"""Attach/detach controller: decides which CSI volumes and shared volumes are attached to a node.
 
 A VolumeAttachment requests that a volume is attached. The driver's attacher reacts to it, and sets `status.attached`.
 
@@ -11,6 +11,9 @@ the latter list. So neither side acts on an outdated list.
 
 A node that fails cannot release its volumes. They are detached after six minutes, or at once if an administrator sets the
 taint `node.kubernetes.io/out-of-service`.
+
+A shared volume has no attacher, so it is attached as soon as its VolumeAttachment exists. Nothing can take it away from a
+node that still runs. It is therefore never detached after a time, or because its Node was deleted.
 
 Other clients can create VolumeAttachments too. The controller ignores them (`is_managed`).
 """
@@ -29,12 +32,11 @@ from k8sfromscratch.common.records import record
 from k8sfromscratch.components.controller_manager.decisions.nodes.taints import OUT_OF_SERVICE, taints_of
 from k8sfromscratch.core import objects
 from k8sfromscratch.core.plan import Create, Delete, Emit, Patch, Plan, Step, earliest
-from k8sfromscratch.core.volumes import csi
+from k8sfromscratch.core.volumes import csi, shared
 
 FORCE_DETACH_S = 360.0
 ATTACH_TIMEOUT_S = 120.0
 """Time after which pods get an event if no attacher has responded."""
-SHARED_MODES = {"ReadOnlyMany", "ReadWriteMany"}
 
 
 @record
@@ -43,8 +45,8 @@ class WantedVolume:
 
     volume: Object
     pods: Sequence[Object]
-    is_attached_elsewhere: bool = False
-    """There are VolumeAttachments for other nodes."""
+    other_attachments: Sequence[Object] = ()
+    """Its VolumeAttachments for other nodes."""
     other_pods: Sequence[Object] = ()
     """Pods on other nodes that need the volume."""
 
@@ -63,7 +65,7 @@ class NodeVolumes:
 
 def must_attach(volume: Object, csi_driver: Object | None) -> bool:
     """Returns whether a volume must be attached to nodes. `csi_driver` is the CSIDriver of the volume, if it exists."""
-    return "csi" in volume["spec"] and csi.is_attach_required(csi_driver)
+    return shared.is_exclusive(volume) or ("csi" in volume["spec"] and csi.is_attach_required(csi_driver))
 
 
 def is_managed(attachment: Object) -> bool:
@@ -83,8 +85,14 @@ def needs_volumes(pod: Object) -> bool:
 
 
 def attachment_of(volume: Object, node_name: str) -> str:
-    source = volume["spec"]["csi"]
-    return csi.attachment_name(source["driver"], source["volumeHandle"], node_name)
+    return csi.attachment_name(*_identify(volume), node_name)
+
+
+def _identify(volume: Object) -> tuple[str, str]:
+    """Returns the driver and the handle."""
+    if volume_fields.is_shared(volume):
+        return volume_fields.SHARED_PROVISIONER, objects.name(volume)
+    return volume["spec"]["csi"]["driver"], volume["spec"]["csi"]["volumeHandle"]
 
 
 def plan(state: NodeVolumes, now: datetime, *, is_forced_after_timeout: bool = True) -> Plan:
@@ -98,16 +106,18 @@ def plan(state: NodeVolumes, now: datetime, *, is_forced_after_timeout: bool = T
     for name, attachment in state.attachments.items():
         if is_deleting(attachment):
             continue
+        is_shared = attachment["spec"]["attacher"] == volume_fields.SHARED_PROVISIONER
         if name in state.wanted:
-            if status_of(attachment).get("attached"):
-                attached[name] = _unique_name(state.wanted[name].volume)
+            if is_shared or status_of(attachment).get("attached"):
+                attached[name] = csi.unique_name(*_identify(state.wanted[name].volume))
             else:
                 problem, wait_s = _explain_pending(attachment, now)
                 waits_s.append(wait_s)
                 steps += _warn(state.wanted[name], problem) if problem else ()
             continue
-        wait_s = _wait_for_release_s(state, name, now) if is_forced_after_timeout else None
-        if (state.node is None or name in in_use) and not is_out_of_service and wait_s != 0:
+        wait_s = _wait_for_release_s(state, name, now) if is_forced_after_timeout and not is_shared else None
+        may_be_used = state.node is None or name in in_use or (is_shared and not _has_reported(state.node))
+        if may_be_used and not is_out_of_service and wait_s != 0:
             waits_s.append(wait_s)
             attached |= {name: reported[name]} if name in reported else {}
         elif name not in reported:
@@ -128,9 +138,9 @@ def _read_names(state: NodeVolumes, field_name: str) -> dict[str, str]:
     return found
 
 
-def _unique_name(volume: Object) -> str:
-    source = volume["spec"]["csi"]
-    return csi.unique_name(source["driver"], source["volumeHandle"])
+def _has_reported(node: Object) -> bool:
+    """Our kubelet sets the annotation after the volumes in use. A Node that was just created again has neither."""
+    return annotations_of(node).get(csi.MANAGED_ATTACHMENT) == "true"
 
 
 # Attaching
@@ -138,23 +148,22 @@ def _unique_name(volume: Object) -> str:
 
 def _plan_missing(state: NodeVolumes) -> list[Step]:
     """Returns the steps for wanted volumes without a VolumeAttachment."""
-    if state.node is None or annotations_of(state.node).get(csi.MANAGED_ATTACHMENT) != "true":
+    if state.node is None or not _has_reported(state.node):
         return []
     steps: list[Step] = []
     for name, wanted in state.wanted.items():
         if name in state.attachments:
             continue
         modes = volume_fields.access_modes(wanted.volume)
-        if wanted.is_attached_elsewhere and modes and SHARED_MODES.isdisjoint(modes):
+        if wanted.other_attachments and modes and not volume_fields.is_multi_node(wanted.volume):
             steps += _warn_of_other_node(wanted)
             continue
-        source = wanted.volume["spec"]["csi"]
         body = {
             "apiVersion": VOLUME_ATTACHMENTS.api_version,
             "kind": VOLUME_ATTACHMENTS.kind,
             "metadata": {"name": name},
             "spec": {
-                "attacher": source["driver"],
+                "attacher": _identify(wanted.volume)[0],
                 "nodeName": state.name,
                 "source": {"persistentVolumeName": objects.name(wanted.volume)},
             },
@@ -175,9 +184,19 @@ def _warn_of_other_node(wanted: WantedVolume) -> list[Step]:
             text += f" and {far} pod(s) in different namespaces" if far else ""
         elif far:
             text = f"Volume is already used by {far} pod(s) in different namespaces"
+        if volume_fields.is_shared(wanted.volume):
+            text += _advise_on_holder(wanted.other_attachments[0])
         message = f'Multi-Attach error for volume "{objects.name(wanted.volume)}" {text}'
         steps.append(Emit(pod, "Warning", "FailedAttachVolume", message))
     return steps
+
+
+def _advise_on_holder(attachment: Object) -> str:
+    return (
+        f". It moves when its pods on {attachment['spec']['nodeName']} have ended. If that machine is switched off, give"
+        f" its node the taint {OUT_OF_SERVICE}:NoExecute. If it is off and has no Node, delete the VolumeAttachment"
+        f" {objects.name(attachment)}"
+    )
 
 
 def _explain_pending(attachment: Object, now: datetime) -> tuple[str, float | None]:

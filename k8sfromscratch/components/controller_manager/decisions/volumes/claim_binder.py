@@ -20,8 +20,8 @@ from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOL
 from k8sfromscratch.common.records import record
 from k8sfromscratch.components.controller_manager.decisions.volumes.volume_binder import set_phase
 from k8sfromscratch.core import objects
-from k8sfromscratch.core.newest_default import find_newest_default
 from k8sfromscratch.core.plan import NOTHING, Emit, Plan, Step, Update
+from k8sfromscratch.core.volumes import shared
 from k8sfromscratch.core.volumes.binding import bind_claim, bind_volume
 from k8sfromscratch.core.volumes.matching import explain_mismatch, find_reserved_volume, fitting_volumes
 from k8sfromscratch.core.volumes.provisioning import is_unrequested
@@ -41,7 +41,7 @@ class Surroundings:
     free: Sequence[Object] = ()
     """Volumes of the claim's class without a `claimRef`."""
     classes: Mapping[str, Object] = field(default_factory=dict)
-    """Storage classes by name. They include the claim's class and the default ones."""
+    """Storage classes by name. They include the claim's class, the default ones, and `shared`."""
     pods: Sequence[Object] = ()
     """Pods that use the claim."""
 
@@ -69,15 +69,13 @@ def plan(claim: Object | None, around: Surroundings, now: str) -> Plan:
             " which the claim did not request it; check this node, and delete the volume"
         )
         return _wait(claim, "Warning", "FailedBinding", text)
-    default = (
-        None
-        if volume_fields.has_class(claim)
-        else find_newest_default(around.classes.values(), volume_fields.DEFAULT_CLASS)
-    )
+    default = None if volume_fields.has_class(claim) else shared.find_default_class(claim, around.classes.values())
     if default is not None:
         spec = {**claim["spec"], "storageClassName": objects.name(default)}
         return Plan((Update(PERSISTENT_VOLUME_CLAIMS, objects.copy_with(claim, spec=spec)),))
     if is_delayed and volume_fields.SELECTED_NODE not in annotations_of(claim):
+        if shared.needs_shared_class(claim, storage_class):
+            return _wait(claim, "Warning", "ProvisioningFailed", shared.explain_local_class(claim))
         return _wait(claim, "Normal", *_explain_delay(around.pods))
     return _request_volume(claim, storage_class)
 
@@ -117,7 +115,8 @@ def _request_volume(claim: Object, storage_class: Object | None) -> Plan:
         text = "no persistent volumes available for this claim and no storage class is set"
         return _wait(claim, "Normal", "FailedBinding", text)
     if storage_class is None:
-        return _wait(claim, "Warning", "ProvisioningFailed", f'storageclass.storage.k8s.io "{name}" not found')
+        advice = f": {shared.SETTING}" if name == volume_fields.SHARED_CLASS else ""
+        return _wait(claim, "Warning", "ProvisioningFailed", f'storageclass.storage.k8s.io "{name}" not found{advice}')
     provisioner = storage_class.get("provisioner", "")
     if provisioner.startswith("kubernetes.io/"):
         return _wait(claim, "Warning", "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")

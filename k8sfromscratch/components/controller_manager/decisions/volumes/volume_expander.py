@@ -1,4 +1,4 @@
-"""Extends the volumes of the class local-path, and emits an event for those that an external controller must extend.
+"""Extends the volumes of our own two classes, and emits an event for those that an external controller must extend.
 
 `core.volumes.expansion` describes the steps. A local volume has no storage outside of its node, so the controller's part
 is only the new capacity of the PersistentVolume.
@@ -16,9 +16,8 @@ from k8sfromscratch.core.volumes.provisioning import SIMULATED_FOLDER
 
 
 def is_local(volume: Object | None) -> bool:
-    return (
-        annotations_of(volume or {"metadata": {}}).get(volume_fields.PROVISIONED_BY) == volume_fields.LOCAL_PROVISIONER
-    )
+    provisioner = annotations_of(volume or {"metadata": {}}).get(volume_fields.PROVISIONED_BY)
+    return provisioner in (volume_fields.LOCAL_PROVISIONER, volume_fields.SHARED_PROVISIONER)
 
 
 def plan(claim: Object | None, volume: Object | None, now: datetime) -> Plan:

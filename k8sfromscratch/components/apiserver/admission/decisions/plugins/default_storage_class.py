@@ -1,15 +1,16 @@
 """DefaultStorageClass: sets the default class of a claim without a class.
 
-`storageClassName: ""` disables dynamic provisioning and does not change.
+`storageClassName: ""` disables dynamic provisioning and does not change. Unlike upstream, a claim for several nodes
+gets the class `shared` if the default class is local-path.
 
 Source: plugin/pkg/admission/storage/storageclass/setdefault.
 """
 
 from k8sfromscratch.api.registry import PERSISTENT_VOLUME_CLAIMS, STORAGE_CLASSES
-from k8sfromscratch.api.volume_fields import DEFAULT_CLASS, has_class
+from k8sfromscratch.api.volume_fields import has_class
 from k8sfromscratch.core.admission.types import AdmissionRequest, Plugin
-from k8sfromscratch.core.newest_default import find_newest_default
 from k8sfromscratch.core.view import View
+from k8sfromscratch.core.volumes.shared import find_default_class
 
 
 class DefaultStorageClass(Plugin):
@@ -23,6 +24,6 @@ class DefaultStorageClass(Plugin):
         spec = request.obj.setdefault("spec", {})
         if has_class(request.obj):
             return
-        default = find_newest_default(view.list(STORAGE_CLASSES), DEFAULT_CLASS)
+        default = find_default_class(request.obj, view.list(STORAGE_CLASSES))
         if default is not None:
             spec["storageClassName"] = default["metadata"]["name"]

@@ -5,7 +5,7 @@ import os
 import pytest
 
 from k8sfromscratch.api.registry import NODES, PERSISTENT_VOLUME_CLAIMS, PODS
-from k8sfromscratch.components.kubelet.volumes.nfs_volumes import explain_missing_client
+from k8sfromscratch.volume_store.nfs import explain_missing_client
 from tests.support.cluster.kubelet.persistent_volumes_on_containerd import (
     MOUNT,
     apply_bound_claim,
