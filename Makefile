@@ -10,7 +10,7 @@ TEST_PACKAGES := $(LAB_PACKAGES) mmdebstrap debian-archive-keyring age etcd-serv
 BENCH_PACKAGES := $(LAB_PACKAGES) etcd-server nghttp2-client wrk conntrack nginx libnginx-mod-http-lua libnginx-mod-stream
 LIBVIRT_PACKAGES := e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils libvirt-daemon-system libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables
 VM_PACKAGES := $(LIBVIRT_PACKAGES) vagrant vagrant-libvirt
-VM_TEST_PACKAGES := $(VM_PACKAGES) qemu-system-arm qemu-efi-aarch64 ovmf fence-agents
+VM_TEST_PACKAGES := $(VM_PACKAGES) qemu-system-arm qemu-efi-aarch64 ovmf fence-agents bindfs
 CLUSTER_FILE := $(or $(KFS_LAB_FILE),inventories/lab.yaml)
 # What `make lab` installs for each provider. Docker and Podman need nothing.
 NAMED_PROVIDER := $(or $(LAB_PROVIDER),$(shell sed -n 's/^provider: *\([a-z]*\).*/\1/p' "$(CLUSTER_FILE)"))

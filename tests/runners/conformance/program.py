@@ -14,7 +14,7 @@ from tests.runners.conformance.junit import read_junit
 
 REPORT = "junit_01.xml"
 LISTING_S = 300.0
-STORAGE_DRIVERS = [Path(__file__).with_name(name) for name in ("local_path.yaml", "csi_example.yaml")]
+STORAGE_DRIVERS = [Path(__file__).with_name(name) for name in ("local_path.yaml", "shared.yaml", "csi_example.yaml")]
 
 
 @dataclass(frozen=True)

@@ -6,6 +6,7 @@ from typing import Any
 from k8sfromscratch.machine_tool import layout
 from k8sfromscratch.provisioning.model.decisions.rollout import ETCD
 from k8sfromscratch.provisioning.model.decisions.topology import EtcdData
+from k8sfromscratch.volume_store.shared import Source
 from tests.support.fake_machines.processes import Process
 from tests.support.fake_machines.releases import Releases
 
@@ -36,6 +37,9 @@ class Host(Releases):
     """True if its pods keep their tokens until the kubelet restarts."""
     container_problem: str = ""
     """Why no container starts."""
+    own_storage: str = ""
+    """The file system that it has in the place of the shared one."""
+    storage_problem: str = ""
 
     # The disk
     data: EtcdData | None = None
@@ -54,6 +58,7 @@ class Host(Releases):
     """Volumes with a path that is too long for the kernel."""
     pinned_volumes: tuple[str, ...] = ()
     """Their pods run despite a drain."""
+    shared_source: Source | None = None
     boots: int = 0
     updates: int = 0
 

@@ -22,12 +22,12 @@ from k8sfromscratch.provisioning.model.decisions.workloads import Record, Worklo
 from tests.support.fake_machines.artifacts import ADDONS_IMAGE
 from tests.support.fake_machines.machine_calls import changing, reading
 from tests.support.fake_machines.processes import Process, parse_unit
-from tests.support.fake_machines.restore_calls import RestoreCalls
+from tests.support.fake_machines.shared_calls import SharedCalls
 from tests.support.fake_machines.store import FakeMember, FakeNode, Store, read_database
 from tests.support.fake_machines.system import SYSTEMD
 
 
-class FakeRemote(RestoreCalls):
+class FakeRemote(SharedCalls):
     """Reaches the machine that has the address when the run begins."""
 
     # The members of etcd

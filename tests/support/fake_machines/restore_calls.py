@@ -52,7 +52,9 @@ class RestoreCalls(RepairCalls):
         return [*self._host.stranded_volumes]
 
     @reading
-    def list_deleted_volumes(self) -> list[Deleted]:
+    def list_deleted_volumes(self, *, are_shared: bool = False) -> list[Deleted]:
+        if are_shared:
+            return []
         return [Deleted(name, name, 0, build_volume_object(name, self._name)) for name in self._host.deleted_volumes]
 
     @changing

@@ -29,6 +29,8 @@ class World:
     rotation_obstacles: tuple[str, ...] = ()
     applications: Applications = field(default_factory=Applications)
     last_id: int = 0
+    shared_files: dict[str, set[str]] = field(default_factory=dict)
+    """The paths in each file system that machines can share."""
 
     def create_id(self) -> int:
         self.last_id += 1

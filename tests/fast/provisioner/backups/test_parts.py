@@ -52,7 +52,7 @@ def test_a_copy_gives_its_rights_to_its_own_accounts():
 def test_a_volume_satisfies_the_claim_that_waits():
     spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": "a", "persistentVolumeReclaimPolicy": "Delete"}
     waiting = build("PersistentVolumeClaim", spec=spec | {"resources": {"requests": {"storage": "5Gi"}}})
-    volume = build_volume("v", "n", "/volumes", "shop/db", {"spec": spec | {"capacity": {"storage": "1Gi"}}}, waiting)
+    volume = build_volume("v", "n", "shop/db", {"spec": spec | {"capacity": {"storage": "1Gi"}}}, waiting)
     assert volume["spec"]["capacity"] == {"storage": "5Gi"}
     assert "uid" not in volume["spec"]["claimRef"]
     assert build_claim("shop/db", volume)["spec"]["volumeName"] == "v"

@@ -33,8 +33,6 @@ def server(lab: Lab) -> Iterator[str]:
             f"{INSTALL} nfs-kernel-server && mkdir -p {EXPORTED} && echo '{export}' >/etc/exports && exportfs -ra",
             timeout_s=300,
         )
-        for worker in lab.workers:
-            lab.ssh(worker, f"{INSTALL} nfs-common", timeout_s=300)
     yield str(lab.spec.machine(master).address)
     if has_nfs(lab, master):
         lab.ssh(master, f": >/etc/exports && exportfs -ra && rm -r /etc/exports {EXPORTED}")

@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 
+from k8sfromscratch.api.volume_fields import SHARED_PROVISIONER
 from k8sfromscratch.components.controller_manager.decisions.volumes import attach_detach
 from k8sfromscratch.components.controller_manager.decisions.volumes.attach_detach import (
     NodeVolumes,
@@ -89,14 +90,14 @@ def test_failures_of_the_attacher_are_reported(scene):
 
 def test_an_exclusive_volume_is_attached_to_one_node(scene, make):
     other_pods = [make.pod("db", node="n2"), make.pod("secret", node="n2", namespace="other")]
-    plan = scene.plan(is_attached_elsewhere=True, other_pods=other_pods)
+    plan = scene.plan(other_attachments=[{}], other_pods=other_pods)
     text = "Volume is already used by pod(s) db and 1 pod(s) in different namespaces"
     assert read_events(plan) == [("FailedAttachVolume", f'Multi-Attach error for volume "pv" {text}')]
     assert len(plan.steps) == 1
-    (event,) = read_events(scene.plan(is_attached_elsewhere=True))
+    (event,) = read_events(scene.plan(other_attachments=[{}]))
     assert event[1].endswith("Volume is already exclusively attached to one node and can't be attached to another")
     scene.volume["spec"]["accessModes"] = ["ReadWriteMany"]
-    assert isinstance(scene.plan(is_attached_elsewhere=True).steps[0], Create)
+    assert isinstance(scene.plan(other_attachments=[{}]).steps[0], Create)
 
 
 def test_a_volume_is_detached_after_the_node_has_released_it(scene):
@@ -174,3 +175,41 @@ def test_pods_need_their_volumes_until_their_containers_end(make, phase, state, 
     if is_deleting:
         pod["metadata"]["deletionTimestamp"] = make.at(0)
     assert attach_detach.needs_volumes(pod) is expected
+
+
+@pytest.fixture
+def shared(scene):
+    """A shared volume that a failed node has used, and that no pod has needed for a day."""
+    scene.volume["metadata"]["annotations"] = {"pv.kubernetes.io/provisioned-by": SHARED_PROVISIONER}
+    scene.volume["spec"] = {"accessModes": ["ReadWriteOnce"], "local": {"path": "/shared/pv"}}
+    scene.name = attachment_of(scene.volume, "n1")
+    scene.attach()
+    scene.attachments[scene.name]["spec"]["attacher"] = SHARED_PROVISIONER
+    scene.node["status"] = {"volumesInUse": [f"kubernetes.io/csi/{SHARED_PROVISIONER}^pv"]}
+    scene.is_wanted, scene.unused_s = False, 86400
+    return scene
+
+
+def test_a_shared_volume_needs_no_attacher_and_only_one_for_a_single_node_is_attached(shared):
+    shared.is_wanted = True
+    (entry,) = shared.plan().steps[0].patch["status"]["volumesAttached"]
+    assert [entry["name"]] == shared.node["status"]["volumesInUse"]
+    assert attach_detach.must_attach(shared.volume, None)
+    shared.volume["spec"]["accessModes"] = ["ReadWriteOnce", "ReadWriteMany"]
+    assert not attach_detach.must_attach(shared.volume, None)
+
+
+def test_no_time_and_no_deletion_of_its_node_detaches_a_shared_volume(shared):
+    assert shared.plan().steps == ()
+    shared.node["metadata"]["annotations"], shared.node["status"] = {}, {}  # its kubelet has registered it again
+    assert shared.plan().steps == ()
+    shared.node = None
+    assert shared.plan().steps == ()
+
+
+@pytest.mark.parametrize(
+    "change", [{"status": {}}, {"spec": {"taints": [{"key": "node.kubernetes.io/out-of-service"}]}}]
+)
+def test_a_release_or_a_fence_detaches_a_shared_volume(shared, change):
+    shared.node |= change
+    assert [type(step) for step in shared.plan().steps] == [Delete]
