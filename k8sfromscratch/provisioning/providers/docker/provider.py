@@ -272,7 +272,9 @@ class DockerProvider(Provider):
             self._shared_marker.touch()
         with self._preparing:
             shared = self.qualify("shared")
-            if not self.client.volumes.list(filters={"name": f"^{shared}$"}):
+            try:
+                self.client.volumes.get(shared)
+            except NotFound:
                 self.client.volumes.create(shared, labels={CLUSTER_LABEL: self.spec.name})
         container = self.client.containers.create(
             image_name,
