@@ -26,7 +26,6 @@ from k8sfromscratch.machine_tool import (
     probe,
     releases,
     store,
-    volume_patch,
     volumes,
 )
 from k8sfromscratch.machine_tool.api import Api
@@ -35,7 +34,7 @@ from tests.support.folder_machine.system import Reply
 
 TIMEOUT_FACTOR = 15
 """The time limits of the machine tool only end a hang, also on a busy host."""
-USERS_OF_LAYOUT = (api, examination, facts, objects, probe, store, volume_patch, volumes)
+USERS_OF_LAYOUT = (api, examination, facts, objects, probe, store, volumes)
 RunProgram = Callable[[list[str], str], Reply]
 """Gets the words of a command and its standard input."""
 

@@ -41,7 +41,7 @@ def connect(calls: list[dict[str, Any]]) -> Remote:
 
 def send_changes() -> list[dict[str, Any]]:
     steps: list[dict[str, Any]] = []
-    copies._send_changes("db", connect([]), connect(steps))
+    copies._send_changes("db", connect([]), connect(steps), "db")
     return steps
 
 

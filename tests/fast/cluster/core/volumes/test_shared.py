@@ -22,7 +22,7 @@ OTHER = {"metadata": {"name": "other", "annotations": DEFAULT}, "provisioner": "
 
 def build_claim(mode, **spec):
     annotations = {volume_fields.PROVISIONERS[1]: SHARED_PROVISIONER}
-    metadata = {"name": "files", "namespace": "shop", "uid": "1", "annotations": annotations}
+    metadata = {"name": "files", "namespace": "shop", "uid": "1", "resourceVersion": "1", "annotations": annotations}
     return {
         "metadata": metadata,
         "spec": {"accessModes": [mode], "resources": {"requests": {"storage": "1Gi"}}, **spec},
