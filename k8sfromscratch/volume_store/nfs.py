@@ -28,6 +28,12 @@ def build_mount_commands(server: str, path: str, target: Path, options: Sequence
     return [["mount", "-t", "nfs", "-o", ",".join(words), source, str(target)] for words in attempts]
 
 
+def explain_failure(command: Sequence[str], errors: Sequence[str]) -> str:
+    """`command` is the first attempt, and `errors` are the messages of all."""
+    distinct = dict.fromkeys(" ".join(error.split()) for error in errors)
+    return f"{explain_missing_client()}{' '.join(command)} has failed: {'; '.join(distinct)}"
+
+
 def explain_missing_client() -> str:
     """Returns the beginning of a message, or an empty text. Call it after an attempt, which loads the kernel's module."""
     has_client = {"nfs", "nfs4"} & set(Path("/proc/filesystems").read_text().split())

@@ -82,15 +82,16 @@ def mount(source: Source) -> None:
     target = Path(source.mount_point)
     target.mkdir(parents=True, exist_ok=True)
     errors = []
-    for command in nfs.build_mount_commands(source.server, source.path, target, source.options):
+    commands = nfs.build_mount_commands(source.server, source.path, target, source.options)
+    for command in commands:
         try:
             done = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=MOUNT_S)
         except subprocess.TimeoutExpired:
             raise TimeoutError(f"the NFS server {source.server} does not respond within {MOUNT_S} s") from None
         if not done.returncode:
             return
-        errors.append(" ".join(done.stderr.split()))
-    raise OSError(nfs.explain_missing_client() + "; ".join(dict.fromkeys(errors)))
+        errors.append(done.stderr)
+    raise OSError(nfs.explain_failure(commands[0], errors))
 
 
 def wait_for_server(root: Path) -> None:

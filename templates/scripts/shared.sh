@@ -26,11 +26,9 @@ require_shared() {
         "$SHARED" "$MARK" "$FOLDER"
 }
 
-read_shared() {
-    [ -L "$SHARED" ] && [ -e "$SHARED.json" ] || return 0
-    cat "$SHARED.json"; echo
-    require_shared 2>&1 || :
-}
+read_shared() { [ ! -L "$SHARED" ] || [ ! -e "$SHARED.json" ] || cat "$SHARED.json"; }
+
+test_shared() { [ -z "$(read_shared)" ] || { read_shared; echo; require_shared 2>&1 || :; }; }
 
 offer_proof() {
     ask_storage "$fail; $is_mounted"'

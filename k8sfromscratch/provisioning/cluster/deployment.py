@@ -393,7 +393,8 @@ class Deployment:
 
     @property
     def shared_storage(self) -> Source | None:
-        own = self.data.lab_storage
+        """A lab without the add-on `local_path` has no storage of ours by default."""
+        own = self.data.lab_storage if self.settings.addons.local_path else ""
         return (
             self.settings.shared_storage.source if self.settings.shared_storage else Source(own, own) if own else None
         )

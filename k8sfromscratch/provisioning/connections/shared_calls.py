@@ -41,8 +41,8 @@ class SharedCalls:
             self._shell.call("volume_files.mount_shared", source=source.format())
 
     @checking_answer
-    def read_shared_storage(self) -> SharedState:
-        record, _, problem = self._run_shared_step("read_shared").partition("\n")
+    def read_shared_storage(self, *, asks_server: bool = True) -> SharedState:
+        record, _, problem = self._run_shared_step("test_shared" if asks_server else "read_shared").partition("\n")
         return SharedState(Source.parse(record), problem.strip()) if record else SharedState()
 
     def offer_shared_proof(self, source: Source, proof: str) -> None:

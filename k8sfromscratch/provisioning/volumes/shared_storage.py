@@ -16,10 +16,8 @@ from k8sfromscratch.volume_store.shared import FOLDER, Source
 
 
 def _plan(machine: Machine) -> Iterator[Change]:
-    if not machine.deployment.is_dry:
-        return
     source = machine.deployment.shared_storage
-    earlier = None if machine.is_absent else machine.remote.read_shared_storage().source
+    earlier = None if machine.is_new else machine.remote.read_shared_storage(asks_server=False).source
     if earlier != source:
         yield Change(
             machine.name, "create" if source else "delete", "the link to the shared storage", str(source or earlier)

@@ -16,7 +16,7 @@ class SharedCalls(RestoreCalls):
         return self._world.shared_files.setdefault(self._host.own_storage or str(source), set())
 
     @reading
-    def read_shared_storage(self) -> SharedState:
+    def read_shared_storage(self, *, asks_server: bool = True) -> SharedState:
         source = self._host.shared_source
         return SharedState(source, self._host.storage_problem) if source else SharedState()
 

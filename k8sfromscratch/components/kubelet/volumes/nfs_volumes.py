@@ -39,15 +39,16 @@ class NfsVolumes:
         path.mkdir(parents=True, exist_ok=True, mode=0o750)
         given = [*options, *(["ro"] if source.get("readOnly") else [])]
         errors = []
-        for command in await asyncio.to_thread(nfs.build_mount_commands, source["server"], source["path"], path, given):
+        commands = await asyncio.to_thread(nfs.build_mount_commands, source["server"], source["path"], path, given)
+        for command in commands:
             try:
                 done = await run_command(*command, timeout_s=MOUNT_TIMEOUT_S, check=False)
             except CommandError as error:
                 raise ConfigError(str(error)) from error
             if not done.code:
                 return path
-            errors.append(" ".join(done.stderr.decode(errors="replace").split()))
-        raise ConfigError(nfs.explain_missing_client() + "; ".join(dict.fromkeys(errors)))
+            errors.append(done.stderr.decode(errors="replace"))
+        raise ConfigError(nfs.explain_failure(commands[0], errors))
 
     async def tear_down(self, uid: str) -> None:
         """Unmounts all NFS volumes of a pod. Raises OSError."""

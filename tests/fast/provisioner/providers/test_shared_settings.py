@@ -41,6 +41,7 @@ def test_both_kinds_of_cluster_give_the_roles_the_same_data(
     assert provider.build_host_data() | {"shares_disk": False, "bundle": ""} == own.cluster_data() | {
         "host_addresses": provider.list_host_addresses(),
         "is_lab": True,
+        "lab_storage": "/mnt/volumes",
         "published_api_ports": {},
     }
     assert expected.items() <= own.cluster_data().items()

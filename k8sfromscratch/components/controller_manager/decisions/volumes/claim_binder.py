@@ -75,7 +75,8 @@ def plan(claim: Object | None, around: Surroundings, now: str) -> Plan:
         return Plan((Update(PERSISTENT_VOLUME_CLAIMS, objects.copy_with(claim, spec=spec)),))
     if is_delayed and volume_fields.SELECTED_NODE not in annotations_of(claim):
         if shared.needs_shared_class(claim, storage_class):
-            return _wait(claim, "Warning", "ProvisioningFailed", shared.explain_local_class(claim))
+            text = f'failed to provision volume with StorageClass "{volume_fields.storage_class_of(claim)}"'
+            return _wait(claim, "Warning", "ProvisioningFailed", f"{text}: {shared.explain_local_class(claim)}")
         return _wait(claim, "Normal", *_explain_delay(around.pods))
     return _request_volume(claim, storage_class)
 

@@ -107,7 +107,7 @@ def test_a_node_that_cannot_mount_nfs_reports_the_reason(run_story, is_claimed):
             await apply_bound_claim(cluster, "data", nfs=source, mountOptions=["nfsvers=4.2"])
         volume = using("data") if is_claimed else {"name": "data", "nfs": {**source, "readOnly": True}}
         await cluster.create("web", {"name": "app", **MOUNT}, volumes=[volume])
-        options = "nfsvers=4.2" if is_claimed else "ro"
+        options = "nfsvers=4.2,addr=127.0.0.1" if is_claimed else "ro,addr=127.0.0.1,vers=4.2"
         await cluster.event_with("web", "FailedMount", f"{reason}mount -t nfs -o {options} 127.0.0.1:/srv ")
         await cluster.client.delete(PODS, "web", "default")
         await cluster.gone("web")
