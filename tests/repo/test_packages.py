@@ -19,6 +19,7 @@ PACKAGES = {
     "mkfs.ext4": "e2fsprogs",
     "/usr/lib/cni/bridge": "containernetworking-plugins",
     "age": "age",
+    "bindfs": "bindfs",
     "chromium": "chromium",
     "conntrack": "conntrack",
     "curl": "curl",

@@ -49,8 +49,8 @@ class SharedCalls(RestoreCalls):
 
     @changing
     def close_volume(self, name: str, *, is_closed: bool = True) -> None:
-        raise NotImplementedError("the fake API has no shared volumes")
+        raise self._fail("the fake API has no shared volumes")
 
     @changing
     def replace_claim(self, earlier_uid: str, claim: Object, volume: Object) -> None:
-        raise NotImplementedError("the fake API has no claims")
+        raise self._fail("the fake API has no claims")

@@ -21,9 +21,10 @@ from k8sfromscratch.volume_store import shared
 
 log = logging.getLogger(__name__)
 
-WORKING_S = 5.0
-WAITING_S = 1.0
-"""The intervals of the checks while the storage works, and otherwise."""
+WORKING_S = 30.0
+FAILING_S = 5.0
+"""The intervals of the checks. Each one starts a program, and each start of a container has its own check."""
+LABEL_S = 2.0
 
 
 class SharedStorage:
@@ -53,10 +54,15 @@ class SharedStorage:
             raise OSError(f"the shared storage {source} cannot be used: {error}") from error
 
     async def run(self) -> None:
+        clock, is_working, due_s = asyncio.get_running_loop().time, False, 0.0
         while True:
-            is_working = self.root.is_symlink() and await self._check()
+            if not self.root.is_symlink():
+                is_working, due_s = False, 0.0
+            elif clock() >= due_s:
+                is_working = await self._check()
+                due_s = clock() + (WORKING_S if is_working else FAILING_S)
             await self._label(is_working)
-            await asyncio.sleep(WORKING_S if is_working or self._problem else WAITING_S)
+            await asyncio.sleep(LABEL_S)
 
     async def _check(self) -> bool:
         problem = ""

@@ -98,7 +98,7 @@ def list_own_volumes(volumes: Sequence[Object]) -> list[LocalVolume]:
 
 
 def build_place(name: str, node: str) -> tuple[dict[str, str], Object]:
-    """Returns the annotations and the fields of the spec that state where a volume is. A shared one has no `node`."""
+    """Returns the annotations and the fields of the spec for a volume's location. A shared volume has no `node`."""
     if not node:
         spec = {"local": {"path": f"{SHARED_DIRECTORY}/{name}"}, "nodeAffinity": build_affinity()}
         return {volume_fields.PROVISIONED_BY: volume_fields.SHARED_PROVISIONER}, spec

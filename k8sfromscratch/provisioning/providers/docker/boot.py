@@ -16,7 +16,7 @@ SAVED_VOLUMES = "/lab-volumes.tar"
 VOLUMES = {"containerd": "/var/lib/containerd", "docker": "/var/lib/docker"}
 """These directories contain overlays, which cannot be stored in the overlay of the container's root."""
 SAVED_SHARED = f"{LAB_STORAGE}/.saved"
-"""Where that file of the first machine has the shared volumes. The other machines see them only when they are complete."""
+"""The shared volumes' path in that file of the first machine. The other machines see them only when they are complete."""
 TAR = "tar --numeric-owner --sparse --xattrs --xattrs-include='*'"
 """Overlays mark replaced directories with extended attributes, which Docker's own archives lack."""
 

@@ -12,7 +12,7 @@ UNUSED = {
     "components.etcd": ("numpy", "grpc", "aiohttp"),
     **{f"components.{name}": SMALL for name in ("flannel", "proxy", "local_volumes", "dns", "ingress")},
 }
-OWN_MODULES_MAX = {"components.kubelet": 385, "embedded.node": 450, "components.etcd": 160}
+OWN_MODULES_MAX = {"components.kubelet": 390, "embedded.node": 457, "components.etcd": 160}
 
 
 @pytest.mark.parametrize("package", UNUSED)

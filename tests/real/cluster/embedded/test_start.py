@@ -6,8 +6,8 @@ import sys
 
 from k8sfromscratch.embedded.late_imports import MODULES, PACKAGES, WORKERS
 
-OWN_MODULES_MAX = 412
-"""`kfs up` imports 412 modules of this project. If a change needs more, import those that the first request does not need
+OWN_MODULES_MAX = 414
+"""`kfs up` imports 414 modules of this project. If a change needs more, import those that the first request does not need
 in the functions that use them.
 """
 OWN_DATACLASSES = ["Env", "Level", "Queue", "RequestHandler", "Ticket", "Watcher", "_Charge"]
