@@ -23,7 +23,7 @@ from tests.support.fake_machines.applications import EvictionRefused
 from tests.support.fake_machines.artifacts import ADDONS_IMAGE
 from tests.support.fake_machines.machine_calls import changing, reading
 from tests.support.fake_machines.processes import Process, parse_unit
-from tests.support.fake_machines.restore_calls import RestoreCalls
+from tests.support.fake_machines.shared_calls import SharedCalls
 from tests.support.fake_machines.store import FakeMember, FakeNode, Store, read_database
 from tests.support.fake_machines.system import SYSTEMD
 
@@ -31,7 +31,7 @@ POD_READ_S = 0.0002
 """With a delay, the time in which a master lists and summarizes one pod."""
 
 
-class FakeRemote(RestoreCalls):
+class FakeRemote(SharedCalls):
     """Reaches the machine that has the address when the run begins."""
 
     # The members of etcd
