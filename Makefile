@@ -44,7 +44,7 @@ HAS_VENV := $(PYTHON) -c 'import ensurepip, venv' 2>/dev/null
 IS_ROOT := $(shell [ "$$(id -u)" = 0 ] && echo yes)
 
 .DEFAULT_GOAL := help
-.PHONY: help venv lock schemas console clients libvirt-python lab-packages lab-tools tools up lab lab-down test test-lowest e2e-packages e2e-tools e2e e2e-programs e2e-lab check fix box long-test-tools nightly soak apps conformance bench docs version gate release
+.PHONY: help venv lock schemas console clients libvirt-python lab-packages lab-tools tools up lab lab-down test test-lowest e2e-packages e2e-tools e2e e2e-programs e2e-lab check fix box long-test-tools nightly soak apps conformance bench pages docs version gate release
 
 help: ## list these commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 12
@@ -162,7 +162,7 @@ e2e-lab:
 	$(WITHOUT_MAKE) $(BIN)/python -m pytest tests/real/provisioner/lab $(TEST_FLAGS)
 
 # mypy reads the types of all packages that the benchmarks and scripts import.
-check: $(FOR_TESTS) $(call parts,browser check clients format) ## check format, lint, types, layers, conventions and wording
+check: $(FOR_TESTS) $(call parts,browser check clients format) ## check format, lint, types, layers and conventions
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
@@ -172,6 +172,11 @@ check: $(FOR_TESTS) $(call parts,browser check clients format) ## check format, 
 fix: $(call parts,format) ## format the code and fix lint errors
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
+
+pages: $(FOR_TESTS) ## write the generated tables of the documentation again, without a measurement
+	@$(BIN)/python -m scripts.generate_pages
+	@$(BIN)/python -m tests.support.recorded.page
+	@PYTHONPATH=benchmarks $(BIN)/python -m reporting.page --text-only
 
 docs: $(call parts,$(EXTRAS) docs) ## build the documentation in build/docs; warnings, such as broken links, are errors
 	$(BIN)/python -m sphinx -W --keep-going --quiet -c docs . build/docs
@@ -195,7 +200,7 @@ apps: $(FOR_TESTS) clients lab ## run real applications on the lab, and write do
 		$(BIN)/python -m tests.runners.applications_page && exit $$status
 
 conformance: $(FOR_TESTS) ## run upstream's end-to-end tests on the lab, and write docs/conformance.md; needs SUITE=folder
-	@[ -d "$(SUITE)" ] || { echo "Set SUITE to a folder with upstream's programs: see docs/conformance.md" >&2; exit 1; }
+	@[ -d "$(SUITE)" ] || { echo "Set SUITE to a folder with upstream's programs: see docs/contributing/nightly.md" >&2; exit 1; }
 	@$(BIN)/python -m tests.runners.conformance "$(SUITE)" $(E2E_FLAGS)
 
 # Only the plots need matplotlib, so it stays outside of the environment that is measured.

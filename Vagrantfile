@@ -1,6 +1,6 @@
 # -*- mode: ruby -*-
 # `vagrant up` creates a cluster of virtual machines, and `vagrant destroy -f` removes it.
-# See docs/howto/clusters/vagrant.md.
+# See docs/howto/clusters/providers.md.
 #
 # inventories/lab.yaml and LAB_* configure the number and the addresses of the machines, as for `make lab`. The machines
 # start in parallel, and the hook of the last one (k8sfromscratch/provisioning/providers/vagrant/hooks.py) deploys the cluster.

@@ -23,11 +23,34 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from measuring import Figures
+from reporting.table import Row, fill, report
+
 from tests.support.applications.images import find_reference, save_image
 from tests.support.programs import clients
 
 FILE = (
     "{name: kfsbak, provider: nspawn, machine_cidr: 10.86.4.0/24, workers: 2, disk_gb: 30, backups: {schedule: yearly}}"
+)
+COPY_FIGURES = (
+    ("pause_s", "pause of the pod", "s"),
+    ("first_s", "first backup", "s"),
+    ("first_mb", "first backup", "MB"),
+    ("bytes_percent", "bytes of a later backup", "% of the first"),
+    ("cpu_percent", "processor time of a later backup", "% of the first"),
+    ("restore_s", "restore", "s"),
+    ("restore_mb", "restore", "MB"),
+    ("move_s", "move", "s"),
+    ("move_mb", "move", "MB"),
+)
+ROWS = (
+    Row("volume_tps", "pgbench on a volume", "/s"),
+    Row("plain_tps", "pgbench in a plain directory", "/s"),
+    *(
+        Row(f"{part}_{figure}", f"{part} files: {label}", unit)
+        for part in ("large", "many")
+        for figure, label, unit in COPY_FIGURES
+    ),
 )
 WORKERS = re.compile(r"/restic|components\.backup|k8sfromscratch-tool|tasks\.(move_volume|restore_part)")
 FILL = """
@@ -144,32 +167,29 @@ class Lab:
         return usage, int(sent_bytes), float(pause_s)
 
 
-def measure_copies(lab: Lab, count: int, size_bytes: int) -> None:
+def measure_copies(lab: Lab, part: str, count: int, size_bytes: int) -> Figures:
     with lab.running("busybox") as volume:
         python = f"cd {volume} && /opt/k8sfromscratch/bin/python - {count} {size_bytes}"
         lab.kfs("ssh", "worker-1", python, stdin=FILL)
         first, first_bytes, _ = lab.back_up()
         lab.kfs("ssh", "worker-1", python, stdin=CHANGE)
         later, later_bytes, pause_s = lab.back_up()
-        print(f"{count} files of {size_bytes} bytes: pause {pause_s:.2f} s")
-        print(
-            f"  the later backup: {later_bytes / first_bytes:.1%} of the bytes, {later.cpu_s / first.cpu_s:.2f} of the processor time"
-        )
-        report("first backup", first)
-        report("later backup", later)
         with measuring() as restore:
             lab.kfs("restore", "--claim=data-db-0", "--as=copy", "--yes")
-        report("restore", restore)
         with measuring() as move:
             lab.kfs("volume", "move", "data-db-0", "worker-2", "--yes")
-        report("move", move)
+    figures = {
+        "pause_s": pause_s,
+        "bytes_percent": 100 * later_bytes / first_bytes,
+        "cpu_percent": 100 * later.cpu_s / first.cpu_s,
+    }
+    for name, usage in {"first": first, "later": later, "restore": restore, "move": move}.items():
+        print(f"{part}, {name}: {usage.took_s:.0f} s, processor {usage.cpu_s:.0f} s", flush=True)
+        figures |= {f"{name}_s": usage.took_s, f"{name}_mb": usage.memory_mb}
+    return {f"{part}_{name}": value for name, value in figures.items()}
 
 
-def report(name: str, usage: Usage) -> None:
-    print(f"  {name}: {usage.took_s:.0f} s, processor {usage.cpu_s:.0f} s, {usage.memory_mb:.0f} MB", flush=True)
-
-
-def measure_pgbench(lab: Lab) -> None:
+def measure_pgbench(lab: Lab) -> Figures:
     save_image("patroni", lab.directory / "image.tar")
     lab.run(sys.executable, "-m", "k8sfromscratch.cli", "image", "load", "image.tar")
     ports = {"/data/db": 5432, "/plain/db": 5433}
@@ -182,10 +202,7 @@ def measure_pgbench(lab: Lab) -> None:
             printed = lab.kubectl(*execute, f"pgbench -h /tmp -p {port} --client=8 --time=6 2>&1")
             rates[folder].append(float(re.findall(r"tps = ([\d.]+)", printed)[0]))
     volume, plain = map(statistics.median, rates.values())
-    print(
-        f"pgbench: {volume:.0f}/s on a volume, {plain:.0f}/s in a plain directory, ratio {volume / plain:.2f}",
-        flush=True,
-    )
+    return {"volume_tps": volume, "plain_tps": plain}
 
 
 def main() -> int:
@@ -198,18 +215,20 @@ def main() -> int:
     if os.geteuid() != 0:
         print("bench_backups: needs root, for its machines", file=sys.stderr)
         return 2
+    figures: Figures = {}
     with tempfile.TemporaryDirectory(prefix="kfs-bench-", dir="/var/tmp") as directory:
         lab = Lab(Path(directory))
         try:
             lab.kfs("apply")
             if "pgbench" in arguments.only:
-                measure_pgbench(lab)
+                figures |= measure_pgbench(lab)
             if "large" in arguments.only:
-                measure_copies(lab, 3, arguments.large_mb * 10**6 // 3)
+                figures |= measure_copies(lab, "large", 3, arguments.large_mb * 10**6 // 3)
             if "many" in arguments.only:
-                measure_copies(lab, arguments.files, 1024)
+                figures |= measure_copies(lab, "many", arguments.files, 1024)
         finally:
             lab.kfs("destroy", "--yes")
+    report(fill(ROWS, figures))
     return 0
 
 

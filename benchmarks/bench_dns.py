@@ -5,6 +5,10 @@
 A client sends the same queries to both in turns, with up to 32 at the same time. The figure is the processor time of the
 server, so other load on the machine matters little. Without `coredns` in PATH, only our server is measured. Exits with 1
 if one processor answers fewer than 20,000 queries of the cluster's names or of cached names in a second.
+
+We open a new socket for each forwarded query, so that a forged response must guess its port. The sockets and the event
+loop need a sixth of our time. A cached name's response lasts for one second, until its TTL changes. That row therefore
+falls sharply on a busy machine.
 """
 
 import argparse

@@ -10,6 +10,10 @@ revision, and that the responses to Ranges have the expected size.
 
 A second table contains the server's processor time for each request, because other programs on the machine influence it
 least. A rate is left out if the load generator was its limit. Exits with 1 in that case, or if a goal is missed.
+
+From profiles: with many Puts, sockets take nearly half of our thread's time. The log and the database file have their
+own threads, which use a second core. Small writes overwrite padding at the end of the log, so their syncs do not wait
+for the file system's journal.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 """Measures what the failure of one machine costs, in a lab with three masters, two workers and default settings.
 
-    python benchmarks/bench_failover.py [--only worker,leader] [--faults cut] [--runs 3] [--upstream FOLDER]
+    python benchmarks/bench_failover.py [--only worker,leader] [--faults cut] [--runs 3] [--upstream [FOLDER]]
 
     worker    the last failed call to a Service, the Ingress or DNS, and the time until a Deployment has all replicas
     leader    the last failed write through the Service `kubernetes`, after etcd's leader has failed
@@ -12,12 +12,14 @@ The first two parts run for each fault: a cut of power, a partition, and a pause
 fails if it needs more than 1 s, and counts by the time at which it began. A lost write ends the benchmark. The table has
 the worst of all runs.
 
-With `--upstream`, a second lab repeats the first two parts with the five programs in FOLDER, which takes half an hour.
+With `--upstream`, a second lab repeats the first two parts with the five programs in FOLDER or in PATH, which takes
+half an hour.
 Needs root and an idle host. Exits with 1 if a goal is missed.
 """
 
 import argparse
 import os
+import shutil
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
@@ -89,7 +91,8 @@ def main() -> int:
     parser.add_argument("--only", type=choose_from(PARTS), default=PARTS, metavar="PARTS")
     parser.add_argument("--faults", type=choose_from(FAULTS), default=FAULTS, help=", ".join(FAULTS))
     parser.add_argument("--runs", type=int, default=1)
-    parser.add_argument("--upstream", type=Path, metavar="FOLDER")
+    in_path = shutil.which("kube-apiserver")
+    parser.add_argument("--upstream", type=Path, nargs="?", const=in_path and Path(in_path).parent, metavar="FOLDER")
     arguments = parser.parse_args()
     programs = {name: arguments.upstream.resolve() / name for name in FLAG_SETTINGS} if arguments.upstream else {}
     if not all(program.exists() for program in programs.values()):

@@ -11,6 +11,10 @@ These labs of three machines take turns. `runc` and `floor` run only if `--labs`
 
 Private memory is memory that no file backs. A program's processor time includes its ended children. Needs root and an idle
 host. The first start fills the caches and is not counted.
+
+From profiles: the three add-ons of the lab `upstream` need 170 MB. The start needs about 22 s of processor time. There
+are 15 Python processes. The smallest needs 27 MB, mostly for the interpreter, asyncio, TLS and aiohttp. The compact
+layout runs only 7.
 """
 
 import argparse

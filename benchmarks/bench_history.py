@@ -3,7 +3,7 @@
     python benchmarks/bench_history.py [--versions 50000] [--bytes 700]
 
 Writes the same 100 keys again and again, as nodes and leaders do with their Leases, and divides the growth of etcd's
-database and memory by the number of versions. The results are in docs/howto/observability/inspect.md.
+database and memory by the number of versions.
 """
 
 import argparse

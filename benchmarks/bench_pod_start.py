@@ -4,6 +4,14 @@
 
 Each of the pods has its own Deployment and template, so that no cache of a component serves several of them. Without
 `--kubeconfig`, it creates a lab. The lab's machines must share this host's kernel, and the host must be idle.
+
+From profiles: containerd with its shims, crun and the CNI plugins needs more than half of the time, and the apiserver
+and the kubelets a tenth each. With runc, the start needs about 1.4 times as much.
+
+- A pod without host ports and bandwidth limits starts three CNI programs: `loopback`, `bridge` and `host-local`.
+- The kubelet writes one status for a pod that starts within a second, and two for one that needs up to five more.
+- Six of a pod's writes are Events, and seven are the statuses of its Deployment and ReplicaSet.
+- flanneld receives no events of pods until the cluster has a NetworkPolicy.
 """
 
 import argparse

@@ -11,6 +11,11 @@ fails if this changes a node's condition Ready or replaces a pod.
 
 Upstream's programs are measured if `etcd`, `kube-apiserver`, `kube-controller-manager` and `kube-scheduler` are in PATH.
 The figures of each run go to stderr, and the table of the medians to stdout. The exit code is 1 if a ratio is missed.
+
+From profiles: a pod needs four writes, and three processes decode each of its three states. The apiserver needs half of
+the time, and no single function dominates. The memory includes etcd's mapped database. Our longest GET takes 4 to 18 ms
+in different runs, and upstream's 4 to 8 ms. Cached pods share their equal parts, and need 3 kB each instead of 40 kB.
+In a large idle cluster, the nodes' Leases cost most.
 """
 
 import argparse

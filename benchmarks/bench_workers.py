@@ -4,6 +4,8 @@
 
 One worker and several alternately serve the same creates and patches on 32 connections, with our etcd. The load generator
 and etcd share the cores with them. The table contains medians.
+
+On two cores, two workers create and patch about a fifth more pods than one, and need twice the memory.
 """
 
 import argparse

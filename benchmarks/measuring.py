@@ -1,4 +1,10 @@
-"""Shared code of the benchmarks: processes, their resource usage, and medians of alternating runs."""
+"""Shared code of the benchmarks: processes, their resource usage, and medians of alternating runs.
+
+Virtual machines differ in speed by a factor of two. Ratios vary by a fifth from run to run. Outside of labs, our
+servers run with the system's Python if it has the version of `.venv`. An interpreter that was compiled without
+optimizations needs a sixth more time. With etcd 3.4, kube-apiserver logs time-outs. With mypyc, most of our busiest
+code still needs more than 0.9 times the processor time.
+"""
 
 import contextlib
 import os

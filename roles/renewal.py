@@ -1,4 +1,13 @@
-"""Role of all machines: a timer that renews their certificates (`components.pki.renewal`)."""
+"""Role of all machines: a timer that renews their certificates (`components.pki.renewal`).
+
+A master signs its own certificates, also after they have expired. A worker sends a CertificateSigningRequest for the
+signer `k8sfromscratch.io/renewal`, and the masters' timer answers it. A node gets only a certificate that it already
+holds with its key. A renewal changes only the dates. The components load the new file while they run; only the registry
+restarts. The next deployment keeps the renewed certificates.
+
+The renewal service writes only below `/etc/kubernetes`, and has two capabilities. It can still change the credentials
+and settings there. On the masters of a cluster with `registry`, it can also command systemd, to restart the registry.
+"""
 
 from k8sfromscratch.components.pki.config import RenewFlags
 from k8sfromscratch.machine_tool.layout import (

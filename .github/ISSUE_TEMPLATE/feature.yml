@@ -4,7 +4,7 @@ labels: [enhancement]
 body:
   - type: markdown
     attributes:
-      value: The page `docs/scope.md` lists what is not supported.
+      value: The page `docs/differences.md` lists what is not supported.
   - type: textarea
     id: need
     attributes:

@@ -1,6 +1,11 @@
-"""Draws the plot of docs/howto/clusters/sizing.md from the figures of `bench_scale.py --record benchmarks/sizes.csv`.
+"""Draws the plot "Larger clusters" of docs/benchmarks.md from the figures of `bench_scale.py --record benchmarks/sizes.csv`.
 
 pip install matplotlib && PYTHONPATH=benchmarks python -m reporting.plot_sizes
+
+Further observations of those runs: etcd's file had 1.6 GB with 50,000 pods, and about 3 GB with 150,000. One request
+for 150,000 pods took 47 s as a Table. As protobuf, it exceeded the limit of 60 s and failed with 504. With 30,000 pods,
+a new Deployment was available 45 s after the apiserver was killed, 18 s after the controller manager, and 2.4 s after
+etcd. No node became NotReady, and no pod was replaced.
 """
 
 import csv

@@ -1,4 +1,4 @@
-"""Runs the benchmarks of the page that have no current result, or those that the arguments name.
+"""Runs the short benchmarks of the page that have no current result, or those that the arguments name.
 
 A result is current if the product's commit, the benchmark's file and arguments, the machine and the peers are the same.
 Exits with 1 if a benchmark has failed. A missed goal is a result, not a failure.
@@ -26,7 +26,9 @@ from reporting.table import ROWS_VARIABLE
 RESULTS = "benchmarks/results"
 PRODUCT = ("k8sfromscratch", "roles", "templates", "images", "proto", "inventories", "deploy.py", "development.lock")
 WITHIN_S = 900
-"""Ends a benchmark that hangs. The longest one needs half of this."""
+"""Ends a benchmark that hangs. The longest of the short ones needs half of this."""
+LONG_WITHIN_S = 7200
+"""The same for the long benchmarks."""
 
 
 def find_commit(root: Path) -> str:
@@ -55,14 +57,14 @@ def describe_machine() -> str:
     )
 
 
-def measure(program: Path, arguments: str) -> list[dict[str, Any]]:
+def measure(program: Path, arguments: str, within_s: float) -> list[dict[str, Any]]:
     """Returns the rows, or an empty list after a failure."""
     with tempfile.NamedTemporaryFile() as rows:
         # The peers come from PATH, as their recorded versions do.
         command = ["env", "--default-signal=INT", "--unset=KFS_UPSTREAM_APISERVER", f"{ROWS_VARIABLE}={rows.name}"]
         running = subprocess.Popen([*command, sys.executable, str(program), *arguments.split()])
         try:
-            running.wait(WITHIN_S)
+            running.wait(within_s)
         except subprocess.TimeoutExpired:
             running.send_signal(signal.SIGINT)
         finally:
@@ -85,7 +87,7 @@ def update(root: Path, name: str, *, is_forced: bool = False) -> bool:
         return True
     print(f"== {name} {section.arguments}", flush=True)
     file.unlink(missing_ok=True)
-    rows = measure(program, section.arguments)
+    rows = measure(program, section.arguments, LONG_WITHIN_S if section.is_long else WITHIN_S)
     if find_commit(root) != origin["commit"]:
         raise SystemExit("The product has changed during the run.")
     if rows:
@@ -100,7 +102,8 @@ def main(names: list[str]) -> None:
     programs = {each for section in SECTIONS.values() for each in section.programs.split()}
     if missing := sorted(each for each in programs if not shutil.which(each)):
         print(f"Not in PATH, and therefore not compared: {', '.join(missing)}", flush=True)
-    if failed := [name for name in names or SECTIONS if not update(REPOSITORY, name, is_forced=bool(names))]:
+    short = [name for name, section in SECTIONS.items() if not section.is_long]
+    if failed := [name for name in names or short if not update(REPOSITORY, name, is_forced=bool(names))]:
         raise SystemExit(f"These benchmarks have failed, and `make bench` repeats them: {', '.join(failed)}")
 
 

@@ -1,17 +1,21 @@
-"""The benchmarks of the page. Their sizes are chosen so that all together need about half an hour on two slow cores."""
+"""The benchmarks of the page. Their sizes are chosen so that the short ones need about half an hour on two slow cores."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True)
 class Section:
-    """`peer` heads the peer's column. The result records the versions of `programs`."""
+    """`peer` heads the peer's column. The result records the versions of `programs`.
+
+    A long benchmark runs only if ONLY names it. Its result can be of another commit, which its section then names.
+    """
 
     heading: str
     conditions: str
     arguments: str
     programs: str = ""
     peer: str = "upstream"
+    is_long: bool = False
 
 
 CONTROL_PLANE = "kube-apiserver kube-controller-manager kube-scheduler"
@@ -22,12 +26,12 @@ SECTIONS = {
     "lab": Section("The lab", "one master, two workers, cached images; median of three", "--runs=3"),
     "footprint": Section(
         "The footprint of a lab",
-        "sum of three machines; one run",
+        "sum of three machines; the pods are one Deployment; one run",
         "--runs=1",
         f"{CONTROL_PLANE} kubelet kube-proxy",
         "with upstream's five programs, and three add-ons that always run",
     ),
-    "pod_start": Section("The start of pods", "one master, two workers; median of 3 rounds", "--rounds=3"),
+    "pod_start": Section("The start of pods", "one master, two workers, a Deployment for each pod; median of 3 rounds", "--rounds=3"),
     "etcd": Section("etcd", "each write is synced; median of 3 rounds", "--rounds=3", "etcd"),
     "apiserver": Section(
         "The apiserver",
@@ -61,6 +65,20 @@ SECTIONS = {
         "--ingresses=100 --rounds=7",
         "nginx",
         "nginx, configured by hand",
+    ),
+    "failover": Section(
+        "The failure of a machine",
+        "three masters, two workers; time after the fault; one run",
+        "--upstream",
+        f"{CONTROL_PLANE} kubelet kube-proxy",
+        "upstream's five programs",
+        is_long=True,
+    ),
+    "backups": Section(
+        "Local volumes",
+        "3 large files of 1 GB, or 300,000 of 1 KiB; memory of the largest process; one run",
+        "",
+        is_long=True,
     ),
 }
 """By the NAME in bench_NAME.py and results/NAME.json."""

@@ -29,7 +29,10 @@ from k8sfromscratch.provisioning.cluster.deployment import Procedure
 from k8sfromscratch.provisioning.cluster.own_machines import OwnMachines
 from k8sfromscratch.provisioning.model.host_data import HostData
 from k8sfromscratch.provisioning.model.sections.addons import Addons
+from k8sfromscratch.provisioning.model.sections.alerts import Alerts, Mail
 from k8sfromscratch.provisioning.model.sections.fence import Fence
+from k8sfromscratch.provisioning.model.sections.manifests import Source
+from k8sfromscratch.provisioning.model.sections.storage import S3, Backups, ExternalEtcd
 from k8sfromscratch.provisioning.model.settings import ClusterSettings
 from k8sfromscratch.provisioning.providers.pools import ExtraDisk, MachineNetwork, MachinePool
 from k8sfromscratch.provisioning.providers.spec import ClusterSpec
@@ -38,6 +41,20 @@ COMPONENTS = Path(components.__path__[0])
 METRIC_TYPES = ("counter", "gauge", "histogram")
 SUBCOMMANDS = {"AgentFlags": ".agent", "PkiFlags": " ensure", "RenewFlags": " renew"}
 """The word between the program and its flags, by the name of the `Flags` class."""
+SECTIONS = {
+    "`addons`": Addons,
+    "`alerts`": Alerts,
+    "`alerts.mail`": Mail,
+    "`backups`": Backups,
+    "`backups.s3`": S3,
+    "`external_etcd`": ExternalEtcd,
+    "An entry of `manifests`": Source,
+    "The lab's `pools.NAME`": MachinePool,
+    "The lab's `extra_disks.NAME`": ExtraDisk,
+    "The lab's `machine_network`": MachineNetwork,
+    "The `fence` of your own machine": Fence,
+}
+"""The settings that have fields of their own, by their heading."""
 
 
 @dataclass(frozen=True, order=True)
@@ -188,13 +205,9 @@ def settings_markdown() -> str:
             if name in model.__annotations__ or name not in shared
         }
         text += f"\n## {title}\n\n{_settings_table(own, has_variables=model is ClusterSpec)}"
-    for title, section in (
-        ("pools.NAME", MachinePool),
-        ("extra_disks.NAME", ExtraDisk),
-        ("machine_network", MachineNetwork),
-    ):
-        text += f"\n## The lab's `{title}`\n\n{_settings_table(section.model_fields, has_variables=False)}"
-    return text + f"\n## The `fence` of your own machine\n\n{_settings_table(Fence.model_fields, has_variables=False)}"
+    for title, section in SECTIONS.items():
+        text += f"\n## {title}\n\n{_settings_table(section.model_fields, has_variables=False)}"
+    return text
 
 
 def _settings_table(fields: Mapping[str, FieldInfo], has_variables: bool) -> str:

@@ -4,6 +4,18 @@
 
 `deploy.yaml` runs it on all nodes. With `--shared`, all nodes reach all volumes (`kustomization.yaml`). `controller` and
 `node` implement the services of the specification.
+
+For comparison, csi-driver-host-path 1.18.0 runs with its script `deploy/kubernetes-latest/deploy.sh` and these
+programs:
+
+- hostpathplugin: 1.17.1
+- csi-node-driver-registrar, livenessprobe: 2.17.0, 2.19.0
+- csi-provisioner, csi-attacher, csi-resizer: 6.3.0, 4.12.0, 2.2.1
+- csi-snapshotter with snapshot-controller: 8.6.0
+- csi-external-health-monitor-controller: 0.18.0
+
+Its manifests in `deploy/kubernetes-distributed` need kubectl, because their script looks for an API version that
+Kubernetes 1.27 removed.
 """
 
 import argparse

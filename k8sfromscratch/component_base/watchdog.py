@@ -9,6 +9,9 @@ recovers from a sudden end, so a false alarm costs one restart. A machine that w
 cause one. Work that grows with the stored data, such as opening etcd's database, must run in a thread.
 
 Source: sd_notify(3), and WatchdogSec in systemd.service(5).
+
+Our services write no core dumps, which would contain keys. A process in a pod or a terminal has 5 s to react to its
+signal, and a service has 10 s, multiplied by `timeout_factor`.
 """
 
 import asyncio

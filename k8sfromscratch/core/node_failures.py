@@ -4,7 +4,7 @@
     agreement   two peers, and a missed lease renewal   the node is unreachable, and its Deployments' pods are replaced
     fence       the machine is confirmed to be off      the taint `out-of-service` releases all other pods
 
-docs/explanation/machine_failures.md has the times.
+docs/explanation/machine_failures.md has the rules.
 """
 
 from k8sfromscratch.api.conditions import condition_of

@@ -8,6 +8,10 @@ The apiserver creates the ServiceCIDR `kubernetes` from --service-cluster-ip-ran
     new           -       no        are valid; new Services get them when `components.controller_manager.decisions.services.service_cidr` sets Ready
 
 `components.apiserver.services.decisions.address_range` selects an address in a range. Source: pkg/api/servicecidr.
+
+The first 16 to 256 addresses of a range with more than 16 are for Services that request an address. Others get them
+only if the rest is full. A ServiceCIDR with two ranges contains one for each IP family. A cluster with one family uses
+only the range of this family.
 """
 
 import ipaddress

@@ -5,6 +5,8 @@
 
 The author of a pod chooses the registry and the image. In a thread, parsing their documents would block the service's
 event loop, their memory would count as the service's, and nothing could end the unpacking of a layer.
+
+Each pull has at most 1 GiB of memory.
 """
 
 import json

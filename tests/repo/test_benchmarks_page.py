@@ -65,6 +65,14 @@ def test_results_last_until_the_product_changes(
         page.write(tmp_path)
 
 
+def test_a_long_benchmark_names_its_own_commit(page: ModuleType) -> None:
+    results = page.load_results(ROOT)
+    results["failover"] |= {"commit": "0123abcd", "rows": [page.Row("a", "a", "s", ours=2, peer=50)]}
+    head, _, section = page.render(results).partition("## The failure of a machine")
+    assert "0123abcd" not in head and "commit 0123abcd" in section
+    assert "| a, s | 2 | 50 | 0.04 |" in section
+
+
 def test_a_peer_that_fails_loses_only_the_figures_of_its_phase(
     page: ModuleType, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

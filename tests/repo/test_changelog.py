@@ -5,7 +5,8 @@ from collections import Counter
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-SECTIONS = {"Added", "Changed", "Deprecated", "Removed", "Fixed", "Security"}
+UPGRADE = "Upgrade steps"
+SECTIONS = {UPGRADE, "Added", "Changed", "Deprecated", "Removed", "Fixed", "Security"}
 REMEDY = "if a merge added old entries again, restore the file from the main branch and add only your line"
 
 
@@ -21,6 +22,10 @@ def test_each_entry_is_in_a_known_section_once() -> None:
     assert {line.removeprefix("### ") for line in changelog() if line.startswith("### ")} <= SECTIONS
     entries = re.findall(r"^- .+(?:\n  .+)*", "\n".join(changelog()), re.MULTILINE)
     assert [entry for entry, count in Counter(entries).items() if count > 1] == [], REMEDY
+
+
+def test_the_latest_section_begins_with_the_upgrade_steps() -> None:
+    assert next(line for line in changelog() if line.startswith("### ")) == f"### {UPGRADE}"
 
 
 def test_a_version_has_at_most_100_lines() -> None:

@@ -1,4 +1,18 @@
-"""Stores the result of each application, and writes the latest ones into docs/applications.md."""
+"""Stores the result of each application, and writes the latest ones into docs/applications.md.
+
+The values of the published charts are in `tests/support/applications/values`. Besides the images, they change only
+this:
+
+- `traefik`: Traefik's `traefik`; no check for updates
+- `coredns`: CoreDNS's `coredns`; runs beside the cluster's DNS
+- `argocd`: Argo's `argo-cd`, with its dependency; without Dex and the checks of signatures, whose programs are in no
+  package; an option for Debian's older `cp`
+- `jupyterhub`: JupyterHub's `jupyterhub`; a token and a path for the test; without the hook that waits for images, for
+  which there is no package
+
+The test lets Luigi wait 20 s for its pod. Its default of 5 s can end while the controller manager reconnects after the
+restart.
+"""
 
 import json
 

@@ -7,6 +7,9 @@ TURN_S_MAX of processor time, if the apiserver answers with 5xx, if a rejected r
 logs an exception. The run also fails if a component ends, loses its lease or keeps memory after all deletions, or if a
 second tenant waits too long.
 `tests.support.tenant` contains the cases and the cluster.
+
+`make soak` allows one step of a component 1 s with 2.5 MB, and 0.1 s with 64 KiB. While a tenant sends objects of 2.5
+MB, the slowest 1 % of other pods start about 0.3 s later: no request is served during one call of a decoder.
 """
 
 import argparse

@@ -32,7 +32,8 @@ def check_cluster(host):
 
 def test_the_lab_works_also_after_a_reboot_of_its_host(needs, tmp_path):
     needs("mke2fs", "qemu-img", "qemu-system-x86_64", "kubectl", root=True)
-    create, first_pod, *_ = re.findall(r"```sh\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
+    create, *blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
+    (first_pod,) = (block for block in blocks if "kubectl run hello" in block)
     disk = ordinary_host.build_disk(tmp_path)
 
     with qemu.running(disk, tmp_path, HOST_MB, ("-smp", "2")) as host:

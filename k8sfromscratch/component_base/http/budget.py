@@ -12,6 +12,18 @@ so on. Small bodies need no reservation, so leases and most other requests never
 own: strangers cannot displace users, and users cannot displace nodes or administrators.
 
 A reservation may wait for its client for UNREAD_S in total, and for less while other requests wait.
+
+The apiserver's own identities are nodes, kube-proxy, the control plane and the service accounts of `kube-system`. An
+administrator is a user with all rights. A server reads a body above 32 KiB only after it has authorized the request.
+While a request waits for room, the largest user loses its connections that make no progress for 5 s. If it has twice as
+much as the waiting user, it also loses those that read slowly. A body counts with the size that was sent. While the
+apiserver decodes a body or converts an object, it can need many times as much.
+
+Of the open requests of `system:masters` and of the cluster's own identities, only upgrades count. Each of these
+identities can have 5,000 watches, and `system:masters` any number. The budgets do not count the idle connections of
+users. Until an upgrade, a connection receives at most 64 KiB in each round trip. Afterwards, each direction whose
+receiver does not read counts as 1 MiB. For a kubelet, all streams belong to the apiserver, so any blocked stream can be
+the one that it closes.
 """
 
 import asyncio

@@ -9,6 +9,17 @@ A stream sends only what its flow-control window and the transport accept. The o
 client that does not read one watch delays no other stream. Blocked streams take turns.
 
 The connection's account in the `budget` has the bytes that all streams share: input buffers and unsent output.
+
+With HTTP/2, each request counts like a connection, and loses only its own stream. A connection that receives large
+bodies or is not read counts too, and can be lost as a whole. If all clients begin more than 250 streams at once, or the
+input of 16 connections waits for its turn, each connection begins one stream at a time, and further ones get
+`REFUSED_STREAM`. A client can send 64 KiB of a body before the authorization. A connection has at most 100 streams
+(`--http2-max-streams-per-connection`). The apiserver closes it after 1,000 pings, empty frames or resets of unanswered
+requests beyond an allowance of 200 a second.
+
+The limit for the URL and the headers is below upstream's, because a server holds these bytes before it knows the
+client. With HTTP/2, the apiserver announces the limit (`SETTINGS_MAX_HEADER_LIST_SIZE`) and answers 431 on that stream.
+Above 192 KiB, it closes the connection.
 """
 
 import asyncio

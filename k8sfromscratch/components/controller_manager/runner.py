@@ -18,6 +18,9 @@ slow server does not delay the others. After a long plan, all other tasks run be
 No failure ends the controller. The runner logs and counts it, and retries the key, or restarts the task.
 No plan can make the runner spin: every requested delay ends in the future, and the queue lets other tasks run
 between two plans.
+
+A controller reads one object 500 times at once, and then 50 times a second on average. Beyond that, the object's next
+update waits.
 """
 
 import asyncio

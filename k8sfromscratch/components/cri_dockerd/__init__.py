@@ -10,4 +10,8 @@ modules `sandboxes`, `containers` and `images` contain the methods of CRI. All s
 containers, and in the results of the CNI plugins. The process can therefore end at any time.
 
 It is not a part of the kubelet, because flanneld and `crictl` also need CRI.
+
+`docker ps` on a machine shows the containers of the pods as `k8s_CONTAINER_POD_NAMESPACE_UID_ATTEMPT`. Restarts of
+`docker` and `cri-dockerd` stop no pod and lose no exit code. Docker loses the last output of a container that ends
+while `docker` is stopped.
 """

@@ -2,6 +2,12 @@
 
 This does the jobs of upstream's snapshot-controller and csi-snapshotter. It waits until the cluster has the
 CustomResourceDefinitions of snapshots.
+
+With `--node-deployment`, a copy or a restored snapshot is on the node of its source, and the pod follows it. The label
+`snapshot.storage.kubernetes.io/managed-by` of a VolumeSnapshotContent names that node. A user that imports a snapshot
+must set the label if the driver lacks `ListSnapshots`. The scheduler does not know the source's node in advance, so it
+first reports that the provisioning has failed. If the pod also has a new empty claim, it must select that node, because
+its volumes can otherwise be on different nodes.
 """
 
 import asyncio

@@ -8,6 +8,9 @@
 
 If no server is healthy, all are tried. The last checks are some seconds old, and an error response of a server is more
 useful for a client than a closed connection. `components.balancer` runs the checks and forwards the connections.
+
+The components of a master use its own apiserver, and those of a worker this balancer on 127.0.0.1:6444. Pods use the
+Service `kubernetes`, which removes a lost master's address when its lease ends, after 15 seconds.
 """
 
 from collections.abc import Sequence

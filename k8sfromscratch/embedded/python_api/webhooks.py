@@ -4,6 +4,11 @@
     apiserver ──HTTPS──► server ──► handler of the path: review ──► review with `response`
 
 `AsyncCluster.serve_webhook` applies and deletes the objects of the manifest.
+
+A CustomResourceDefinition of the manifest is deleted after the test with all its objects, even if they have finalizers.
+`get("boats.v1beta1.example.com/ada")` reads an object in one of its versions. If a handler raises an exception, the
+request fails with 500, and pytest shows the traceback under "Captured log call". A handler that calls `kfs_cluster`
+must be defined with `def`, because the call raises RuntimeError in an `async def` function.
 """
 
 import asyncio

@@ -3,6 +3,9 @@
     KFS_DEBIAN_MIRROR, or else: the mirror of this host's apt ─► that of a machine ─► Debian's public mirror
 
 Most mirrors have no security updates, so the server for these is chosen separately.
+
+The first mirror with a valid signature is used. Security updates come from the same URL with the suffix `-security` if
+that exists, and otherwise from the first of the other servers.
 """
 
 import os

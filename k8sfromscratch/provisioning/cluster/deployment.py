@@ -72,7 +72,7 @@ class Pending:
     """Units that an interrupted deployment has restarted, perhaps without success."""
     checks: list[Check] = field(default_factory=list)
     failed_before: frozenset[Check] = frozenset()
-    """The checks that have failed before the first restart. The deployment does not go back because of them."""
+    """The checks that have failed before the first restart. The deployment does not roll back because of them."""
 
     @property
     def has_work(self) -> bool:
@@ -343,7 +343,7 @@ class Deployment:
     machines: list[Machine] = field(default_factory=list)
     report: Report = field(default_factory=Report)
     irreversible_steps: list[str] = field(default_factory=list)
-    """Completed changes of etcd's members and of nodes, which going back does not undo."""
+    """Completed changes of etcd's members and of nodes, which rolling back does not undo."""
     broken_addons: frozenset[str] = frozenset()
     """The workloads that were not available before the first restart."""
     old_failures: list[str] = field(default_factory=list)

@@ -6,6 +6,9 @@
 A recorded file is its own original (`ClusterFile.original`), and each deployment replaces it. It never replaces the copy
 of a user's file. `kfs cluster apply` must deploy the same cluster from a recorded file, so the file is converted back to
 host data and compared before it is written.
+
+The file contains no password for SSH or sudo. The deployment shows a notice instead if no cluster file can describe the
+inventory, for example because it has `@local` or `ssh_password`, or if another cluster has the name.
 """
 
 import hashlib

@@ -1,4 +1,9 @@
-"""What a bundle needs for the setting `manifests`: the downloads of its entries, and the images that they name."""
+"""What a bundle needs for the setting `manifests`: the downloads of its entries, and the images that they name.
+
+The images include those of the hooks of charts. An image that only a flag or a variable names is not found, and neither
+is one that a chart names after it has read the cluster. If a download is missing from the bundle, `apply` reports that
+and tries to download it. The kubelet never deletes the images of a bundle.
+"""
 
 import sys
 from collections.abc import Sequence

@@ -1,4 +1,14 @@
-"""`kfs cluster destroy`: removes the cluster, its keys, and its context in the user's kubeconfig."""
+"""`kfs cluster destroy`: removes the cluster, its keys, and its context in the user's kubeconfig.
+
+If the cluster was applied from another file with other values, `destroy` refuses this file, and needs `--name`.
+
+Without the state directory, it finds nspawn machines and Docker's containers by the cluster's name. libvirt's machines
+must be powered off first, and are found only from the same computer and state directory. The user must remove Vagrant's
+machines, and also libvirt's if release 0.37.1 or an earlier one created the cluster.
+
+Docker does not record whether a pod or a user has pulled an image. So `/var/lib/docker` remains if it has any image
+besides those of k8sfromscratch.
+"""
 
 import argparse
 from typing import TYPE_CHECKING

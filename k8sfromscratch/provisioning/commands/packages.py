@@ -2,6 +2,9 @@
 
 It asks the machines (`machine_tool.packages`), because this host may have another version than they have. It takes no lock
 and needs no API. If a machine cannot be read, it prints no list: a scanner would report an incomplete one as clean.
+
+It needs root or sudo without a password. The list has all images of the machines, also unused ones. The names of our
+images begin with `localhost/kfs-`. We also build two images with official names: `pause`, and in labs `busybox:latest`.
 """
 
 import argparse

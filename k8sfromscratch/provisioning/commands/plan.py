@@ -1,4 +1,16 @@
-"""`kfs cluster plan`: lists what `apply` would change. It runs `pyinfra --dry`, which writes the plan to a file."""
+"""`kfs cluster plan`: lists what `apply` would change. It runs `pyinfra --dry`, which writes the plan to a file.
+
+With `--json`, each change has `machine`, `action`, `subject`, `detail` and `diff`. The exit code is 1 if a machine
+cannot be deployed. A plan starts no machine, and creates or renews no key. It works on a temporary copy of the keys,
+and it may add files to the cache of this host, because it needs the hashes of the code and the images. A plan needs no
+lock, and has a note if a deployment is running.
+
+- A service that crashes again and again can run at the moment of the plan. Its start is then not listed.
+- A machine of the lab that does not exist is listed as one change. A stopped one is listed as one change, too. Its
+  other changes are unknown until it runs.
+- `--diff` shows no line of a file that may contain secrets, such as keys and kubeconfigs. In other files, it hides the
+  values of passwords and tokens.
+"""
 
 import argparse
 from dataclasses import replace

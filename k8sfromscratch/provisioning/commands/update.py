@@ -1,6 +1,9 @@
 """`kfs cluster update`: builds the node bundle in this host's cache again from Debian's present packages.
 
 It changes no machine. The next `apply` of each cluster installs the result, like any other upgrade.
+
+A running pod keeps its crun and its shim of containerd until it is replaced. `apply` refuses to install older programs
+than a machine has. `rollback` returns to the earlier programs.
 """
 
 import argparse

@@ -34,7 +34,7 @@ FLAGS = (
 
 @dataclass(frozen=True)
 class Installed:
-    """The code on a machine, and what it can go back to. The defaults describe a machine without our software."""
+    """The code on a machine, and what it can roll back to. The defaults describe a machine without our software."""
 
     current: Release | None = None
     changed_file: str = ""
@@ -56,7 +56,7 @@ class Installed:
     unfinished: tuple[str, ...] | None = None
     """Units that an unfinished deployment has restarted."""
     was_drained: bool = False
-    """Whether the last upgrade needed a drain, so that going back needs one too."""
+    """Whether the last upgrade needed a drain, so that rolling back needs one too."""
     is_rollback: bool = False
     """Whether the unfinished deployment is a rollback."""
     changed_since: tuple[str, ...] = ()

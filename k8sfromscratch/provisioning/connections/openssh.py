@@ -4,6 +4,10 @@
 
 The connection ends with this process, also if that is killed. Scripts travel on the standard input, so the login shell
 need not be a POSIX shell, and the machine needs no SFTP. `own_connector` adds sudo and pyinfra's interface.
+
+`RemoteCommand`, `RequestTTY`, `LocalCommand` and forwarded ports do not apply, as with `scp`. A user's `ControlMaster`
+is not used. With `StrictHostKeyChecking ask`, an unknown host key fails the deployment, because all machines connect at
+once.
 """
 
 import os

@@ -4,6 +4,30 @@
 
 pyinfra renders all files before its first operation, so each stage needs its own run. The first run deploys the cluster
 as it is, which also upgrades it, and stores the first stage.
+
+A stage ends when this holds:
+
+- trust: `kube-root-ca.crt`, `extension-apiserver-authentication`, token Secrets and the volumes of all pods contain
+  both CAs.
+- switch: all pods and token Secrets have had a new token for a minute, and etcd contains no Secret with the old key.
+- retire: all machines have restarted their services.
+
+A rotation of only the `certificates` has one stage. No stage begins if it would lock something out. The obstacles and
+their remedies are:
+
+- a machine is unreachable: repair it, or remove it from the cluster
+- a node is not in the list of machines: add it to the file, or remove it from the cluster
+- a pod lacks the new CA or a new token: `kubectl describe pod` shows why its volume is not updated; or delete the pod
+- a Secret is not encrypted with the new key: allow the update that the message names, for example in your webhook
+
+Many programs read their CA file only at their start. They keep working, because the apiserver also presents the new CA
+signed by the old one. This lasts for three rotations. A Docker that pushes to the cluster's registry needs the new
+`pki/ca.crt`.
+
+`kfs cluster apply` deploys the present stage, and begins no other. A master that leaves in between has the new keys
+too. The next `rotate` therefore ends the interrupted rotation and then performs a new one, of all parts, or of its
+parts and those that you name. It does the same after a restore, and after a worker has left with a certificate of the
+new CA.
 """
 
 from collections.abc import Sequence

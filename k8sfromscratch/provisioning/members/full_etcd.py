@@ -2,7 +2,7 @@
 
     compact ─► defragment one member at a time ─► restart those that need the file's larger quota ─► clear the alarm
 
-The members restart outside of the rollout, so a deployment that goes back keeps the larger quota.
+The members restart outside of the rollout, so a deployment that rolls back keeps the larger quota.
 """
 
 from collections.abc import Iterator, Mapping

@@ -23,7 +23,7 @@ from k8sfromscratch.provisioning.files import File, render
 from k8sfromscratch.provisioning.model.sections.programs import translate_flags
 
 PROGRAMS = "/usr/local/lib/k8sfromscratch/programs"
-"""Each version of a program has its own directory here, so that a deployment can go back to the earlier one."""
+"""Each version of a program has its own directory here, so that a deployment can roll back to the earlier one."""
 WATCHDOG_S = 60
 """Time for which an event loop may stand still, also while the service imports its modules. The machine's `timeout_factor`
 multiplies it.

@@ -1,6 +1,15 @@
 """Decides whether a machine meets the requirements. Each problem states what is wrong and how to correct it.
 
 The functions have no side effects, so each rule can be tested with simple values.
+
+Memory pages may have at most 64 KiB. A machine with our software needs 300 MB of free space, and 700 MB for an upgrade
+with new programs. A separate file system for `/var/lib/containerd` needs 400 MB, one for `/var/lib/etcd` 200 MB, and
+one for `/var/lib/kubelet` or the logs 50 MB. In an existing cluster, a route causes only a warning, such as that of a
+VPN to 10.0.0.0/8, unless it is inside `pod_cidr` and as specific as a node's range.
+
+A new machine with the runtime containerd gets the programs after these checks, and starts a real container from the
+file system of `/var/lib/containerd`. If that fails, as on overlayfs or NFS, the deploy removes the programs again and
+ends with the cause.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

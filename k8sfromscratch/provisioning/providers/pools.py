@@ -7,6 +7,16 @@
       storage: {count: 2}        more workers: storage-1, storage-2
 
 `provisioning.providers.machine_settings` turns the pools into machines.
+
+The providers support these fields of a pool:
+
+- `count`, `memory_mb`, `labels`, `taints`, `addresses`: all
+- `disk_gb`: nspawn, vagrant, libvirt
+- `cpus`, `extra_disks`: vagrant, libvirt
+- `libvirt_uri`, `image`, `image_checksum`, `firmware`, `architecture`: libvirt
+
+Disks are files that grow with their content, and each `fsync` of a machine reaches the host's disk. `kfs cluster plan`
+warns if a host has too little memory or space for all machines.
 """
 
 from collections.abc import Mapping

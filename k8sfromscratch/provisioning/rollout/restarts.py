@@ -1,4 +1,4 @@
-"""Restarts the services of one machine at a time, and takes that back.
+"""Restarts the services of one machine at a time, and rolls that back.
 
 `model.decisions.rollout` decides the order, and whether a step is safe. All functions raise StepFailed.
 """
@@ -32,18 +32,18 @@ class MachineBroken(StepFailed):
 
 
 class RollbackStopped(StepFailed):
-    """The first of the machines `left` has failed while it went back."""
+    """The first of the machines `left` has failed while it rolled back."""
 
     def __init__(self, cause: StepFailed, *, done: Sequence[str], left: Sequence[str]) -> None:
         untouched = f" Not begun: {', '.join(left[1:])}." if left[1:] else ""
-        state = f"Gone back: {', '.join(done) or 'no machine'}. Unfinished, and perhaps cordoned: {left[0]}.{untouched}"
+        state = f"Rolled back: {', '.join(done) or 'no machine'}. Unfinished, and perhaps cordoned: {left[0]}.{untouched}"
         super().__init__(f"{cause}\n{state}")
         self.machine = left[0]
 
 
 @contextmanager
 def raising_machine_broken(machine: Machine) -> Iterator[None]:
-    """Turns a failure into MachineBroken, after which the deployment goes back."""
+    """Turns a failure into MachineBroken, after which the deployment rolls back."""
     try:
         yield
     except StepFailed as error:
@@ -169,7 +169,7 @@ def read_histories(deployment: Deployment) -> dict[str, History]:
 def roll_back(deployment: Deployment, names: Sequence[str], histories: Mapping[str, History], first: str = "") -> None:
     """Takes the unfinished deployment or the last upgrade back on these machines, in this order, and then the add-ons.
 
-    `first` is a machine that is broken. It goes back before all others and is not drained, since its kubelet may not run.
+    `first` is a machine that is broken. It rolls back before all others and is not drained, since its kubelet may not run.
     The machines that a deployment has not restarted yet get their earlier files. A failure names what is left.
     """
     machines = {machine.name: machine for machine in deployment.active}
@@ -187,7 +187,7 @@ def roll_back(deployment: Deployment, names: Sequence[str], histories: Mapping[s
 
 
 def _go_back(machine: Machine, history: History, *, is_broken: bool) -> None:
-    """Waits only for pods that it has evicted. The others may work again only when all machines have gone back."""
+    """Waits only for pods that it has evicted. The others may work again only when all machines have rolled back."""
     if not history.is_unfinished:
         machine.remote.reopen()
     installed = machine.remote.read_release()
@@ -195,7 +195,7 @@ def _go_back(machine: Machine, history: History, *, is_broken: bool) -> None:
     eviction = _drain(machine) if installed.was_drained and not is_broken else None
     if eviction is None and not is_broken:
         record_if_possible(machine.deployment, machine.name)
-    logger.info(f"{machine.name}: going back")
+    logger.info(f"{machine.name}: rolling back")
     wait_until_healthy(machine, machine.remote.undo())
     if installed.was_drained:
         _find_master(machine).uncordon(machine.name)

@@ -1,7 +1,16 @@
-"""Returns the cluster to the version before its last upgrade, or takes an interrupted deployment back.
+"""Returns the cluster to the version before its last upgrade, or rolls an interrupted deployment back.
 
 Each machine has kept its earlier code, units and settings (`machine_tool.releases`), so the control host does not need
 that version. The user's objects, keys and certificates stay as they are.
+
+A deployment rolls back by itself if a service ends three times, but not for a failed check if it has left out a
+machine. Admission policies that only the new add-ons have are deleted, because they can reject the requests of the
+earlier add-ons. Other objects that the new version has added, such as ConfigMaps and roles, remain. Machines that have
+joined in the same deployment remain too, with the new version. After a downgrade with `--allow-downgrade`, the later
+admission policies remain too.
+
+After a master's power failure, its etcd must start once before a rollback to 0.37.1, which cannot repair a torn write
+in the log of a later release.
 """
 
 from collections.abc import Iterator, Sequence
@@ -83,5 +92,5 @@ def _run(deployment: Deployment) -> None:
 
 
 go_back = Procedure(
-    "Rollback | Go back one machine at a time", _run, _plan, lambda machine: _select_machines(machine.deployment)
+    "Rollback | Roll back one machine at a time", _run, _plan, lambda machine: _select_machines(machine.deployment)
 )

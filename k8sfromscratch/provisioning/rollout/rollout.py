@@ -1,10 +1,10 @@
-"""Changes a running cluster one machine at a time, and goes back if it is not healthy afterwards.
+"""Changes a running cluster one machine at a time, and rolls back if it is not healthy afterwards.
 
     roles: write files, prepare code ─► `roll_out`: masters, workers ─► add-ons, checks ─► `confirm_rollout`
-                                             └───────────── not healthy ─────────────┴─► all machines go back
+                                             └───────────── not healthy ─────────────┴─► all machines roll back
 
 The roles start services that do not run, and leave all restarts to these procedures (`Machine.pending`). A deploy that
-ends with pending restarts fails. What has failed before the restarts is no reason to go back: `report_health` names it.
+ends with pending restarts fails. What has failed before the restarts is no reason to roll back: `report_health` names it.
 """
 
 from collections.abc import Callable, Iterator
@@ -115,21 +115,21 @@ def _go_back(deployment: Deployment, broken: str) -> str:
         histories = restarts.read_histories(deployment)
         changed = {name: history for name, history in histories.items() if history.is_unfinished}
         if problem := check_rollback_format(changed):
-            return f"The deployment cannot go back: {problem}"
+            return f"The deployment cannot roll back: {problem}"
         restarts.roll_back(deployment, list(reversed(changed)), histories, first=broken)
     except StepFailed as error:
         remedy = Code.ROLLBACK_FAILED.mark("Repair the cause. Then deploy again, or run `kfs cluster rollback`")
-        return f"Going back has failed too: {error}\n{remedy}"
+        return f"Rolling back has failed too: {error}\n{remedy}"
     lasting = "; ".join(deployment.irreversible_steps)
     result = f"but these steps remain done: {lasting}" if lasting else "and the cluster runs as before"
     try:
         wait_for_disrupted(deployment)
     except StepFailed as error:
         done = f" These steps remain done: {lasting}." if lasting else ""
-        title = Code.ROLLED_BACK.mark(f"The deployment has gone back on {', '.join(changed) or 'no machine'}.{done}")
+        title = Code.ROLLED_BACK.mark(f"The deployment has rolled back on {', '.join(changed) or 'no machine'}.{done}")
         return f"{title}\nAlso afterwards, {error}"
     return Code.ROLLED_BACK.mark(
-        f"The deployment has gone back on {', '.join(changed) or 'no machine'}, {result}. Repair the cause and deploy"
+        f"The deployment has rolled back on {', '.join(changed) or 'no machine'}, {result}. Repair the cause and deploy"
         " again"
     )
 
@@ -142,6 +142,6 @@ roll_out = Procedure(
 )
 """Restarts services and switches to new code. It follows the last role with a service."""
 confirm_rollout = Procedure("Rollout | The cluster is healthy", _confirm)
-"""Runs the checks that had to wait for the restarts, and records the state to which a later deployment goes back."""
+"""Runs the checks that had to wait for the restarts, and records the state to which a later deployment rolls back."""
 report_health = Procedure("Checks | Earlier failures", _report_health)
 """Fails if the rollout has excused a failure that still exists. It is the last step, so that machines can leave before."""

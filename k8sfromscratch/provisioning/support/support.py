@@ -5,6 +5,17 @@
 
 A part that fails is named in the archive, and the others are still collected. It takes no lock, so it also works while
 a deployment hangs.
+
+`summary.txt` lists the parts that could not be read. The archive contains:
+
+- this computer: the cluster file, and the logs of the last deployments
+- each machine: versions, memory and disks, units and their states, addresses, routes, firewall rules, containers, the
+  dates of certificates, etcd's health
+- each machine: the last 5,000 lines of the kernel and of each component, and the last 500 of each container in
+  `kube-system`
+- the API: nodes, pods, workloads, Services, volumes, leases and events
+
+It has no logs of pods outside `kube-system`.
 """
 
 import base64

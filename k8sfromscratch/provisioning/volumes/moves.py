@@ -2,6 +2,10 @@
 
 `hand_over` has the steps of one move. A node leaves only when the API shows no volume on it
 (`model.decisions.departures`).
+
+GNU tar copies the files through the directory `TMPDIR` of the control host, with owners, modes, links, extended
+attributes and sparse files. If the source is lost after an interruption, using the earlier copy needs
+`--discard-volumes`.
 """
 
 from collections.abc import Iterator, Sequence

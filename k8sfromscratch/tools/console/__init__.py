@@ -16,6 +16,11 @@ A process on the user's machine serves the page, and not the apiserver, for thes
   token.
 
 `gateway` describes how it keeps other websites and other users of the machine out.
+
+The page measures the use of resources every 10 s while it is open, because the cluster stores no history. The log and
+the terminal start with the container in the annotation `kubectl.kubernetes.io/default-container`. A drain asks before
+it evicts a pod that has no controller or has an `emptyDir` volume. A sign-in as another user ends the earlier session
+and revokes its refresh token, but cannot revoke a token that the user has entered.
 """
 
 import argparse

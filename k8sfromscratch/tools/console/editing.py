@@ -7,6 +7,9 @@
 The page handles only texts, because JavaScript would round large numbers. The values come from the apiserver's parser.
 Errors are the apiserver's. Those about a wrong type name no exact field, so this module adds it from the schema.
 The answer to a write has `notes` about the parts of the text that are not stored (`unstored`).
+
+If another client has replaced the object, the page asks before it applies the edit. The editor saves one object, and
+cannot rename it. It rejects a field that the type does not have.
 """
 
 from collections.abc import Awaitable, Callable, Mapping

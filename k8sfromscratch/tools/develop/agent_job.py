@@ -2,6 +2,10 @@
 
 Each step may have been done by another developer's command, or by one that was killed. So all commands repeat all steps
 until the agent answers.
+
+The agent meets the Pod Security level `restricted`. The agent runs in the add-ons' image, which our machines have. With
+`kfs up --runtime native` and on other Kubernetes distributions (1.31 or later), it uses Docker Hub's
+`python:3.13-slim`.
 """
 
 import asyncio

@@ -1,6 +1,12 @@
 """Reads the environment variables and files of a real container, with the functions of the kubelet.
 
 They come from the API and not from the container, which may have no shell or may not start.
+
+The program does not get the variables that describe the image, such as `PATH`, `HOME` and `PYTHONPATH`. The files are
+copies in memory from the time of its start. The token is valid for 8 hours. Other volumes are left out, with a message.
+If such a path is in the user's working, home or temporary folder, an empty file or folder remains there. If it is
+elsewhere and does not exist, its nearest existing folder is a copy in memory: files that the program creates directly
+there end with it.
 """
 
 import os

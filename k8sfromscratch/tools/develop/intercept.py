@@ -2,6 +2,15 @@
 
 The command joins the Service's agent, checks that the agent reaches the pods, and only then points the Service's selector
 to it. It never repeats this: if a user or a GitOps tool applies the Service, the intercept ends.
+
+If the command is killed, the pods answer again within 10 s, and the agent restores the selector. If the user may not
+create Roles, as with `edit`, the agent only passes the traffic on, until the next intercept, `kubectl apply` or
+`--restore`. If the connection breaks or the agent is evicted, the command ends the program, and restores the Service if
+it can. An update of the workload does not end the intercept.
+
+If NetworkPolicies restrict the clients of the pods, further policies admit the same clients to the agent, and the agent
+to the pods. The command refuses to start if an egress rule of another namespace would block the agent. It only warns
+for an `ipBlock` there, or if the user may not read the policies of all namespaces.
 """
 
 import argparse

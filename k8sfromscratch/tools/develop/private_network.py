@@ -6,6 +6,10 @@
     localhost                     the same port of this computer; ports of the program appear on this computer too
 
 `launcher` creates the namespaces.
+
+In its own network, the program can send no pings and no UDP besides DNS, and reaches the internet only with IPv4. A
+connection to a closed port opens and is then reset. The cluster's addresses are the /16 (IPv6: /48) around the agent
+and around the Service `kubernetes`, and other private addresses that have a name in the cluster's DNS.
 """
 
 import asyncio

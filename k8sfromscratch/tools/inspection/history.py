@@ -9,6 +9,10 @@ The answer contains the version that was valid at revision 811. Its own revision
 The revision of a deletion comes from a watch of past events, or else from a search in such lists.
 
 For a workload with a configuration history, the answer begins with the changed values of each rollout revision.
+
+It can miss a short-lived object if the user lacks the permission to watch, or if the apiserver has dropped the event of
+the deletion: after a restart, or after many changes of the same type. Most versions in etcd are those of Leases. Each
+node adds about 6 versions in a minute, and `benchmarks/bench_history.py` measures about 1 kB on disk for each.
 """
 
 import argparse

@@ -6,6 +6,10 @@
 
 It ends when all objects that the command has written, and their dependents, have finished: Pods run, claims are bound. The
 steps are printed on the standard error, so that the command's own output stays usable.
+
+The duration of a step begins with its cause: the previous step of the same object, or of its owner. The exit code is 1
+after the timeout, if the command sends no request or the export fails, and otherwise that of the command. Ctrl-C
+interrupts the command. `kfs trace` then follows the objects that the command has written; a second Ctrl-C ends it.
 """
 
 import argparse

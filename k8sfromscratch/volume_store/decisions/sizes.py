@@ -8,6 +8,13 @@ an image begins below its limit and grows with its data:
 
 The images share half of the spare space. The other half stays free for container images and for new volumes. As the data
 grow, both halves shrink, until the writers get ENOSPC. The reserve keeps the node out of DiskPressure.
+
+The reserve is the kubelet's eviction threshold and 5 % more.
+
+- A volume takes at least 32 MiB of the disk, and 256 MiB once it has been resized. Without that room, its pod does not
+  start.
+- One `fallocate` beyond the present size of an overcommitted volume fails.
+- During a backup, a volume that is nearly full gets a quarter more, for the blocks that its snapshot keeps.
 """
 
 from collections.abc import Mapping

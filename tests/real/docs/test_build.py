@@ -39,6 +39,7 @@ def test_the_reference_lists_flags_metrics_and_settings(site: Path) -> None:
     assert "--service-cluster-ip-range" in flags
     assert "apiserver_request_total" in (site / "docs" / "reference" / "metrics.html").read_text()
     assert "LAB_MACHINE_CIDR" in (site / "docs" / "reference" / "lab.html").read_text()
+    assert "password_file" in (site / "docs" / "reference" / "lab.html").read_text()
     assert "QUORUM_AT_RISK" in (site / "docs" / "reference" / "error_codes.html").read_text()
 
 

@@ -1,7 +1,6 @@
 """Runs the shell commands of all pages. `tests.support.docs_pages` describes how a page controls this."""
 
 import os
-import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -11,6 +10,11 @@ from tests.support.docs_pages import Reader, blocks_of, follow, missing_line
 
 ROOT = Path(__file__).resolve().parents[3]
 USER_FILES = ("KUBECONFIG", "KFS_STATE_DIR", "XDG_STATE_HOME")
+MAIN_GUIDES = (
+    *("clusters/lab", "clusters/machines", "clusters/settings", "clusters/grow_and_shrink", "clusters/workloads"),
+    *("clusters/upgrade", "clusters/keys", "clusters/backup", "clusters/troubleshooting"),
+    *("network/ingress", "network/gateway_api", "storage/persistent_volumes", "testing/kfs_up"),
+)
 PAGES = sorted(
     [
         *ROOT.glob("*.md"),
@@ -54,10 +58,8 @@ def test_readme_is_short() -> None:
 
 
 def test_a_test_runs_each_command_of_the_main_guides() -> None:
-    """The page with the test results lists them."""
-    section = (ROOT / "docs/test_results.md").read_text().partition("## Guides")[2].partition("\n## ")[0]
-    guides = [ROOT / "docs" / link for link in re.findall(r"\]\((.+?)\)", section)]
-    assert len(guides) > 10
+    guides = [ROOT / "README.md", *(ROOT / "docs/tutorials").glob("*.md")]
+    guides += [ROOT / f"docs/howto/{name}.md" for name in MAIN_GUIDES]
     assert [guide for guide in guides if "<!-- not run" in guide.read_text()] == []
 
 

@@ -1,14 +1,15 @@
-"""Builds the sections of docs/conformance.md that have results."""
+"""Builds the sections of docs/conformance.md that have results, and those of its appendix."""
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from k8sfromscratch.provisioning.paths import ROOT
 from tests.runners.conformance.suite import CONFORMANCE, DONE, Reasons, Result, find_reason
 
 PAGE = ROOT / "docs" / "conformance.md"
+APPENDIX = ROOT / "docs" / "appendix" / "skipped_specs.md"
 REQUIRED = "Conformance specs"
 FURTHER = "Further specs"
 _MESSAGE_LENGTH_MAX = 110
@@ -27,8 +28,21 @@ class Run:
     failing: Reasons
 
 
+Attempts = Mapping[str, Sequence[Result]]
+"""The results of each spec that has run, oldest first."""
+
+
 def update_page(text: str, run: Run) -> str:
     """Replaces each section of the page for whose specs the run has all results."""
+    return _replace_sections(text, run, _build_results)
+
+
+def update_appendix(text: str, run: Run) -> str:
+    """Replaces the same sections in the appendix with the skipped specs."""
+    return _replace_sections(text, run, _build_omissions)
+
+
+def _replace_sections(text: str, run: Run, build: Callable[[Run, Attempts, Mapping[str, str]], str]) -> str:
     required = [name for name in run.specs if CONFORMANCE in name]
     further = [name for name in run.specs if CONFORMANCE not in name]
     excluded = {name: why for name in further if (why := find_reason(name, run.left_out))}
@@ -38,31 +52,44 @@ def update_page(text: str, run: Run) -> str:
     for title, names in ((REQUIRED, required), (FURTHER, further)):
         if all(name in attempts or name in excluded for name in names):
             own = {name: attempts[name] for name in names if name not in excluded}
-            section = _build_section(run, own, {name: excluded[name] for name in names if name in excluded})
+            section = build(run, own, {name: excluded[name] for name in names if name in excluded})
             before, _, rest = text.partition(f"## {title}\n")
             text = f"{before}## {title}\n\n{section}" + "".join(rest.partition("\n## ")[1:])
     return text
 
 
-def _build_section(run: Run, attempts: Mapping[str, Sequence[Result]], excluded: Mapping[str, str]) -> str:
+def _build_results(run: Run, attempts: Attempts, excluded: Mapping[str, str]) -> str:
     last = [results[-1] for results in attempts.values()]
     passed = [result.name for result in last if result.outcome == "passed"]
-    skipped = Counter(_shorten(result.reason) for result in last if result.outcome == "skipped")
+    skipped = sum(result.outcome == "skipped" for result in last)
     failed = [
         (_name_briefly(result.name), find_reason(result.name, run.failing) or _shorten(result.reason or result.outcome))
         for result in last
         if result.outcome not in DONE
     ]
     repeated = [(_name_briefly(name), len(attempts[name])) for name in passed if attempts[name][0].outcome != "passed"]
+    summary = (
+        f"At commit {run.commit}, **{len(passed):,} of {len(last) - skipped:,} specs** of the suite {run.release} pass.\n"
+        f"{len(repeated):,} of them passed only when repeated."
+        f" Another {skipped:,} skipped themselves, and {len(excluded):,} were left out.\n"
+    )
     parts = (
-        f"At commit {run.commit}, **{len(passed)} of {len(last) - skipped.total()} specs** of the suite {run.release} pass.\n",
+        summary,
         _build_table(("group", "passed", "failed", "skipped", "left out"), _count_groups(last, excluded)),
         _build_table(("failed spec", "reason"), failed),
         _build_table(("spec that passed only when it was repeated", "runs"), repeated),
+    )
+    return "\n".join(filter(None, parts))
+
+
+def _build_omissions(run: Run, attempts: Attempts, excluded: Mapping[str, str]) -> str:
+    last = (results[-1] for results in attempts.values())
+    skipped = Counter(_shorten(result.reason) for result in last if result.outcome == "skipped")
+    parts = (
         _build_table(("message with which specs skip themselves", "specs"), skipped.most_common()),
         _build_table(("reason for leaving specs out", "specs"), Counter(excluded.values()).most_common()),
     )
-    return "\n".join(filter(None, parts))
+    return "\n".join(filter(None, parts)) or "None.\n"
 
 
 def _count_groups(results: Iterable[Result], excluded: Iterable[str]) -> list[tuple[object, ...]]:

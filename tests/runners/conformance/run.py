@@ -51,7 +51,7 @@ def read_version() -> str:
 
     commit, changes = (
         git("rev-parse", "--short", "HEAD").decode().strip(),
-        git("diff", "HEAD", "--", ".", f":!{page.PAGE.relative_to(ROOT)}"),
+        git("diff", "HEAD", "--", ".", *(f":!{file.relative_to(ROOT)}" for file in (page.PAGE, page.APPENDIX))),
     )
     return f"{commit}+{hashlib.sha256(changes).hexdigest()[:8]}" if changes else commit
 
@@ -115,4 +115,5 @@ def main(argv: Sequence[str]) -> int:
     if "+" not in version:
         run = page.Run(version, program.read_release(), listed, results, left_out, yaml.safe_load(FAILING.read_text()))
         page.PAGE.write_text(page.update_page(page.PAGE.read_text(), run))
+        page.APPENDIX.write_text(page.update_appendix(page.APPENDIX.read_text(), run))
     return 1 if failed else 0

@@ -33,7 +33,7 @@ class Shape:
     build_content: Callable[[], dict[str, Any]]
     version: str = ""
     decoded_mb: int = 0
-    """The memory for decoding one object with very many values. No budget limits it: see docs/security.md."""
+    """The memory for decoding one object with very many values. No budget limits it: see `component_base.http.budget`."""
     is_cheap_to_write: bool = False
 
 

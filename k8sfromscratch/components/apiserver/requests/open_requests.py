@@ -5,8 +5,15 @@
 `decisions.authn.credentials` decides what happens to a request. `Response.end` ends a watch normally, and the
 budget's account closes a connection, or one stream of HTTP/2. The events of a watch do not pass through this module.
 
-The checks read only the caches, so they continue while etcd or an OIDC issuer is away. Requests of users in the same
-process have no credentials, and are not checked.
+The checks read only the caches, so they continue while etcd or an OIDC issuer is unavailable. Requests of users in the
+same process have no credentials, and are not checked.
+
+A service account's token counts for another minute after its expiry. A token is revoked in these cases: the account,
+pod, Secret or node of a token is deleted; a bootstrap token is deleted or expires; the apiserver no longer accepts the
+issuer, the key or the claims of an OIDC token. A watch of a node or of the Ingress controller ends within about a
+minute after they no longer need its object. A client that does not read the end loses its connection, or its stream of
+HTTP/2, 5 s later. An outage of an OIDC issuer ends no request. CAs, keys of service accounts and static tokens change
+only with a restart, which ends all requests.
 """
 
 import asyncio

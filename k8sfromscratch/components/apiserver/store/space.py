@@ -4,6 +4,15 @@
     Feed ─► add_change ─► wakes `upkeep`      `core.protocols.etcd.space` estimates the size
 
 A write is in flight from `admit` until the feed has received it. From then on, the estimate contains it.
+
+The apiserver never rejects the removal of an object, the first mark of a deletion, or the removal of one of the last
+eight finalizers. If such a write needs room, it waits for a compaction. A second DELETE that only changes the grace
+period or the policy is an ordinary write. So are steps that enlarge an object, after those of one writer have added 2 %
+of the quota.
+
+If a deleted collection is above 30 MB and etcd is more than 40 % full, the response can be a Status instead of the
+list. A controller of the cluster counts as a separate writer for each namespace. The heaviest writer is reported if
+room is short, or if it has written a tenth of the quota within minutes.
 """
 
 import asyncio

@@ -8,6 +8,16 @@ history by age.
 
 All apiservers run rounds. They use no lock, because etcd cannot store one while it has the alarm. A second compaction of
 the same revision has no effect, and all apiservers defragment the members in the same order.
+
+The apiserver also compacts if `--etcd-compaction-interval` is 0. If the history is as large as the room up to 92 % of
+the quota, the newer half of that size remains. Only one second remains if a write finds no room, if etcd is above 75 %
+and has grown, or if it has the alarm.
+
+The alarm is cleared when all members are below 96 %, and never while the alarm CORRUPT is active.
+
+The quota of upstream's etcd limits the file, including free pages. The apiserver defragments a member if that at least
+doubles the distance to the quota. The member serves no request meanwhile, so with more than 256 MiB of data, this waits
+until the file has 85 % of the quota. While a member is down, it waits for the alarm.
 """
 
 import asyncio

@@ -2,6 +2,12 @@
 
 Watches only trigger plans. Each plan reads sources, copies and revisions from the apiserver, so that no cache contains
 values of Secrets, and an outdated cache cannot cause the deletion of a copy that a revision needs.
+
+If a required object is missing and an earlier revision has a copy of it, no new revision begins, and the event
+`ConfigMissing` names it. A missing optional object has an empty copy, so its creation is a change. If a ResourceQuota
+rejects a copy, the workload gets the event `FailedConfigCopy`, still scales, and rolls out when there is room. If a
+copy of the present revision is deleted, the present values are rolled out. After a deletion with `--cascade=orphan`,
+the copies stay until a user deletes them, and a new workload gets new ones.
 """
 
 from collections.abc import Iterable

@@ -5,6 +5,9 @@ not count. Otherwise one dead machine would fail each deployment, also the one t
 
 The scheduler prefers different nodes for replicas, but never moves a pod. Replicas share a node if it was ready first,
 or if the cluster has grown. `rollout.addon_pods` reads the objects and evicts the pods.
+
+DNS has two pods, and so has the ingress controller after the first Ingress or Gateway, unless the cluster began on one
+small machine. The cluster replaces such a pod 20 s after it has noticed the loss of its node.
 """
 
 from collections.abc import Collection, Iterator, Sequence

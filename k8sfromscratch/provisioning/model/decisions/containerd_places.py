@@ -1,4 +1,10 @@
-"""The two places of our containerd on a machine. `cluster.runtimes` selects one."""
+"""The two places of our containerd on a machine. `cluster.runtimes` selects one.
+
+If the machine had its own containerd before its first deployment, ours runs beside it as the service `kfs-containerd`.
+It then has the configuration /etc/kubernetes/containerd.toml, the socket
+/run/k8sfromscratch-containerd/containerd.sock, and the data in /var/lib/containerd/k8sfromscratch. Otherwise it has the
+usual name and paths.
+"""
 
 from dataclasses import dataclass
 

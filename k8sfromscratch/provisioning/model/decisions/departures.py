@@ -10,6 +10,20 @@ A node with local volumes goes only if they have moved (`local_volumes`), or if 
 
 A machine stays FORMER until FORGET, so a killed run continues. Each step can be repeated. Nodes that no deployment has
 installed, such as those of a user's own kubelets, are never removed unless a listed machine needs their address.
+
+After REVOKE, the open watches of the node end, and its pending certificate requests get no certificate. A later machine
+can have the same name. The ConfigMap `revoked-nodes` in `kube-system` records a revocation. A cleaned machine keeps the
+files of local volumes, and a lab's machine is deleted with its disk. A demoted master keeps its pods, and loses its
+keys and etcd's data. A renamed machine registers without the labels that the file does not set.
+
+A run with `--limit` removes no machine, and a machine that is listed stays, also if it is unreachable. The masters have
+the list of all machines, so a run also removes one that another administrator has added. The apiserver of a master that
+was not cleaned can use etcd until the keys are rotated. A worker that was not cleaned keeps kube-proxy's certificate
+until then, which can read nodes, pods and Services.
+
+If a new machine gets only the name or only the address of a node, the old node's certificates are revoked. That needs
+`--prune` if the old machine still runs. If the only master gets another address, the workers cannot use the API until
+their services have restarted. Their pods continue to run.
 """
 
 from collections.abc import Collection, Iterator

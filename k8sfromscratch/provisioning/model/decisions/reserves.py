@@ -5,6 +5,11 @@ needs the 200 MB that clients can make its apiserver hold.
 
 On a virtual machine, an idle compact master needed 440 MiB with its kernel, and 100 MiB for the files of its programs. With a
 smaller reserve, one pod kept the API from responding for minutes (`tests/vm/test_vm_small.py`).
+
+The reserves of a master and of a worker are 576 and 288 MiB with 1 GiB, and 960 and 512 MiB with 8 GiB. They are at
+most the machine's size minus 448 MiB. If memory is short anyway, the kernel ends pods before services. With cgroups of
+version 2, it never reclaims two thirds of the reserve. If a master with less than 900 MB is the only machine, DNS and
+the ingress controller begin with one replica.
 """
 
 NODE_MIB = {"separate": 256, "single": 256, "compact": 160}

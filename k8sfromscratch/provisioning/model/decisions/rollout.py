@@ -2,7 +2,7 @@
 
     masters, one at a time ─► workers, one at a time ─► add-ons
 
-Going back uses the opposite order of machines, so that no node is ever newer than the masters.
+Rolling back uses the opposite order of machines, so that no node is ever newer than the masters.
 """
 
 import re
@@ -53,12 +53,12 @@ class Release:
 
 @dataclass(frozen=True)
 class History:
-    """What a machine can go back to."""
+    """What a machine can roll back to."""
 
     is_master: bool
     current: Release | None
     earlier: Release | None
-    """The release before the last upgrade. None if the machine has had no upgrade, or has gone back already."""
+    """The release before the last upgrade. None if the machine has had no upgrade, or was rolled back already."""
     is_unfinished: bool = False
     """True if a deployment has restarted services, and has not confirmed that the cluster is healthy."""
     is_going_back: bool = False
@@ -141,7 +141,7 @@ def needs_drain(running: Sequence[str], wanted: Sequence[str]) -> bool:
 def describe_effect(unit: str, *, masters: int, is_drained: bool) -> str:
     """Returns what users notice while the unit restarts."""
     if unit in (ETCD, APISERVER):
-        return "the other masters serve the API" if masters >= 3 else "the API is away for some seconds"
+        return "the other masters serve the API" if masters >= 3 else "the API is unavailable for some seconds"
     return "the node is drained, so its pods restart" if unit == KUBELET and is_drained else "pods keep running"
 
 
@@ -162,21 +162,21 @@ def check_rollback_format(machines: Mapping[str, History]) -> str | None:
 
 
 def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
-    """Returns the machines that go back, in order, or the reason why none may. `machines` is in the order of upgrades.
+    """Returns the machines that roll back, in order, or the reason why none may. `machines` is in the order of upgrades.
 
-    If a deployment is unfinished, only that one is taken back. An interrupted rollback continues.
+    If a deployment is unfinished, only that one is rolled back. An interrupted rollback continues.
     """
     chosen = {
         name: history for name, history in machines.items() if history.is_unfinished and not history.is_going_back
     }
     if chosen:
         return check_rollback_format(chosen) or list(reversed(chosen))
-    # The masters are upgraded first and go back last, so the first machine knows the last upgrade.
+    # The masters are upgraded first and roll back last, so the first machine knows the last upgrade.
     first = next((history for history in machines.values() if history.earlier or history.is_going_back), None)
     target = (first.earlier or first.current) if first else None
     if first is None or target is None:
         return Code.NO_EARLIER_VERSION.mark(
-            "no machine has an earlier version: the cluster has had no upgrade, or has gone back already"
+            "no machine has an earlier version: the cluster has had no upgrade, or was rolled back already"
         )
     instead = f"install {target.version} on this host and deploy instead, with --allow-downgrade"
     chosen = {
@@ -196,6 +196,6 @@ def plan_rollback(machines: Mapping[str, History]) -> list[str] | str:
         if not history.is_going_back and history.changed_since:
             return Code.CHANGED_SINCE_UPGRADE.mark(
                 f"{name} has had other changes since the upgrade ({', '.join(history.changed_since)}), which a rollback"
-                f" would lose: take them back in the cluster's file and deploy first, or {instead}"
+                f" would lose: revert them in the cluster's file and deploy first, or {instead}"
             )
     return check_rollback_format(chosen) or list(reversed(chosen))

@@ -1,4 +1,10 @@
-"""The setting `alerts`: the receivers of the cluster's alerts. Their URLs usually contain a token, so no message repeats one."""
+"""The setting `alerts`: the receivers of the cluster's alerts. Their URLs usually contain a token, so no message repeats one.
+
+The webhook and the heartbeat use `http_proxy` and `https_proxy`. Mail uses TLS on port 465, and STARTTLS on all others.
+The two Alertmanagers agree which of them sends a message, and both send it if the network separates them. Their pods
+keep up to two days of metrics. If a lab shares the disk of its host, the alerts about space also wait until less than 2
+GiB are free.
+"""
 
 import os
 import re

@@ -1,4 +1,13 @@
-"""Labels, taints and flags of single nodes."""
+"""Labels, taints and flags of single nodes.
+
+A master applies the labels, so a deployment with `--limit` needs one to change them. These rules apply to
+`masters_run_pods`:
+
+- When a master gets or loses the taint, its kubelet restarts, and its pods keep running.
+- Without the setting, a master that has run pods gets the taint only when it has no local volumes, because their pods
+  can run nowhere else. With `false`, it gets the taint at once, and these pods need a toleration to start again.
+- If a user removes the taint with kubectl, it does not return.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any

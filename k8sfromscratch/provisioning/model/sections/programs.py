@@ -4,6 +4,15 @@
 
 Our components have upstream's flags, so most words pass unchanged. The tables contain the differences to the output of
 `--help` of Kubernetes 1.34.3.
+
+Upstream's apiserver lacks the metrics API, so the add-on `metrics` then starts the Deployment `metrics-api`. With
+upstream's apiserver, the deployment turns two of our controllers off. A user's own `--controllers` must then include
+`-start-order-controller,-config-history-controller`, because their roles remain in the cluster. Upstream's kube-proxy
+runs in the mode `nftables`.
+
+In a container, upstream's kubelet needs `/dev/kmsg`, and the values `kernel.panic=10`, `kernel.panic_on_oops=1` and
+`vm.overcommit_memory=1`. It cannot set them there. Virtual machines need no preparation. Earlier versions of a program
+stay in `/usr/local/lib/k8sfromscratch/programs` until the machine is reset.
 """
 
 import os

@@ -6,6 +6,14 @@
 Docker Desktop routes no addresses of containers, and shares few directories. So this host reaches the machines only
 through published ports (`forwarder`), and they mount none of its files. All objects have a label with the lab's name. They can
 therefore be listed and removed without the lab's directory.
+
+The label is `io.k8sfromscratch.cluster`. The machines raise the limits of Docker's host for inotify, and load its
+module `br_netfilter`. `destroy` keeps the image `k8sfromscratch/machine`. If this host knows no mirror, it pulls
+`debian:stable-slim` to find one. On Linux without Docker Desktop, this host also reaches the addresses of the machines
+and of Services of type LoadBalancer.
+
+`apply` cannot change the memory of a machine. A snapshot that is restored with a changed file gets the new memory,
+except for a pool's own `memory_mb`. The containers of Podman are privileged.
 """
 
 import hashlib

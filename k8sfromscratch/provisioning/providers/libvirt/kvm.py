@@ -1,4 +1,11 @@
-"""Finds out whether KVM works on this host. On some hosts /dev/kvm exists, but a guest's kernel hangs before its first line."""
+"""Finds out whether KVM works on this host. On some hosts /dev/kvm exists, but a guest's kernel hangs before its first line.
+
+The lab uses KVM if a test guest boots with it. If it cannot run this test, the processor's flags decide. Remote hosts
+use KVM if their libvirt offers it. Without KVM, QEMU emulates the processor, and everything is about ten times slower.
+The lab therefore waits longer for all virtual machines, also with KVM: six times for health checks and for leases of
+leaders, and 80 seconds until a silent node counts as lost. QEMU emulates one processor more efficiently than two. A
+master needs a whole core while it starts. With less, its controllers can lose their leases again and again.
+"""
 
 import os
 import re

@@ -5,6 +5,17 @@ a shared kernel hides.
 
 The lab's record decides which machines exist. A host that does not respond therefore keeps its machines, and commands
 that need only other hosts still work.
+
+The hosts of a pool get its machines in turn. With several hosts, each node has the label `topology.kubernetes.io/zone`
+with the name of its host. For an unreachable host, `apply` and `destroy` need `--skip-unreachable`. With it, `destroy`
+and `apply --prune` give up the machines that they cannot delete, and name them. The user session `qemu:///session`
+needs a bridge that `/etc/qemu/bridge.conf` allows, and a directory of the user in `libvirt_images`.
+
+A change with `virsh` remains until the lab's own definition changes, for example its size. The lab refuses to resize a
+machine to which a user has attached a disk, and leaves the user's volumes in its pool.
+
+A lab of release 0.37.1 or earlier knows its objects only by their names. New labs do not change them. But another such
+lab of the same name does, so it should be created again if several users share the host.
 """
 
 import logging

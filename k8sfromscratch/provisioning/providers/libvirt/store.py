@@ -7,6 +7,10 @@
 
 The memory fits only the same domain on the same host, so it is not exported. Without it, a machine boots from its disks.
 A saved layer names its image without a directory, so that it works in the pool of any lab.
+
+After `restore`, machines with their memory continue at that point with the present time, and no pod restarts. `save`
+also resumes suspended machines. After an interruption, another `save` or `kfs cluster start` resumes them. A machine
+that boots from its disks has everything that was written before `save` began.
 """
 
 import logging

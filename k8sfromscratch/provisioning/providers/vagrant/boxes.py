@@ -4,6 +4,10 @@ The name of our box changes with the project's code, so an existing machine keep
 
 QEMU runs as another user and starts the box's kernel directly. It cannot enter most home directories, in which Vagrant
 keeps its boxes. The kernel and the initrd therefore have copies beside libvirt's disks.
+
+If the user names our box, QEMU needs access to the directory of the boxes (`~/.vagrant.d` or `VAGRANT_HOME`) instead.
+After `vagrant destroy`, `.venv/bin/kfs cluster box --remove` removes all our boxes. It needs `make libvirt-python`. By
+default, VirtualBox allows only a `machine_cidr` in 192.168.56.0/21. An existing machine cannot get another disk.
 """
 
 import json

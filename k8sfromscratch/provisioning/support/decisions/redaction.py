@@ -6,6 +6,11 @@ by field   what users often use for passwords: variables, commands, annotations
 by pod     the words of these fields in the messages about a pod, such as the output of a probe
 
 Objects are cleaned string by string before they are serialized, so JSON and YAML stay valid.
+
+A removed value becomes `[removed]`. Values of fewer than four bytes remain, and so do the numbers, booleans and field
+names of objects. Commands that a kubelet or a runtime quotes are removed from events and logs, and so is the output of
+hooks. If a probe prints a single word of a script, that word remains only if it is as plain as `ready`: at most seven
+letters.
 """
 
 import base64

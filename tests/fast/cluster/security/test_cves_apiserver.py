@@ -1,6 +1,6 @@
 """Published vulnerabilities of Kubernetes that concern the apiserver.
 
-Each test sends what the vulnerability describes, in a small and harmless form. docs/security.md lists those that tests
+Each test sends what the vulnerability describes, in a small and harmless form. docs/appendix/vulnerabilities.md lists those that tests
 of other directories cover.
 """
 

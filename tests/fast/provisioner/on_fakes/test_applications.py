@@ -88,7 +88,7 @@ def test_an_upgrade_that_breaks_a_pod_goes_back(site: Site) -> None:
 
 def test_a_failure_to_go_back_names_what_is_left(site: Site) -> None:
     site["worker-2"].crashes[KUBELET] = NEXT_RELEASE.version
-    state = "Gone back: worker-2. Unfinished, and perhaps cordoned: worker-1. Not begun: master-1."
+    state = "Rolled back: worker-2. Unfinished, and perhaps cordoned: worker-1. Not begun: master-1."
     with pytest.raises(StepFailed, match=naming(Code.ROLLBACK_FAILED, state)):
         prepare_upgrade(site)(failing=("worker-1 undo",))
 

@@ -119,8 +119,8 @@ def test_impossible_changes_are_refused(provider: str, old: str, new: str, messa
 
 
 def test_the_files_of_the_guide_are_valid() -> None:
-    files = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/howto/clusters/vm.md").read_text(), re.DOTALL)
-    assert [len(ClusterSpec.model_validate(yaml.safe_load(text)).machines) for text in files] == [3, 7, 4]
+    files = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/howto/clusters/providers.md").read_text(), re.DOTALL)
+    assert [len(ClusterSpec.model_validate(yaml.safe_load(text)).machines) for text in files] == [3, 3, 7, 4]
 
 
 def test_a_lab_whose_ports_name_a_pool_is_found_without_its_file(state_directory: StateDirectory) -> None:

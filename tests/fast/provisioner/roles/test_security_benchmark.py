@@ -1,4 +1,4 @@
-"""The table for the CIS Kubernetes Benchmark in docs/security.md matches the files and flags that the roles install."""
+"""The table for the CIS Kubernetes Benchmark matches the files and flags that the roles install."""
 
 import re
 from pathlib import Path
@@ -18,7 +18,7 @@ from tests.support.deploys.run import cluster_data, run_cluster
 from tests.support.deploys.simulated_host import SimulatedHost
 from tests.support.fake_machines.system import SYSTEMD
 
-PAGE = Path(__file__).resolve().parents[4] / "docs" / "security.md"
+PAGE = Path(__file__).resolve().parents[4] / "docs" / "appendix" / "cis_benchmark.md"
 PROGRAMS: dict[str, type[Flags]] = {
     "etcd": EtcdFlags,
     "flanneld": FlannelFlags,

@@ -2,7 +2,7 @@
 
 import yaml
 
-from tests.runners.conformance.page import PAGE, Run, update_page
+from tests.runners.conformance.page import APPENDIX, PAGE, Run, update_appendix, update_page
 from tests.runners.conformance.run import FAILING, LEFT_OUT
 from tests.runners.conformance.suite import Result, find_reason
 
@@ -15,7 +15,7 @@ SPECS = [
 ]
 
 
-def update(*outcomes: str) -> str:
+def build_run(*outcomes: str) -> Run:
     """Each text contains the outcomes of one spec."""
     results = [
         Result(spec, outcome, 1.0, "a.log", "skipped - needs zones")
@@ -23,23 +23,27 @@ def update(*outcomes: str) -> str:
         for outcome in text.split()
     ]
     reasons = {"There is no cloud.": ["Clouds", "Pods should run"]}, {"Other bytes.": ["Bytes"]}
-    return update_page(PAGE.read_text(), Run("abc1234", "v1.36.3", SPECS, results, *reasons))
+    return Run("abc1234", "v1.36.3", SPECS, results, *reasons)
 
 
 def test_the_page_counts_the_results_of_each_group() -> None:
-    text = update("failed passed", "broken", "failed failed", "", "skipped")
+    run = build_run("failed passed", "broken", "failed failed", "", "skipped")
+    text = update_page(PAGE.read_text(), run)
     assert "At commit abc1234, **1 of 1 specs** of the suite v1.36.3 pass." in text
     assert "| Pods should run | 2 |" in text
     assert "| a | 0 | 1 | 0 | 0 |\n| b | 0 | 1 | 1 | 1 |" in text
     assert r"| Pods should \*not\* stop |" in text
     assert "| Bytes | Other bytes. |" in text
-    assert "| needs zones | 1 |" in text
-    assert "| There is no cloud. | 1 |" in text
-    assert text.endswith(PAGE.read_text().partition("## Run the suite")[2])
+    assert "1 of them passed only when repeated. Another 0 skipped themselves, and 0 were left out." in text
+    assert "0 of them passed only when repeated. Another 1 skipped themselves, and 1 were left out." in text
+    appendix = update_appendix(APPENDIX.read_text(), run)
+    assert "## Conformance specs\n\nNone.\n" in appendix
+    assert "| needs zones | 1 |" in appendix
+    assert "| There is no cloud. | 1 |" in appendix
 
 
 def test_a_section_stays_until_each_of_its_specs_has_run() -> None:
-    text = update("passed", "passed", "", "", "passed")
+    text = update_page(PAGE.read_text(), build_run("passed", "passed", "", "", "passed"))
     assert text.count("abc1234") == 1
     assert text.partition("## Further specs")[2] == PAGE.read_text().partition("## Further specs")[2]
 

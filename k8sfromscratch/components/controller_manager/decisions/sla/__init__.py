@@ -6,4 +6,10 @@
                                      plan: the requests to the apiserver, the events, and the new status
 
 The status contains all results of the window. A controller that starts again therefore continues.
+
+Pods count from five seconds after they have become ready until their deletion. If no pod of the Deployment is ready,
+each interval counts as one failure, except before the first start and with zero replicas.
+
+Without metrics or requests, only the latency decides about more pods. With a limit for the cost, pods without requests
+are not added. A version that is applied again is a new release. A rollback waits only after another rollback.
 """

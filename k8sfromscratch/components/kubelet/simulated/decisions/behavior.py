@@ -203,7 +203,7 @@ SETTINGS: Mapping[str, Setting] = {
     "http-status": Setting(
         "http_status",
         _whole(599),
-        "status code of its answers to the requests of a [ServiceSLA](../workloads/service_sla.md)",
+        "status code of its answers to the requests of a [ServiceSLA](../howto/workloads/service_sla.md)",
         "200",
     ),
     "http-latency-s": Setting("http_latency_s", _seconds, "seconds until these answers", "0.001"),

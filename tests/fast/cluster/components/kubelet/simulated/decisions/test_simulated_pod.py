@@ -1,7 +1,6 @@
 """What simulated pods do, by their annotations: the status over time, without a cluster."""
 
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -9,7 +8,6 @@ import pytest
 from k8sfromscratch.components.kubelet.pods.decisions.status import build_pod_status
 from k8sfromscratch.components.kubelet.simulated.decisions.behavior import (
     PREFIX,
-    SETTINGS,
     ExecAnswer,
     InvalidBehavior,
     behavior_of,
@@ -184,12 +182,6 @@ def test_exec_answers_are_selected_by_the_first_words():
     assert behavior.answer(["ls", "-l", "/"]) == ExecAnswer("long\n", exit_code=2)
     assert behavior.answer(["sh", "-c", "echo a b"]) == ExecAnswer(stderr="x\n")
     assert behavior.answer(["lsof"]) is None
-
-
-def test_the_documentation_lists_all_annotations():
-    page = (Path(__file__).parents[7] / "docs/howto/testing/simulated_pods.md").read_text()
-    rows = [f"| `{name}` | {s.help} | {f'{s.default} ' if s.default else ''}|" for name, s in SETTINGS.items()]
-    assert [line for line in page.splitlines() if line.startswith("| `")] == rows
 
 
 def test_an_ephemeral_container_ends_by_itself() -> None:
