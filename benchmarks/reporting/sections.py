@@ -31,7 +31,9 @@ SECTIONS = {
         f"{CONTROL_PLANE} kubelet kube-proxy",
         "with upstream's five programs, and three add-ons that always run",
     ),
-    "pod_start": Section("The start of pods", "one master, two workers, a Deployment for each pod; median of 3 rounds", "--rounds=3"),
+    "pod_start": Section(
+        "The start of pods", "one master, two workers, a Deployment for each pod; median of 3 rounds", "--rounds=3"
+    ),
     "etcd": Section("etcd", "each write is synced; median of 3 rounds", "--rounds=3", "etcd"),
     "apiserver": Section(
         "The apiserver",

@@ -11,7 +11,7 @@ from typing import Any
 
 import orjson
 
-from k8sfromscratch.api.conditions import condition_of
+from k8sfromscratch.api.conditions import condition_of, is_condition_true
 from k8sfromscratch.api.objects import Object, annotations_of, is_deleting, labels_of, metadata_of, spec_of, status_of
 from k8sfromscratch.api.pods import spec
 from k8sfromscratch.api.pods.spec import port_number
@@ -22,6 +22,7 @@ from k8sfromscratch.core import objects
 from k8sfromscratch.core.deployments import deployment_revisions as revisions
 from k8sfromscratch.core.network.service_endpoints import is_proxyable
 from k8sfromscratch.core.pods.requests import pod_requests
+from k8sfromscratch.core.sla.measurements import Result
 from k8sfromscratch.core.sla.terms import Prices, Terms
 
 READY_S = 5
@@ -130,6 +131,16 @@ def is_serving(pod: Mapping[str, Any], now: datetime) -> bool:
         return False  # a client that may write a pod's status must not make the controller connect to its own machine
     since = ready.get("lastTransitionTime")
     return not since or parse_time(since) + timedelta(seconds=READY_S) <= now
+
+
+def attribute_failure(result: Result, witnesses: Sequence[Object]) -> Result:
+    """Returns the result without its template if the pod's machine has failed, so that no release is blamed for it.
+
+    `witnesses` are the nodes that suspect this machine (`core.node_failures`). The failure still counts for the agreement.
+    """
+    if result.is_success or not any(is_condition_true(node, "Ready") for node in witnesses):
+        return result
+    return Result("", is_success=False, duration_s=result.duration_s)
 
 
 def explain_missing_targets(service: Service) -> str:

@@ -36,7 +36,9 @@ class RollbackStopped(StepFailed):
 
     def __init__(self, cause: StepFailed, *, done: Sequence[str], left: Sequence[str]) -> None:
         untouched = f" Not begun: {', '.join(left[1:])}." if left[1:] else ""
-        state = f"Rolled back: {', '.join(done) or 'no machine'}. Unfinished, and perhaps cordoned: {left[0]}.{untouched}"
+        state = (
+            f"Rolled back: {', '.join(done) or 'no machine'}. Unfinished, and perhaps cordoned: {left[0]}.{untouched}"
+        )
         super().__init__(f"{cause}\n{state}")
         self.machine = left[0]
 

@@ -15,6 +15,7 @@ from k8sfromscratch.api.registry import (
     CUSTOM_RESOURCE_DEFINITIONS,
     DEPLOYMENTS,
     HORIZONTAL_POD_AUTOSCALERS,
+    NODES,
     PODS,
     REPLICA_SETS,
 )
@@ -37,12 +38,14 @@ from k8sfromscratch.components.controller_manager.decisions.sla.decision import 
 from k8sfromscratch.components.controller_manager.decisions.sla.plan import build_plan
 from k8sfromscratch.components.controller_manager.metric_reader import read_metric
 from k8sfromscratch.core import objects
+from k8sfromscratch.core.node_failures import read_suspects
 from k8sfromscratch.core.plan import NOTHING, Plan
 from k8sfromscratch.core.sla.measurements import Result
 from k8sfromscratch.core.sla.service import (
     PortUnknown,
     Service,
     Target,
+    attribute_failure,
     explain_missing_targets,
     find_service,
     is_down,
@@ -66,6 +69,7 @@ def service_sla_controller(context: Context) -> Controller:
     find_autoscalers = index_by(
         autoscalers, "target", lambda each: (f"{objects.namespace(each)}/{each['spec']['scaleTargetRef']['name']}",)
     )
+    find_witnesses = index_by(context.informer(NODES), "suspects", read_suspects)
     templates = LabelIndex[str]()
     """Deployments by the labels of their pods."""
 
@@ -96,7 +100,7 @@ def service_sla_controller(context: Context) -> Controller:
     async def measure(terms: Terms, targets: list[Target], now: datetime) -> list[Result]:
         results = await asyncio.gather(*(settings.probe(target, terms.probe) for target in targets))
         return [
-            result
+            attribute_failure(result, find_witnesses(spec_of(target.pod).get("nodeName", "")))
             for target, result in zip(targets, results, strict=True)
             # A pod that has ended during the request gets no further requests of clients.
             if result.is_success or is_serving(pods.store.get(key_of(target.pod)) or target.pod, now)

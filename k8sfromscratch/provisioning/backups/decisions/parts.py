@@ -55,8 +55,10 @@ def clean(found: Object, namespace: str = "") -> Object:
 
 
 def _adapt(wanted: Object, earlier_namespace: str) -> Object:
-    """Removes what belongs to the earlier object's UID or node."""
+    """Removes what belongs to the earlier object's UID or node. Suspends the jobs of a copy, which would run twice."""
     kind = wanted["kind"]
+    if kind in ("CronJob", "Job") and wanted["metadata"]["namespace"] != earlier_namespace:
+        wanted = wanted | {"spec": spec_of(wanted) | {"suspend": True}}
     spec = spec_of(wanted)
     if kind == "Pod":
         return wanted | {"spec": _without(spec, "nodeName", "ephemeralContainers")}

@@ -37,6 +37,12 @@ def test_the_secret_of_an_operator_returns_before_its_owner():
     ]
 
 
+@pytest.mark.parametrize("kind", ["CronJob", "Job"])
+def test_the_jobs_of_a_copy_are_suspended(kind):
+    saved = build(kind, spec={"suspend": False, "template": {"metadata": {}}})
+    assert [select_objects([saved], name)[0]["spec"]["suspend"] for name in ("shop", "copy")] == [False, True]
+
+
 def test_only_endpoints_that_a_user_has_written_return():
     services = [build("Service", "auto", spec={"selector": {"a": "b"}}), build("Service", "manual", spec={})]
     found = select_objects([*services, build("Endpoints", "auto"), build("Endpoints", "manual")], "shop")

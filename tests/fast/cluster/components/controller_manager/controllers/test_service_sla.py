@@ -7,8 +7,11 @@ import pytest
 from k8sfromscratch.api.errors import Invalid
 from k8sfromscratch.api.registry import (
     DEPLOYMENTS,
+    NODES,
+    PODS,
     REPLICA_SETS,
 )
+from k8sfromscratch.core.node_failures import SUSPECTS
 from k8sfromscratch.core.sla.terms import SERVICE_SLAS
 from tests.support.cluster.controller_manager.service_sla import (
     LATENCY,
@@ -58,6 +61,31 @@ def test_the_mode_observe_only_reports(play, make_workload):
         deployment = await cluster.get(DEPLOYMENTS, "web")
         assert deployment["spec"]["template"]["metadata"]["annotations"] == {STATUS: "500"}
         assert len(await cluster.every(REPLICA_SETS)) == 2
+
+    play(story, options=OPTIONS)
+
+
+def test_a_failed_machine_does_not_roll_a_good_release_back(play, make_workload):
+    async def story(cluster):
+        await install(cluster)
+        await cluster.apply(DEPLOYMENTS, "web", service(make_workload))
+        await agree(cluster)
+        await cluster.until(lambda: has_requests(cluster, 20))
+        await release(cluster, **{LATENCY: "0.01"})
+        cluster.power_on("witness")
+        await asyncio.sleep(30)
+        pod = next(pod for pod in await cluster.every(PODS) if pod["spec"]["nodeName"] != "witness-1")
+        await annotate(cluster, NODES, "witness-1", {SUSPECTS: pod["spec"]["nodeName"]})
+        await annotate(cluster, PODS, pod["metadata"]["name"], {LATENCY: "60"}, "default")
+        await asyncio.sleep(60)
+        assert await event(cluster, "RolledBack") is None
+        assert float((await cluster.get(SERVICE_SLAS, "web"))["status"]["success"].rstrip("%")) < 99
+
+        await annotate(cluster, NODES, "witness-1", {SUSPECTS: None})
+        await cluster.until(lambda: event(cluster, "RolledBack"))
+
+    async def annotate(cluster, resource, name, annotations, namespace=None):
+        await cluster.client.patch(resource, name, {"metadata": {"annotations": annotations}}, namespace)
 
     play(story, options=OPTIONS)
 
