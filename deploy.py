@@ -81,7 +81,7 @@ def cluster(*, with_manifests: bool = True) -> None:
     if machine.is_master:
         procedure(apply_users)
 
-    # If the changed cluster is not healthy, all machines go back.
+    # If the changed cluster is not healthy, all machines roll back.
     node_ready()
     if machine.is_master and machine.is_new:
         dns_pods()

@@ -42,7 +42,7 @@ class MachineBroken(StepFailed):
 
 
 class RollbackStopped(StepFailed):
-    """The batch `failed` has not gone back."""
+    """The batch `failed` has not rolled back."""
 
     def __init__(self, cause: StepFailed, *, done: Sequence[str], failed: Sequence[str], left: Sequence[str]) -> None:
         self.machines = ", ".join(failed)
@@ -55,7 +55,7 @@ class RollbackStopped(StepFailed):
 
 @contextmanager
 def raising_machine_broken(*machines: Machine) -> Iterator[None]:
-    """Turns a failure into MachineBroken, after which the deployment goes back."""
+    """Turns a failure into MachineBroken, after which the deployment rolls back."""
     try:
         yield
     except StepFailed as error:
@@ -243,9 +243,9 @@ def roll_back(
 ) -> None:
     """Takes the unfinished deployment or the last upgrade back on these machines, in this order, and then the add-ons.
 
-    The batch `broken` goes back before all others and is not drained, since its kubelets may not run. The machines that
+    The batch `broken` rolls back before all others and is not drained, since its kubelets may not run. The machines that
     a deployment has not restarted yet get their earlier files. The workers that were lost before do not count towards
-    `max_failed_workers`, because they may be the reason for going back. A failure names what is left.
+    `max_failed_workers`, because they may be the reason for rolling back. A failure names what is left.
     """
     machines = {machine.name: machine for machine in deployment.machines}
     first = [machines[name] for name in names if name in broken]
@@ -254,7 +254,7 @@ def roll_back(
     earlier = deployment.lost
     done: list[Machine] = []
     for batch in chain([Batch(first)] if first else [], iterate_batches(deployment, later, is_drained=is_drained)):
-        report_progress("Going back", _list_names(batch.machines), len(done), len(names))
+        report_progress("Rolling back", _list_names(batch.machines), len(done), len(names))
         try:
             _go_back(deployment, batch, histories, is_broken=batch.machines is first)
             _require_few_losses(deployment, earlier)
@@ -285,7 +285,7 @@ def _require_few_losses(deployment: Deployment, earlier: Collection[Machine]) ->
 
 
 def _go_back(deployment: Deployment, batch: Batch, histories: Mapping[str, History], *, is_broken: bool) -> None:
-    """Waits only for pods that it has evicted. The others may work again only when all machines have gone back."""
+    """Waits only for pods that it has evicted. The others may work again only when all machines have rolled back."""
 
     def prepare(machine: Machine) -> None:
         if not histories[machine.name].is_unfinished:
@@ -293,7 +293,7 @@ def _go_back(deployment: Deployment, batch: Batch, histories: Mapping[str, Histo
         require_quorum(machine, machine.remote.read_release().unfinished or ())
 
     def undo(machine: Machine) -> None:
-        logger.info(f"{machine.name}: going back")
+        logger.info(f"{machine.name}: rolling back")
         wait_until_healthy(machine, machine.remote.undo())
 
     machines = list(run_on_working(prepare, select_working(batch.machines)))
