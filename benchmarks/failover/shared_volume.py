@@ -21,8 +21,8 @@ from failover import ceph
 from k8sfromscratch.api.conditions import is_condition_true
 from k8sfromscratch.provisioning.model.state_directory import StateDirectory
 from k8sfromscratch.provisioning.providers.base import Provider
+from k8sfromscratch.provisioning.providers.faults import Faults
 from k8sfromscratch.provisioning.providers.loader import load_spec
-from k8sfromscratch.provisioning.providers.nspawn.faults import Faults
 from k8sfromscratch.provisioning.providers.table import provider_for
 from tests.support.programs.lab_commands import build_lab_command
 from tests.support.provisioner.clusters.failures import list_actions, watching

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from k8sfromscratch.provisioning.providers.nspawn.faults import Faults
+from k8sfromscratch.provisioning.providers.faults import Faults
 from tests.support.provisioner.clusters.fixtures import Cluster, Clusters, run
 from tests.support.provisioner.clusters.shared_volumes import (
     create_claim,
