@@ -1,4 +1,4 @@
-"""Restarts the services of one batch of machines at a time, and takes that back.
+"""Restarts the services of one batch of machines at a time, and rolls that back.
 
 `model.decisions.rollout` decides the order, and whether a step is safe. `disruption.batches` divides the workers, and
 `cluster.losses` leaves out those that fail for reasons of their own. All functions raise StepFailed.
@@ -47,9 +47,9 @@ class RollbackStopped(StepFailed):
     def __init__(self, cause: StepFailed, *, done: Sequence[str], failed: Sequence[str], left: Sequence[str]) -> None:
         self.machines = ", ".join(failed)
         untouched = f" Not begun: {', '.join(left)}." if left else ""
-        gone_back = ", ".join(done) or "no machine"
+        rolled_back = ", ".join(done) or "no machine"
         super().__init__(
-            f"{cause}\nGone back: {gone_back}. Unfinished, and perhaps cordoned: {self.machines}.{untouched}"
+            f"{cause}\nRolled back: {rolled_back}. Unfinished, and perhaps cordoned: {self.machines}.{untouched}"
         )
 
 
