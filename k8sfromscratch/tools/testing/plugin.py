@@ -15,12 +15,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from k8sfromscratch.tools.testing.workers import require_one_process
+
 if TYPE_CHECKING:
     from k8sfromscratch.tools.testing.machines import Machines
 
 pytest_plugins = ["k8sfromscratch.embedded.pytest_plugin"]
 
-SESSION = "kfs-cluster"
 NEEDS_LAB = "{} needs the machines of a lab: run pytest with --kfs-cluster FILE"
 
 
@@ -49,9 +50,8 @@ def pytest_configure(config: pytest.Config) -> None:
         require_provisioner()
         from k8sfromscratch.tools.testing import session
 
-        config.pluginmanager.register(
-            session.Session(config, config.invocation_params.dir / file.expanduser()), SESSION
-        )
+        hooks = session.Session(config, config.invocation_params.dir / file.expanduser())
+        config.pluginmanager.register(hooks, session.NAME)
         config.pluginmanager.register(session)
     except ModuleNotFoundError as error:
         raise pytest.UsageError(f"--kfs-cluster: {describe_missing_package(str(error.name))}") from error
@@ -96,8 +96,3 @@ def find_cluster(item: pytest.Item) -> Any:
     """Returns the test's cluster if it runs on machines, and otherwise None."""
     cluster = (getattr(item, "funcargs", None) or {}).get("kfs_cluster")
     return cluster if hasattr(cluster, "machines") else None
-
-
-def require_one_process(config: pytest.Config, feature: str) -> None:
-    if getattr(config, "workerinput", {}).get("workercount", 1) > 1:
-        pytest.fail(f"{feature} would disturb the tests of the other workers: run pytest without -n", pytrace=False)

@@ -22,8 +22,9 @@ from k8sfromscratch.provisioning.runner.lab_cluster import LabCluster
 from k8sfromscratch.tools.testing import diagnosis
 from k8sfromscratch.tools.testing.cluster import ProvisionedCluster, build_refusal, connect
 from k8sfromscratch.tools.testing.commands import Commands
-from k8sfromscratch.tools.testing.plugin import SESSION, require_one_process
+from k8sfromscratch.tools.testing.workers import require_one_process
 
+NAME = "kfs-cluster"
 SNAPSHOT = "kfs-pytest"
 
 
@@ -121,7 +122,7 @@ class Session:
 @pytest.fixture(scope="session")
 def kfs_cluster(pytestconfig: pytest.Config) -> Iterator[ProvisionedCluster]:
     """The cluster of `--kfs-cluster`. It replaces the simulated one, because pytest registers this module later."""
-    session = pytestconfig.pluginmanager.get_plugin(SESSION)
+    session = pytestconfig.pluginmanager.get_plugin(NAME)
     assert isinstance(session, Session)
     with session.connect() as cluster, default_kubeconfig(cluster.kubeconfig):
         yield cluster
