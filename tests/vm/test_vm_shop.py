@@ -16,6 +16,6 @@ SMALL = {"workers": 1, "masters_run_pods": True, "cpus": 1, "control_plane": "co
 
 
 def test_the_shop_survives_a_power_cut(clusters: Clusters, needs: Callable[..., None], tmp_path: Path) -> None:
-    needs("libvirtd", "virsh", "age-keygen", "openssl", "kubectl", root=True)
+    needs("libvirtd", "virsh", "age", "openssl", "kubectl", root=True)
     clusters.cleanup.enter_context(libvirtd.running(tmp_path))
     run_nightly_tests(clusters, tmp_path, "provisioner,libvirt", 3600, provider="libvirt", **SMALL)

@@ -12,5 +12,5 @@ from tests.support.provisioner.clusters.shop import run_nightly_tests
 
 @pytest.mark.timeout(1800)
 def test_the_shop_survives_a_power_cut(clusters: Clusters, needs: Callable[..., None], tmp_path: Path) -> None:
-    needs("age-keygen", "openssl", "kubectl")
+    needs("age", "openssl", "kubectl")
     run_nightly_tests(clusters, tmp_path, "provisioner", 1500, provider="nspawn")
